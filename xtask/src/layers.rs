@@ -10,6 +10,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("bls", ""),
     ("qbft", ""),
     ("repetition", ""),
+    ("remedy", ""),
     ("cluster", "eth bls qbft"),
     ("slashing", "eth bls cluster"),
     ("dkg", "eth bls qbft cluster"),
@@ -20,25 +21,25 @@ const ALLOWED: &[(&str, &str)] = &[
     ("confinement", ""),
     ("key-derivation", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
-    ("custody", "eth bls cluster dkg slashing key-derivation"),
+    ("custody", "remedy eth bls cluster dkg slashing key-derivation"),
     ("https", "repetition"),
-    ("beacon", "eth bls repetition cluster https"),
-    ("signer", "eth bls repetition cluster duty custody https"),
-    ("net", "eth bls qbft cluster dkg duty wire https"),
+    ("beacon", "remedy eth bls repetition cluster https"),
+    ("signer", "remedy eth bls repetition cluster duty custody https"),
+    ("net", "remedy eth bls qbft cluster dkg duty wire https"),
     ("validator", "eth bls cluster slashing duty custody beacon"),
-    ("store", "eth bls qbft cluster slashing change duty wire custody https signer"),
+    ("store", "remedy eth bls qbft cluster slashing change duty wire custody https signer"),
     ("earnings", "eth qbft cluster duty diagnosis beacon"),
     // Without `custody`, monitoring cannot order a signature.
-    ("telemetry", "eth bls qbft cluster slashing duty wire https beacon net store earnings diagnosis"),
+    ("telemetry", "remedy eth bls qbft cluster slashing duty wire https beacon net store earnings diagnosis"),
     ("recording", "eth bls qbft cluster slashing duty wire store diagnosis"),
     ("staking", "eth qbft cluster change https beacon store diagnosis"),
     (
         "setup",
-        "eth bls qbft cluster dkg slashing change wire custody https beacon signer net store diagnosis staking",
+        "remedy eth bls qbft cluster dkg slashing change wire custody https beacon signer net store diagnosis staking",
     ),
     (
         "node",
-        "eth bls qbft repetition cluster dkg slashing change duty wire confinement custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
+        "remedy eth bls qbft repetition cluster dkg slashing change duty wire confinement custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
     ),
     ("mockchain", "eth bls cluster"),
     (
@@ -47,7 +48,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "phalanx",
-        "eth bls qbft cluster dkg slashing change duty confinement custody https signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
+        "remedy eth bls qbft cluster dkg slashing change duty confinement custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
     ),
     ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
     // Only the tests of the model use other crates, to compare the two.

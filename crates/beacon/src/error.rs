@@ -4,17 +4,17 @@ use std::fmt;
 use std::time::Duration;
 
 use eth::{Difference, Version};
+use remedy::{Explain, Explanation};
 
 use crate::api::{IndexedFailure, is_already_known};
 
 /// Why a request failed at all beacon nodes.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum Error {
     /// The configuration names no beacon node.
-    #[error("no beacon node is configured: name at least one endpoint")]
     NoEndpoint,
     /// An endpoint is not an HTTP URL.
-    #[error("beacon node endpoint {endpoint} cannot be used: {why}")]
     BadEndpoint {
         /// The endpoint, without credentials.
         endpoint: String,
@@ -22,30 +22,21 @@ pub enum Error {
         why: String,
     },
     /// A configured header is not valid HTTP. The value is not shown, because it may be a secret.
-    #[error(
-        "header {name:?} for beacon nodes is not valid HTTP: check its name and value for control characters"
-    )]
     BadHeader {
         /// The header's name.
         name: String,
     },
     /// The HTTP client could not be built, for instance because the system has no root certificates.
-    #[error(
-        "the HTTP client cannot start: {why}. Install the system's root certificates (ca-certificates), or name beacon nodes \
-         by http://"
-    )]
     Http {
         /// The library's words.
         why: String,
     },
     /// The path of a forwarded request would leave the endpoint's base path.
-    #[error("{path:?} has dot segments; they are not forwarded to a beacon node")]
     BadPath {
         /// The path, shortened.
         path: String,
     },
     /// No endpoint gave a valid answer.
-    #[error("{request}: no beacon node gave a valid answer: {}", join(failures))]
     Failed {
         /// What was asked.
         request: &'static str,
@@ -53,13 +44,44 @@ pub enum Error {
         failures: Vec<EndpointFailure>,
     },
     /// Every endpoint refused these items of a submitted list; the other items were accepted.
-    #[error("{request}: beacon nodes refused {} of the items, first: {}", failures.len(), first(failures))]
     Rejected {
         /// What was submitted.
         request: &'static str,
         /// The refused items, by their position in the submitted list.
         failures: Vec<IndexedFailure>,
     },
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::NoEndpoint => {
+                Explanation::new("no beacon node is configured").help("name at least one endpoint")
+            }
+            Error::BadEndpoint { endpoint, why } => {
+                Explanation::new(format!("beacon node endpoint {endpoint} cannot be used: {why}"))
+            }
+            Error::BadHeader { name } => {
+                Explanation::new(format!("header {name:?} for beacon nodes is not valid HTTP"))
+                    .help("check its name and value for control characters")
+            }
+            Error::Http { why } => Explanation::new(format!("the HTTP client cannot start: {why}")).help(
+                "Install the system's root certificates (ca-certificates), or name beacon nodes by \
+                 http://",
+            ),
+            Error::BadPath { path } => Explanation::new(format!(
+                "{path:?} has dot segments; they are not forwarded to a beacon node"
+            )),
+            Error::Failed { request, failures } => {
+                Explanation::new(format!("{request}: no beacon node gave a valid answer: {}", join(failures)))
+            }
+            Error::Rejected { request, failures } => Explanation::new(format!(
+                "{request}: beacon nodes refused {} of the items, first: {}",
+                failures.len(),
+                first(failures)
+            )),
+        }
+    }
 }
 
 /// The problem of one endpoint.

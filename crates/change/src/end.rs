@@ -208,6 +208,14 @@ impl Ends {
         ends
     }
 
+    /// Checks that [`Ends::open`] understands this JSON.
+    ///
+    /// # Errors
+    /// The JSON is damaged.
+    pub fn check_form(json: &[u8]) -> Result<(), serde_json::Error> {
+        serde_json::from_slice::<Vec<StoredLock>>(json).map(drop)
+    }
+
     /// Adds the report if it is valid. Reports are added one at a time, so that an invalid one does not discard the rest.
     fn add_report_if_valid(&mut self, report: &Statement) {
         let _ = self.take(std::slice::from_ref(report));

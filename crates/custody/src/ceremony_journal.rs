@@ -16,6 +16,7 @@ use aes_gcm::aead::{Aead, KeyInit, Payload};
 use aes_gcm::{Aes256Gcm, Nonce};
 use cluster::NodeKey;
 use eth::Root;
+use remedy::Explanation;
 use rusqlite::{Connection, ErrorCode, OptionalExtension};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
@@ -58,7 +59,8 @@ impl CeremonyJournal {
         created.and_then(|file| file.sync_all()).map_err(|error| {
             journal_error(
                 path,
-                &format!("{error}. If nothing can be written there, name another place with --journal-file"),
+                Explanation::new(error.to_string())
+                    .help("If nothing can be written there, name another place with --journal-file"),
             )
         })?;
         sync_directory_of(path)?;
@@ -129,10 +131,18 @@ impl CeremonyJournal {
             let plaintext = decrypted.ok_or_else(|| {
                 journal_error(
                     &self.path,
-                    "it was written with another passphrase or another node's key, or is damaged. Use the key with which the ceremony \
-                     began, and its passphrase if it had one (--validator-keys-password-file or --ask-passphrase). If both are right, \
-                     this node's part is lost: all operators stop, delete their journals and start again, unless one of them has a \
-                     cluster lock",
+                    Explanation::new(
+                        "it was written with another passphrase or another node's key, or is \
+                         damaged",
+                    )
+                    .help(
+                        "Use the key with which the ceremony began, and its passphrase if it had \
+                         one (--validator-keys-password-file or --ask-passphrase)",
+                    )
+                    .help(
+                        "If both are right, this node's part is lost: all operators stop, delete \
+                         their journals and start again, unless one of them has a cluster lock",
+                    ),
                 )
             })?;
             entries.push(Zeroizing::new(plaintext));
@@ -181,33 +191,31 @@ fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8
     match known {
         Some((hash, salt)) if hash == ceremony.0 => Ok(salt),
         Some((hash, _)) => {
-            let what = format!(
-                "it is of another ceremony ({}): finish that one first, or remove the journal",
-                Root(hash)
-            );
-            Err(journal_error(path, &what))
+            let what = Explanation::new(format!("it is of another ceremony ({})", Root(hash)));
+            Err(journal_error(path, what.help("finish that one first, or remove the journal")))
         }
         None => {
             let mut salt = [0; 32];
-            getrandom::fill(&mut salt).map_err(|error| {
-                journal_error(path, &format!("the system gives no random bytes: {error}"))
-            })?;
+            getrandom::fill(&mut salt)
+                .map_err(|error| journal_error(path, format!("the system gives no random bytes: {error}")))?;
             connection.execute("INSERT INTO ceremony VALUES (?1, ?2)", (ceremony.0, salt)).map_err(failed)?;
             Ok(salt)
         }
     }
 }
 
-const JOURNAL_IS_IN_USE: &str = "another process takes part in the ceremony with it: stop that one first";
-
 /// Converts an SQLite error into an error with advice for the operator.
 fn database_error(path: &Path, error: &rusqlite::Error) -> Error {
     match error.sqlite_error_code() {
-        Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => journal_error(path, JOURNAL_IS_IN_USE),
-        _ => journal_error(path, &format!("{error}. {}", database_remedy(error))),
+        Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => journal_error(
+            path,
+            Explanation::new("another process takes part in the ceremony with it")
+                .help("stop that one first"),
+        ),
+        _ => journal_error(path, Explanation::new(error.to_string()).help(database_remedy(error))),
     }
 }
 
-fn journal_error(path: &Path, what: &str) -> Error {
-    Error::Journal { path: path.to_owned(), what: what.to_owned() }
+fn journal_error(path: &Path, what: impl Into<Explanation>) -> Error {
+    Error::Journal { path: path.to_owned(), what: what.into() }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::{GroupKey, ShareKey};
 use eth::{Epoch, Root};
+use remedy::{About, Explain, Explanation};
 use rusqlite::ErrorCode;
 use slashing::StoreError;
 
@@ -12,44 +13,30 @@ use crate::{KeystoreFault, SignerError};
 
 /// A ledger file, a keystore or a share key cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum Error {
     /// There is no ledger where one was expected.
-    #[error(
-        "there is no slashing ledger at {}. If it is elsewhere, name the lock beside it with --lock-file, or its own place \
-         with --slashing-ledger-file. If this node has ever signed, restore it; never start without it. A node that never \
-         signed makes one when it starts", .path.display()
-    )]
     LedgerMissing {
         /// The path at which the ledger was expected.
         path: PathBuf,
     },
     /// A file exists where a new ledger was to be created.
-    #[error("{} exists already: a slashing ledger is never overwritten", .path.display())]
     LedgerExists {
         /// The file.
         path: PathBuf,
     },
     /// A new ledger cannot be created, because an earlier ledger has left its write-ahead log here. That log may hold the node's latest
     /// signatures. The message tells the operator to move the earlier ledger and its log away together.
-    #[error(
-        "{} belongs to an earlier slashing ledger, and may hold the last it signed: keep both in one other place before a \
-         new ledger is made", .path.display()
-    )]
     LedgerLogLeft {
         /// The log.
         path: PathBuf,
     },
     /// Another process has the ledger open.
-    #[error(
-        "the slashing ledger {} is in use by another process: stop the other node first, two must never share a key \
-         share", .path.display()
-    )]
     LedgerInUse {
         /// The file.
         path: PathBuf,
     },
     /// The file is not a ledger.
-    #[error("{} is not a slashing ledger: {what}. Put the ledger of this node in its place", .path.display())]
     NotALedger {
         /// The file.
         path: PathBuf,
@@ -57,11 +44,6 @@ pub enum Error {
         what: String,
     },
     /// The ledger is damaged.
-    #[error(
-        "the slashing ledger {} is damaged: {what}. Do not go on with an older copy or without one: move it away, with the \
-         log beside it (-wal), leave this node stopped for at least two epochs, then create a new ledger and import this \
-         node's latest history (EIP-3076) into it", .path.display()
-    )]
     LedgerCorrupt {
         /// The file.
         path: PathBuf,
@@ -69,29 +51,17 @@ pub enum Error {
         what: String,
     },
     /// The ledger was copied or restored without its write-ahead log.
-    #[error(
-        "the slashing ledger {} was not closed, and its log (the same name with -wal) is missing: it lacks what was signed last. Put the \
-         log back beside it; a copy of a ledger is only whole when its node was stopped", .path.display()
-    )]
     LedgerLogMissing {
         /// The file.
         path: PathBuf,
     },
     /// The ledger has a write-ahead log, which cannot be read because the disk is mounted read-only. The message offers two remedies: shut
     /// the node down cleanly, or copy both files to a writable disk.
-    #[error(
-        "the slashing ledger {} was not closed, and its disk is mounted read-only: stop its node in order, or copy the ledger \
-         with its log (the same name with -wal) to a disk that can be written to", .path.display()
-    )]
     LedgerNotClosed {
         /// The file.
         path: PathBuf,
     },
     /// The ledger was written by another release.
-    #[error(
-        "the slashing ledger {} has schema version {found}, this release knows {known}: use the release that wrote it",
-        .path.display()
-    )]
     UnknownSchema {
         /// The file.
         path: PathBuf,
@@ -101,10 +71,6 @@ pub enum Error {
         known: i32,
     },
     /// The ledger belongs to another network.
-    #[error(
-        "the slashing ledger {} is of another network: its genesis_validators_root is {found}, this node's is \
-         {expected}. Point the node at its own ledger", .path.display()
-    )]
     WrongNetwork {
         /// The file.
         path: PathBuf,
@@ -114,10 +80,6 @@ pub enum Error {
         expected: Root,
     },
     /// The ledger belongs to another cluster.
-    #[error(
-        "the slashing ledger {} belongs to another cluster (lock {recorded}): it knows none of this lock's \
-         validators. Point the node at its own ledger", .path.display()
-    )]
     ForeignLock {
         /// The file.
         path: PathBuf,
@@ -125,10 +87,6 @@ pub enum Error {
         recorded: Root,
     },
     /// The ledger belongs to an old cluster lock, whose key shares have an expiry epoch. The new lock's key shares need their own ledger.
-    #[error(
-        "the slashing ledger {} speaks for the key shares of lock {lock}, which sign nothing after epoch {last}. The \
-         new shares have a ledger of their own: run the new lock in the directory that the ceremony made", .path.display()
-    )]
     OtherShares {
         /// The file.
         path: PathBuf,
@@ -138,7 +96,6 @@ pub enum Error {
         last: Epoch,
     },
     /// The ledger's disk failed.
-    #[error("cannot use the slashing ledger {}: {cause}. {}", .path.display(), database_remedy(.cause))]
     LedgerDisk {
         /// The file.
         path: PathBuf,
@@ -146,10 +103,8 @@ pub enum Error {
         cause: rusqlite::Error,
     },
     /// A write failed while the ledger was being opened.
-    #[error(transparent)]
     LedgerWrite(#[from] StoreError),
     /// A keystore cannot be used.
-    #[error("cannot use the keystore {}: {fault}", .path.display())]
     Keystore {
         /// The keystore file.
         path: PathBuf,
@@ -157,10 +112,6 @@ pub enum Error {
         fault: Box<KeystoreFault>,
     },
     /// A keystore without its password.
-    #[error(
-        "there is no password for the keystore {}: name a file with the passphrase with --validator-keys-password-file, or put \
-         the keystore's own password into {}", .keystore.display(), .password.display()
-    )]
     NoPassword {
         /// The keystore.
         keystore: PathBuf,
@@ -168,7 +119,6 @@ pub enum Error {
         password: PathBuf,
     },
     /// A password file that is not text.
-    #[error("cannot read the password {}: {why}", .path.display())]
     Password {
         /// The password file.
         path: PathBuf,
@@ -176,7 +126,6 @@ pub enum Error {
         why: cluster::text::NotText,
     },
     /// A password file is implausibly long.
-    #[error("{} has more than {max_bytes} bytes: name a file that holds only the password", .path.display())]
     LongPassword {
         /// The file.
         path: PathBuf,
@@ -184,7 +133,6 @@ pub enum Error {
         max_bytes: usize,
     },
     /// Lighthouse's list of validators cannot be read.
-    #[error("cannot read the passwords in {}: {why}", .path.display())]
     Definitions {
         /// The file.
         path: PathBuf,
@@ -192,24 +140,16 @@ pub enum Error {
         why: String,
     },
     /// A keystore is disabled in Lighthouse's `validator_definitions.yml`.
-    #[error("{} is disabled in validator_definitions.yml, so its key may sign elsewhere. Leave it disabled. To go on without this key, move the \
-         keystore away. To use it, make sure that it signs nowhere, and copy it with its password into a directory of its own, as \
-         keystore-0.json and keystore-0.txt", path.display())]
     Disabled {
         /// The keystore.
         path: PathBuf,
     },
     /// A directory has no keystores.
-    #[error(
-        "there are no keystores in {} or below it. Name this node's with --validator-keys-dir, or its remote signer with \
-         --web3signer-url", .directory.display()
-    )]
     NoKeystores {
         /// The directory.
         directory: PathBuf,
     },
     /// A directory is too large to be searched for keystores.
-    #[error("there are more than {most} files in and below {}: name the directory of the keystores itself", .directory.display())]
     ManyFiles {
         /// The directory.
         directory: PathBuf,
@@ -217,26 +157,18 @@ pub enum Error {
         most: usize,
     },
     /// The keystores of a directory cannot be re-encrypted.
-    #[error("cannot convert the keystores in {}: {why}", .directory.display())]
     Conversion {
         /// The directory.
         directory: PathBuf,
         /// The reason, and what the operator can do.
-        why: &'static str,
+        why: Explanation,
     },
     /// A keystore of another cluster.
-    #[error("{} contains a key that is no share of this cluster", .path.display())]
     ForeignKeystore {
         /// The keystore.
         path: PathBuf,
     },
     /// A command needs a key share that is neither in the keystores nor at the remote signers.
-    #[error(
-        "there is no key share of validator {key}{} in {places}. {}Name this node's keystores with --validator-keys-dir, or its \
-         remote signer with --web3signer-url",
-        if *.others > 0 { format!(" and {} others", .others) } else { String::new() },
-        .causes.iter().map(|cause| format!("{cause}. ")).collect::<String>()
-    )]
     MissingShares {
         /// The first validator without a key share.
         key: GroupKey,
@@ -248,61 +180,42 @@ pub enum Error {
         causes: Vec<String>,
     },
     /// A command names no validator.
-    #[error("there is nothing to sign: name a validator")]
     NothingToSign,
     /// The key shares that were found belong to several nodes, so it is unclear which node should sign.
-    #[error(
-        "there are shares of several nodes in {places}: name those of one with --validator-keys-dir or --web3signer-url"
-    )]
     SeveralNodes {
         /// The keystore directories and signers that hold the shares.
         places: String,
     },
     /// The keystores lack a share that a change of the cluster needs.
-    #[error("--validator-keys-dir lacks this node's key share of {key}: restore its keystore")]
     ShareLacks {
         /// The validator.
         key: GroupKey,
     },
     /// An operation needs the secret key shares, but only a remote signer has them.
-    #[error(
-        "{purpose} needs the key shares themselves, and a remote signer never hands them out. Copy this node's keystores from the \
-         signer or from a backup to this machine, and name them with --validator-keys-dir"
-    )]
     SharesAreRemote {
         /// The operation that needs the shares.
         purpose: &'static str,
     },
     /// A CLI command has failed to sign a message, for example an exit.
-    #[error(transparent)]
     NotSigned(#[from] SignerError),
     /// According to the cluster lock, this key share does not belong to this node.
-    #[error(
-        "the key share {share_key} is none of this node's in the cluster lock: remove it, or use its own lock"
-    )]
     UnknownShare {
         /// The secret's public key.
         share_key: ShareKey,
     },
     /// A whole validator key instead of a share.
-    #[error(
-        "this is the whole key of validator {key}, not a share: take it off this machine; it must never sign while \
-         the cluster runs"
-    )]
     WholeKey {
         /// The validator.
         key: GroupKey,
     },
     /// A remote signer's address or certificates cannot be used.
-    #[error("cannot use the remote signer {signer}: {why}")]
     RemoteSigner {
         /// The signer's URL, without credentials.
         signer: String,
         /// The reason, and what the operator can do.
-        why: String,
+        why: Explanation,
     },
     /// An error about the content of a file.
-    #[error("{}: {why}", .path.display())]
     InFile {
         /// The file.
         path: PathBuf,
@@ -310,15 +223,13 @@ pub enum Error {
         why: Box<Error>,
     },
     /// A ceremony's journal cannot be used.
-    #[error("cannot use the ceremony's journal {}: {what}", .path.display())]
     Journal {
         /// The journal.
         path: PathBuf,
         /// Why the journal cannot be used.
-        what: String,
+        what: Explanation,
     },
     /// A file could not be read or written.
-    #[error("cannot {action} {}: {cause}. {}", .path.display(), remedy(.cause).unwrap_or("Check the path and the disk"))]
     Io {
         /// The file.
         path: PathBuf,
@@ -327,6 +238,211 @@ pub enum Error {
         /// The operating system's error.
         cause: io::Error,
     },
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::LedgerMissing { path } => {
+                Explanation::new(format!("there is no slashing ledger at {}", path.display()))
+                    .help(
+                        "If it is elsewhere, name the lock beside it with --lock-file, or its own place \
+                         with --slashing-ledger-file",
+                    )
+                    .help(
+                        "If this node has ever signed, restore it; never start without it. A node that \
+                         never signed makes one when it starts",
+                    )
+                    .about(About::MissingLedger(path.clone()))
+            }
+            Error::LedgerExists { path } => Explanation::new(format!(
+                "{} exists already: a slashing ledger is never overwritten",
+                path.display()
+            ))
+            .about_file(path),
+            Error::LedgerLogLeft { path } => Explanation::new(format!(
+                "{} belongs to an earlier slashing ledger, and may hold the last it signed",
+                path.display()
+            ))
+            .help("keep both in one other place before a new ledger is made")
+            .about_file(path),
+            Error::LedgerInUse { path } => Explanation::new(format!(
+                "the slashing ledger {} is in use by another process",
+                path.display()
+            ))
+            .help("stop the other node first, two must never share a key share")
+            .about_file(path),
+            Error::NotALedger { path, what } => {
+                Explanation::new(format!("{} is not a slashing ledger: {what}", path.display()))
+                    .help("Put the ledger of this node in its place")
+                    .about_file(path)
+            }
+            Error::LedgerCorrupt { path, what } => {
+                Explanation::new(format!("the slashing ledger {} is damaged: {what}", path.display()))
+                    .help(
+                        "Do not go on with an older copy or without one: move it away, with the log beside \
+                         it (-wal), leave this node stopped for at least two epochs, then create a new \
+                         ledger and import this node's latest history (EIP-3076) into it",
+                    )
+                    .about_file(path)
+            }
+            Error::LedgerLogMissing { path } => Explanation::new(format!(
+                "the slashing ledger {} was not closed, and its log (the same name with -wal) is \
+                 missing: it lacks what was signed last",
+                path.display()
+            ))
+            .help(
+                "Put the log back beside it; a copy of a ledger is only whole when its node was \
+                 stopped",
+            )
+            .about_file(path),
+            Error::LedgerNotClosed { path } => Explanation::new(format!(
+                "the slashing ledger {} was not closed, and its disk is mounted read-only",
+                path.display()
+            ))
+            .help(
+                "stop its node in order, or copy the ledger with its log (the same name with -wal) \
+                 to a disk that can be written to",
+            )
+            .about_file(path),
+            Error::UnknownSchema { path, found, known } => Explanation::new(format!(
+                "the slashing ledger {} has schema version {found}, this release knows {known}",
+                path.display()
+            ))
+            .help("use the release that wrote it")
+            .about_file(path),
+            Error::WrongNetwork { path, found, expected } => Explanation::new(format!(
+                "the slashing ledger {} is of another network: its genesis_validators_root is \
+                 {found}, this node's is {expected}",
+                path.display()
+            ))
+            .help("Point the node at its own ledger")
+            .about_file(path),
+            Error::ForeignLock { path, recorded } => Explanation::new(format!(
+                "the slashing ledger {} belongs to another cluster (lock {recorded}): it knows none \
+                 of this lock's validators",
+                path.display()
+            ))
+            .help("Point the node at its own ledger")
+            .about_file(path),
+            Error::OtherShares { path, lock, last } => Explanation::new(format!(
+                "the slashing ledger {} speaks for the key shares of lock {lock}, which sign \
+                 nothing after epoch {last}. The new shares have a ledger of their own",
+                path.display()
+            ))
+            .help("run the new lock in the directory that the ceremony made")
+            .about_file(path),
+            Error::LedgerDisk { path, cause } => {
+                Explanation::new(format!("cannot use the slashing ledger {}: {cause}", path.display()))
+                    .help(database_remedy(cause))
+                    .about_file(path)
+            }
+            Error::LedgerWrite(error) => Explanation::new(error.to_string()),
+            Error::Keystore { path, fault } => {
+                fault.explain().within(format!("cannot use the keystore {}", path.display())).about_file(path)
+            }
+            Error::NoPassword { keystore, password } => {
+                Explanation::new(format!("there is no password for the keystore {}", keystore.display()))
+                    .help(format!(
+                        "name a file with the passphrase with --validator-keys-password-file, or put the \
+                         keystore's own password into {}",
+                        password.display()
+                    ))
+                    .about_file(keystore)
+            }
+            Error::Password { path, why } => {
+                Explanation::new(format!("cannot read the password {}: {why}", path.display()))
+                    .about_file(path)
+            }
+            Error::LongPassword { path, max_bytes } => {
+                Explanation::new(format!("{} has more than {max_bytes} bytes", path.display()))
+                    .help("name a file that holds only the password")
+                    .about_file(path)
+            }
+            Error::Definitions { path, why } => {
+                Explanation::new(format!("cannot tell which keys {} disables: {why}", path.display()))
+                    .help("Correct the file. Until then, no key of its directory is used")
+                    .about_file(path)
+            }
+            Error::Disabled { path } => Explanation::new(format!(
+                "{} is disabled in validator_definitions.yml, so its key may sign elsewhere",
+                path.display()
+            ))
+            .help("Leave it disabled")
+            .help("To go on without this key, move the keystore away")
+            .help(
+                "To use it, make sure that it signs nowhere, and copy it with its password into a \
+                 directory of its own, as keystore-0.json and keystore-0.txt",
+            )
+            .about_file(path),
+            Error::NoKeystores { directory } => {
+                Explanation::new(format!("there are no keystores in {} or below it", directory.display()))
+                    .help(
+                        "Name this node's with --validator-keys-dir, or its remote signer with \
+                         --web3signer-url",
+                    )
+                    .about_file(directory)
+            }
+            Error::ManyFiles { directory, most } => Explanation::new(format!(
+                "there are more than {most} files in and below {}",
+                directory.display()
+            ))
+            .help("name the directory of the keystores itself")
+            .about_file(directory),
+            Error::Conversion { directory, why } => why
+                .within(format!("cannot convert the keystores in {}", directory.display()))
+                .about_file(directory),
+            Error::ForeignKeystore { path } => Explanation::new(format!(
+                "{} contains a key that is no share of this cluster",
+                path.display()
+            ))
+            .about_file(path),
+            Error::MissingShares { key, others, places, causes } => {
+                let others = if *others > 0 { format!(" and {others} others") } else { String::new() };
+                let causes: String = causes.iter().map(|cause| format!(". {cause}")).collect();
+                Explanation::new(format!("there is no key share of validator {key}{others} in {places}{causes}"))
+                    .help("Name this node's keystores with --validator-keys-dir, or its remote signer with --web3signer-url")
+            }
+            Error::NothingToSign => Explanation::new("there is nothing to sign").help("name a validator"),
+            Error::SeveralNodes { places } => {
+                Explanation::new(format!("there are shares of several nodes in {places}"))
+                    .help("name those of one with --validator-keys-dir or --web3signer-url")
+            }
+            Error::ShareLacks { key } => {
+                Explanation::new(format!("--validator-keys-dir lacks this node's key share of {key}"))
+                    .help("restore its keystore")
+            }
+            Error::SharesAreRemote { purpose } => Explanation::new(format!(
+                "{purpose} needs the key shares themselves, and a remote signer never hands them \
+                 out"
+            ))
+            .help(
+                "Copy this node's keystores from the signer or from a backup to this machine, and \
+                 name them with --validator-keys-dir",
+            ),
+            Error::NotSigned(error) => error.explain(),
+            Error::UnknownShare { share_key } => Explanation::new(format!(
+                "the key share {share_key} is none of this node's in the cluster lock"
+            ))
+            .help("remove it, or use its own lock"),
+            Error::WholeKey { key } => {
+                Explanation::new(format!("this is the whole key of validator {key}, not a share"))
+                    .help("take it off this machine; it must never sign while the cluster runs")
+            }
+            Error::RemoteSigner { signer, why } => {
+                why.within(format!("cannot use the remote signer {signer}"))
+            }
+            Error::InFile { path, why } => why.explain().within(path.display()).about_file(path),
+            Error::Journal { path, what } => {
+                what.within(format!("cannot use the ceremony's journal {}", path.display())).about_file(path)
+            }
+            Error::Io { path, action, cause } => {
+                Explanation::new(format!("cannot {action} {}: {cause}", path.display()))
+                    .help(remedy(cause).unwrap_or("Check the path and the disk"))
+                    .about_file(path)
+            }
+        }
+    }
 }
 
 const GRANT_ACCESS_OR_SWITCH_USER: &str = "The user that runs this has no permission: change the owner or the mode of the file and of the \

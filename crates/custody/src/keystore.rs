@@ -19,6 +19,7 @@ mod writing;
 
 use bls::SecretKey;
 use eth::PublicKeyBytes;
+use remedy::{Explain, Explanation};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crypto::DerivedKey;
@@ -59,33 +60,23 @@ pub enum Protection {
 
 /// Why a keystore cannot be used. Either the file or the password is at fault.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum KeystoreFault {
     /// Not the JSON of a keystore.
-    #[error("it is not an EIP-2335 keystore: {0}")]
     Malformed(String),
     /// The keystore uses a version, function or parameter that EIP-2335 does not define.
-    #[error("{0} is not supported")]
     Unsupported(String),
     /// Decrypting the keystore would take unreasonable memory or time.
-    #[error("its key derivation asks for too much ({0}): such a file may be meant to exhaust this machine")]
     TooCostly(String),
     /// The checksum does not match.
-    #[error("the password is wrong, or the file is damaged")]
     WrongPassword,
     /// The checksum does not match, and the password begins or ends with whitespace that may be unintended.
-    #[error(
-        "the password is wrong, or the file is damaged. The password file begins or ends with a space, which counts: take it \
-         away unless the password has one"
-    )]
     WrongPasswordWithSpace,
     /// There is nothing in the password file.
-    #[error("its password file is empty: put the password into it")]
     NoPassword,
     /// The decrypted bytes are not a BLS secret key.
-    #[error("it does not hold a BLS secret key")]
     NotAKey,
     /// The decrypted key does not match the public key that the file declares.
-    #[error("it declares the public key {declared} but holds the secret of {actual}")]
     OtherKey {
         /// The `pubkey` field.
         declared: PublicKeyBytes,
@@ -93,8 +84,24 @@ pub enum KeystoreFault {
         actual: PublicKeyBytes,
     },
     /// The system gave no randomness.
-    #[error("the system gives no random bytes: {0}")]
     NoRandomness(String),
+}
+
+impl Explain for KeystoreFault {
+    fn explain(&self) -> Explanation {
+        match self {
+            KeystoreFault::Malformed(why) => Explanation::new(format!("it is not an EIP-2335 keystore: {why}")),
+            KeystoreFault::Unsupported(why) => Explanation::new(format!("{why} is not supported")),
+            KeystoreFault::TooCostly(why) => Explanation::new(format!("its key derivation asks for too much ({why}): such a file may be meant to exhaust \
+                                                                       this machine")),
+            KeystoreFault::WrongPassword => Explanation::new("the password is wrong, or the file is damaged"),
+            KeystoreFault::WrongPasswordWithSpace => Explanation::new("the password is wrong, or the file is damaged. The password file begins or ends with a space, which counts").help("take it away unless the password has one"),
+            KeystoreFault::NoPassword => Explanation::new("its password file is empty").help("put the password into it"),
+            KeystoreFault::NotAKey => Explanation::new("it does not hold a BLS secret key"),
+            KeystoreFault::OtherKey { declared, actual } => Explanation::new(format!("it declares the public key {declared} but holds the secret of {actual}")),
+            KeystoreFault::NoRandomness(why) => Explanation::new(format!("the system gives no random bytes: {why}")),
+        }
+    }
 }
 
 impl Keystore {

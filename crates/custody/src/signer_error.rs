@@ -1,26 +1,23 @@
 //! The errors of signers. Each error message tells the operator what to do.
 
 use cluster::GroupKey;
+use remedy::{Explain, Explanation};
 
 /// Why a message was not signed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum SignerError {
     /// There is no key share of the validator.
-    #[error("there is no key share of validator {key} here: add its keystore")]
     NoShare {
         /// The validator.
         key: GroupKey,
     },
     /// The ledger has not recorded the message, or the message needs the operator's consent.
-    #[error(
-        "the slashing ledger has not permitted this signature of validator {key}: check the ledger with `phalanx status`"
-    )]
     NotPermitted {
         /// The validator.
         key: GroupKey,
     },
     /// The remote signer cannot be reached, or broke the connection.
-    #[error("the remote signer {signer} cannot be reached ({why}): check that it runs, and its address")]
     Unreachable {
         /// The signer's URL.
         signer: String,
@@ -28,7 +25,6 @@ pub enum SignerError {
         why: String,
     },
     /// One side has rejected the other's TLS certificate.
-    #[error("no connection to the remote signer {signer}, because a certificate is not accepted: {why}")]
     Certificate {
         /// The signer's URL.
         signer: String,
@@ -36,13 +32,11 @@ pub enum SignerError {
         why: String,
     },
     /// The remote signer did not answer by the duty's deadline.
-    #[error("the remote signer {signer} did not answer in time: check its load, and the way to it")]
     TimedOut {
         /// The signer's URL.
         signer: String,
     },
     /// The remote signer does not have the key share (404).
-    #[error("the remote signer {signer} does not have the key share of validator {key}: load it there")]
     UnknownKey {
         /// The signer's URL.
         signer: String,
@@ -50,10 +44,6 @@ pub enum SignerError {
         key: GroupKey,
     },
     /// The remote signer has the whole key of a validator.
-    #[error(
-        "the remote signer {signer} has the whole key of validator {key}, not only a share: remove it there; it must never \
-         sign while the cluster runs"
-    )]
     WholeKey {
         /// The signer's URL.
         signer: String,
@@ -61,10 +51,6 @@ pub enum SignerError {
         key: GroupKey,
     },
     /// The remote signer's own slashing protection refuses (412).
-    #[error(
-        "the slashing protection of the remote signer {signer} refuses to sign for validator {key} ({message}): make sure that \
-         nothing else signs with this key share"
-    )]
     SlashingProtection {
         /// The signer's URL.
         signer: String,
@@ -74,7 +60,6 @@ pub enum SignerError {
         message: String,
     },
     /// The remote signer answers with another error.
-    #[error("the remote signer {signer} answers with status {status} ({message}): {}", status_remedy(*.status, .message))]
     Failed {
         /// The signer's URL.
         signer: String,
@@ -86,11 +71,6 @@ pub enum SignerError {
         retry_after: Option<std::time::Duration>,
     },
     /// The remote signer refuses the kinds of messages that are new in the Gloas fork.
-    #[error(
-        "the remote signer {signer} refuses a message of Gloas with status {status} ({message}). From that fork on it would sign \
-         no payloads, votes on payloads or proposer preferences: update it to a release that knows Gloas on this network \
-         (Web3Signer: one whose release notes name this network's fork)"
-    )]
     LacksGloas {
         /// The signer's URL.
         signer: String,
@@ -100,9 +80,6 @@ pub enum SignerError {
         message: String,
     },
     /// The remote signer's answer is not a signature.
-    #[error(
-        "the answer of the remote signer {signer} is no signature ({why}): check that a signer is at this address"
-    )]
     NoSignature {
         /// The signer's URL.
         signer: String,
@@ -110,10 +87,6 @@ pub enum SignerError {
         why: String,
     },
     /// The remote signer's signature does not verify under this node's key share.
-    #[error(
-        "the signature of the remote signer {signer} is not by this node's key share of validator {key}: check the signer's \
-         keystores and its network"
-    )]
     WrongSignature {
         /// The signer's URL.
         signer: String,
@@ -121,21 +94,87 @@ pub enum SignerError {
         key: GroupKey,
     },
     /// This release of Phalanx cannot ask a remote signer to sign this kind of message. The operator has to update Phalanx, not the signer.
-    #[error("this release cannot ask the remote signer {signer} to sign this: install a newer one")]
     NoRequest {
         /// The signer's URL.
         signer: String,
     },
     /// The remote signer's list of keys cannot be parsed.
-    #[error(
-        "the answer of the remote signer {signer} is no list of keys ({why}): check that a signer is at this address"
-    )]
     NoKeyList {
         /// The signer's URL.
         signer: String,
         /// What is wrong with the answer.
         why: String,
     },
+}
+
+impl Explain for SignerError {
+    fn explain(&self) -> Explanation {
+        match self {
+            SignerError::NoShare { key } => {
+                Explanation::new(format!("there is no key share of validator {key} here"))
+                    .help("add its keystore")
+            }
+            SignerError::NotPermitted { key } => Explanation::new(format!(
+                "the slashing ledger has not permitted this signature of validator {key}"
+            ))
+            .help("check the ledger with `phalanx status`"),
+            SignerError::Unreachable { signer, why } => {
+                Explanation::new(format!("the remote signer {signer} cannot be reached ({why})"))
+                    .help("check that it runs, and its address")
+            }
+            SignerError::Certificate { signer, why } => Explanation::new(format!(
+                "no connection to the remote signer {signer}, because a certificate is not \
+                 accepted: {why}"
+            )),
+            SignerError::TimedOut { signer } => {
+                Explanation::new(format!("the remote signer {signer} did not answer in time"))
+                    .help("check its load, and the way to it")
+            }
+            SignerError::UnknownKey { signer, key } => Explanation::new(format!(
+                "the remote signer {signer} does not have the key share of validator {key}"
+            ))
+            .help("load it there"),
+            SignerError::WholeKey { signer, key } => Explanation::new(format!(
+                "the remote signer {signer} has the whole key of validator {key}, not only a share"
+            ))
+            .help("remove it there; it must never sign while the cluster runs"),
+            SignerError::SlashingProtection { signer, key, message } => Explanation::new(format!(
+                "the slashing protection of the remote signer {signer} refuses to sign for \
+                 validator {key} ({message})"
+            ))
+            .help("make sure that nothing else signs with this key share"),
+            SignerError::Failed { signer, status, message, .. } => Explanation::new(format!(
+                "the remote signer {signer} answers with status {status} ({message})"
+            ))
+            .help(status_remedy(*status, message)),
+            SignerError::LacksGloas { signer, status, message } => Explanation::new(format!(
+                "the remote signer {signer} refuses a message of Gloas with status {status} \
+                 ({message}). From that fork on it would sign no payloads, votes on payloads or \
+                 proposer preferences"
+            ))
+            .help(
+                "update it to a release that knows Gloas on this network (Web3Signer: one whose \
+                 release notes name this network's fork)",
+            ),
+            SignerError::NoSignature { signer, why } => {
+                Explanation::new(format!("the answer of the remote signer {signer} is no signature ({why})"))
+                    .help("check that a signer is at this address")
+            }
+            SignerError::WrongSignature { signer, key } => Explanation::new(format!(
+                "the signature of the remote signer {signer} is not by this node's key share of \
+                 validator {key}"
+            ))
+            .help("check the signer's keystores and its network"),
+            SignerError::NoRequest { signer } => {
+                Explanation::new(format!("this release cannot ask the remote signer {signer} to sign this"))
+                    .help("install a newer one")
+            }
+            SignerError::NoKeyList { signer, why } => Explanation::new(format!(
+                "the answer of the remote signer {signer} is no list of keys ({why})"
+            ))
+            .help("check that a signer is at this address"),
+        }
+    }
 }
 
 /// Returns advice for the operator about a remote signer's HTTP status.

@@ -136,7 +136,7 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
     }
     if !silent.is_empty() {
         lines.push(format!(
-            "No report of beacon nodes has come from {}. A node that is connected and sends none needs an upgrade.",
+            "No report of beacon nodes has come from {} yet. After a start, that takes a moment. Only a very old release sends none.",
             names(&silent)
         ));
     }

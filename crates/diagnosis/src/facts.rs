@@ -60,6 +60,8 @@ pub struct Facts {
     pub free_bytes: Option<u64>,
     /// Why a backup is due.
     pub backup_need: Option<BackupNeed>,
+    /// Why lines of the operator's settings are unknown or invalid.
+    pub ignored_settings: Vec<String>,
     /// The suggested changes, the oldest first.
     pub changes: Vec<Change>,
 

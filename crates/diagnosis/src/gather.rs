@@ -83,6 +83,7 @@ impl Facts {
             risks: observed.risks.iter().filter(|(_, end)| now < **end).map(|(risk, _)| *risk).collect(),
             free_bytes: observed.free_bytes,
             backup_need: observed.backup_need,
+            ignored_settings: observed.ignored_settings.clone(),
             changes,
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
             lapses: observed.lapses.clone(),

@@ -273,6 +273,13 @@ impl History {
                     steps.complete.get_or_insert(at);
                 });
             }
+            // The cluster may well have done it without this node. Only a block is looked for on the chain.
+            Notice::Over(report)
+                if report.missed == Some(Reason::StartedLate) && report.duty.kind != DutyKind::Proposer =>
+            {
+                self.duties.remove(&report.duty);
+                self.count_change();
+            }
             Notice::Over(report) => {
                 if let Some(reason) = report.missed {
                     self.step(report.duty, now, spec, |steps, _| {
@@ -365,8 +372,7 @@ impl History {
         }
         let at_ms = now.0.saturating_sub(spec.slot_start_ns(duty.slot)) / 1_000_000;
         if !self.duties.contains_key(&duty) {
-            let epoch = spec.epoch_of(spec.slot_at_ns(now.0));
-            let oldest = spec.first_slot(Epoch(epoch.0.saturating_sub(EPOCHS - 1)));
+            let oldest = oldest_shown(spec.slot_at_ns(now.0), spec);
             if duty.slot < oldest {
                 return;
             }
@@ -404,6 +410,11 @@ impl History {
         }
         self.count_change();
     }
+}
+
+/// The first slot of the epochs whose duties are all kept.
+pub(crate) fn oldest_shown(now: Slot, spec: &Spec) -> Slot {
+    spec.first_slot(Epoch(spec.epoch_of(now).0.saturating_sub(EPOCHS - 1)))
 }
 
 #[cfg(test)]

@@ -42,6 +42,7 @@ pub mod shares;
 mod snapshot;
 pub mod status;
 mod step;
+pub mod tolerance;
 pub mod validator_status;
 mod verdict;
 pub mod words;

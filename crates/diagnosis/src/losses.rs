@@ -154,7 +154,7 @@ pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
     match miss {
         Miss::Reason(code) => match Reason::with_code(code) {
             Some(reason) => of_reason(reason, kind),
-            None => Advice::new("another release has recorded the cause", Step::ReadReport),
+            None => Advice::new("its cause is in the report", Step::ReadReport),
         },
         Miss::Stalled(stall) => of_stall(*stall),
         Miss::LeftOut => {

@@ -162,6 +162,8 @@ pub struct Observations {
     pub has_backup: bool,
     /// Why the operator should make a backup now.
     pub backup_need: Option<BackupNeed>,
+    /// Why lines of the operator's settings are unknown or invalid.
+    pub ignored_settings: Vec<String>,
     /// What becomes of this node's former key shares. The text is only shown.
     pub former_shares: Option<String>,
     /// Who keeps the parcel of this node, or how far a restored one is with it. The text is only shown.

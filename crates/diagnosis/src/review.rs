@@ -31,6 +31,7 @@ struct Review<'a> {
 pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: Time, spec: &Spec) {
     let facts = Facts::gather(identity, me, observed, now, spec);
     let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::judge(&facts), now, spec };
+    review.note_outage();
     review.judge_parties();
     review.judge_cluster();
     review.follow_accounts();
@@ -41,6 +42,17 @@ pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: 
 impl Review<'_> {
     fn is_able(&self, position: usize) -> bool {
         self.nodes.all.get(position).is_some_and(|node| node.state == NodeState::Able)
+    }
+
+    /// The connections alone miss both ends of an outage.
+    fn note_outage(&mut self) {
+        let Nodes { able, starting, has_quorum, .. } = self.nodes;
+        let needed = self.facts.needed;
+        let is_connected = self.observed.connected.len() + 1 >= needed;
+        let waits_for_starting_nodes = able < needed && able + starting >= needed;
+        if is_connected && (!has_quorum || waits_for_starting_nodes) {
+            self.observed.outages.include(self.spec.slot_at_ns(self.now.0));
+        }
     }
 
     /// Each duty is judged once, because the nodes' states are known only for the present.

@@ -49,7 +49,12 @@ impl NodeStatus {
             beacon_nodes.note_failed_nodes();
         }
         let mut duties = Vec::new();
+        // Older attestations are kept only to be counted. Among them, the time line would lack the other duties of their time.
+        let oldest = crate::history::oldest_shown(slot, spec);
         for (duty, steps) in observed.history.duties.iter().rev() {
+            if duty.kind == DutyKind::Attester && duty.slot < oldest {
+                continue;
+            }
             let mut status = duty_status(*duty, steps, slot, &observed.history, identity, &operators);
             if status.outcome == Outcome::Missed && observed.outages.covers(duty.slot, spec) {
                 status.cause = Some(TOO_FEW_NODES.to_owned());

@@ -146,6 +146,10 @@ pub struct Change {
     pub kind: ChangeKind,
     /// What it changes, in a few words.
     pub title: String,
+    /// Its whole hash. An answer that is given without a question on the screen names the suggestion by it.
+    pub hash: String,
+    /// All that it changes. It is empty once the suggestion is closed.
+    pub details: Vec<String>,
     /// The operator that suggested it.
     pub author: String,
     /// Where it stands, in words that can follow the title.

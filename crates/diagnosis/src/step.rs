@@ -146,7 +146,9 @@ impl fmt::Display for Step {
                 "Make sure that no other program or setting gives it a fee recipient for these validators."
             }
             Step::StartSigner => "check that it runs and has all key shares of this node",
-            Step::ReadSignerLog => "Find the error in its log or in this node's, and update it if it is old.",
+            Step::ReadSignerLog => {
+                "Find the error in its log or in this node's. If there is none, check whether the machine or its network has stalled."
+            }
             Step::CheckOwnNetwork => "Check this node's network first, and then call the other operators.",
             Step::CallOperators => {
                 "Call the operators of the failed nodes now. Never start a second copy of a node."

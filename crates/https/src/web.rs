@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use reqwest::{Client, ClientBuilder, RequestBuilder};
+use reqwest::{Client, ClientBuilder, RequestBuilder, StatusCode};
 use rustls::ClientConfig;
 use url::Url;
 
@@ -31,7 +31,7 @@ pub async fn get(url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
 ///
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
-pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Result<Vec<u8>, String> {
+pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Result<Vec<u8>, Failure> {
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() {
             Ipv4Addr::LOCALHOST.into()
@@ -40,7 +40,7 @@ pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Re
         });
     }
     let url = Url::parse(&format!("http://{address}{path}")).map_err(|error| error.to_string())?;
-    ask(client(&url, crate::client)?.get(url), max_bytes, innermost).await
+    exchange(client(&url, crate::client)?.get(url), max_bytes, innermost).await
 }
 
 /// Like `get`, with a bearer token if there is one, and never through a proxy.
@@ -98,30 +98,56 @@ pub fn shown(url: &Url) -> String {
     format!("{}://{host}{port}{rest}", url.scheme())
 }
 
+/// Why a request has brought no page. The text never contains the address.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// The server has answered with this status.
+    #[error("{}", describe_status(*.0))]
+    Status(StatusCode),
+    /// No usable answer has come, for this reason.
+    #[error("{0}")]
+    NoAnswer(String),
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Failure {
+        Failure::NoAnswer(why)
+    }
+}
+
+fn describe_status(status: StatusCode) -> String {
+    if status.is_redirection() {
+        return format!("it redirects to another address ({status}). Name that address instead");
+    }
+
+    let remedy = match status.as_u16() {
+        401 | 403 => "check the credentials",
+        404 => "check the path of the address",
+        429 => "it receives too many requests: wait a while",
+        500.. => "see its log",
+        _ => "check the address",
+    };
+    format!("it answers {status}; {remedy}")
+}
+
 fn client(url: &Url, builder: fn(Option<ClientConfig>) -> ClientBuilder) -> Result<Client, String> {
     let tls = if url.scheme() == "https" { Some(crate::client_tls()?) } else { None };
     builder(tls).timeout(TIMEOUT).build().map_err(|error| innermost(&error))
 }
 
 async fn ask(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Result<Vec<u8>, String> {
+    exchange(request, max_bytes, cause).await.map_err(|failure| failure.to_string())
+}
+
+async fn exchange(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Result<Vec<u8>, Failure> {
     let answer = request.send().await.map_err(|error| problem(&error, cause))?;
     let status = answer.status();
-    if status.is_redirection() {
-        return Err(format!("it redirects to another address ({status}). Name that address instead"));
-    }
     if !status.is_success() {
-        let remedy = match status.as_u16() {
-            401 | 403 => "check the credentials",
-            404 => "check the path of the address",
-            429 => "it receives too many requests: wait a while",
-            500.. => "see its log",
-            _ => "check the address",
-        };
-        return Err(format!("it answers {status}; {remedy}"));
+        return Err(Failure::Status(status));
     }
     crate::read_body(answer, max_bytes).await.map_err(|error| match error {
-        BodyError::TooLarge => format!("its answer is longer than {max_bytes} bytes"),
-        BodyError::Broken(error) => problem(&error, cause),
+        BodyError::TooLarge => format!("its answer is longer than {max_bytes} bytes").into(),
+        BodyError::Broken(error) => problem(&error, cause).into(),
     })
 }
 

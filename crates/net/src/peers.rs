@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use cluster::{Enr, Operator, OperatorName};
 use qbft::PeerIndex;
+use remedy::{About, Explain, Explanation};
 
 /// A flag about peers has an invalid value.
 #[derive(Debug, thiserror::Error)]
@@ -17,7 +18,7 @@ pub struct SettingError {
 
 /// An address cannot be bound.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address} for {what}: {cause}. {} with {flag}", listen_remedy(cause))]
+#[error("{}", self.explain())]
 pub struct ListenError {
     /// The service.
     pub what: &'static str,
@@ -29,16 +30,19 @@ pub struct ListenError {
     pub cause: io::Error,
 }
 
-/// What to do about an address that cannot be bound. The message continues with the flag.
-fn listen_remedy(cause: &io::Error) -> &'static str {
-    match cause.kind() {
-        io::ErrorKind::AddrNotAvailable => {
-            "This machine does not have that address: name one that it has, or 0.0.0.0 for all,"
+impl Explain for ListenError {
+    fn explain(&self) -> Explanation {
+        let ListenError { what, flag, address, cause } = self;
+        let error = Explanation::new(format!("cannot listen on {address} for {what}: {cause}"));
+        match cause.kind() {
+            io::ErrorKind::AddrNotAvailable => error.help(format!(
+                "This machine does not have that address: name one that it has, or 0.0.0.0 for all, with {flag}"
+            )),
+            io::ErrorKind::PermissionDenied => {
+                error.help(format!("Only privileged programs may use ports below 1024: choose a higher one with {flag}"))
+            }
+            _ => error.help(format!("Stop the program that uses it, or choose another address with {flag}")).about(About::TakenPort),
         }
-        io::ErrorKind::PermissionDenied => {
-            "Only privileged programs may use ports below 1024: choose a higher one"
-        }
-        _ => "Stop the program that uses it, or choose another address",
     }
 }
 

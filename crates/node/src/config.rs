@@ -116,6 +116,8 @@ pub struct Config {
     pub git_hash: String,
     /// Counts of logged warnings and errors, for the metrics.
     pub log_counters: Counters,
+    /// Why lines of the operator's settings are unknown or invalid. The status shows that.
+    pub ignored_settings: Vec<String>,
 }
 
 /// How much a node asks its beacon nodes of what no duty needs: earnings, the chain's queues, and what blocks include.

@@ -2,26 +2,22 @@
 
 use std::path::PathBuf;
 
+use remedy::{Explain, Explanation};
+
 /// Why a node or a relay cannot start, or has stopped.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", as_text(&self.explain().to_string()))]
 pub enum Error {
     /// The TLS files of the validator API cannot be used.
-    #[error("{0}")]
     Tls(#[from] beacon::server::TlsError),
     /// A flag has an invalid value.
-    #[error("{flag}: {why}")]
     Setting {
         /// The flag.
         flag: &'static str,
         /// What is wrong.
-        why: String,
+        why: Explanation,
     },
     /// No beacon node follows the chain whose constants are stored.
-    #[error(
-        "{cause}. If the beacon nodes are right, because a test network began anew or a false fork was stored, delete {}: \
-         the next start takes the chain's constants from the built-in table, or else from --beacon-node-endpoints. \
-         Never do that to accept another length of slots on the same chain", path.display()
-    )]
     OtherChain {
         /// How each beacon node differs.
         cause: beacon::Error,
@@ -29,60 +25,36 @@ pub enum Error {
         path: PathBuf,
     },
     /// A request to the beacon nodes failed.
-    #[error("{0}")]
     Beacon(#[from] beacon::Error),
     /// The node would have no signatures of its key shares.
-    #[error(
-        "with --no-validator-api nothing would sign: add --validator-keys-dir or --web3signer-url, or leave the flag out"
-    )]
     NothingSigns,
     /// A part of the node has ended although the node was to go on.
-    #[error(
-        "{part} has ended, so the node has stopped. This is a bug: please report it, and restart the node"
-    )]
     PartEnded {
         /// The part, in words.
         part: &'static str,
     },
     /// The node has shut down in order and must be restarted.
-    #[error("{reason}: the node must restart")]
     RestartNeeded {
         /// What has changed.
         reason: crate::restart::RestartReason,
     },
     /// The operator has left the cluster of the node's lock.
-    #[error("{}", store::HAS_LEFT)]
     Left,
     /// The network between the nodes cannot start.
-    #[error("the network between nodes cannot start: {0}")]
     Network(#[from] net::Error),
     /// An address cannot be bound.
-    #[error(transparent)]
     Listen(#[from] net::peers::ListenError),
     /// A flag about peers has an invalid value.
-    #[error(transparent)]
     Peers(#[from] net::peers::SettingError),
     /// A keystore or a remote signer cannot be used.
-    #[error(transparent)]
     Signer(#[from] custody::Error),
     /// A file of the data directory cannot be used.
-    #[error(transparent)]
     Store(#[from] store::Error),
     /// An error of the keeper in the node, or the reverse.
-    #[error(transparent)]
-    Reported(#[from] Failure),
+    Reported(Failure),
     /// The keeper cannot start the confined process of the node.
-    #[error(
-        "cannot start the node's confined process: {0}. With --confine=false the node runs in one process"
-    )]
     Confinement(std::io::Error),
     /// The system lacks the means to confine a node that must not run open.
-    #[error(
-        "{}, and cannot be confined now, because {why}. Mend that. The network code runs beside the key shares only if you set \
-         --confine=false{}, or during a ceremony that you have approved",
-        if *is_required { "this node has --require-confinement" } else { "this node has run confined" },
-        if *is_required { " in its place" } else { "" }
-    )]
     MustBeConfined {
         /// What the system lacks.
         why: String,
@@ -90,30 +62,94 @@ pub enum Error {
         is_required: bool,
     },
     /// That process has ended without a word.
-    #[error("the node's confined process has ended ({0}). Restart the node")]
     ProcessEnded(String),
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::Tls(error) => error.explain(),
+            Error::Setting { flag, why } => why.within(flag),
+            Error::OtherChain { cause, path } => Explanation::new(cause.to_string())
+                .help(format!(
+                    "If the beacon nodes are right, because a test network began anew or a false fork \
+                     was stored, delete {}: the next start takes the chain's constants from the \
+                     built-in table, or else from --beacon-node-endpoints. Never do that to accept \
+                     another length of slots on the same chain",
+                    path.display()
+                ))
+                .about_file(path),
+            Error::Beacon(error) => error.explain(),
+            Error::NothingSigns => Explanation::new("with --no-validator-api nothing would sign")
+                .help("add --validator-keys-dir or --web3signer-url, or leave the flag out"),
+            Error::PartEnded { part } => Explanation::new(format!(
+                "{part} has ended, so the node has stopped. This is a bug: please report it, and \
+                 restart the node"
+            )),
+            Error::RestartNeeded { reason } => Explanation::new(format!("{reason}: the node must restart")),
+            Error::Left => store::has_left(),
+            Error::Network(why) => Explanation::new(format!("the network between nodes cannot start: {why}")),
+            Error::Listen(error) => error.explain(),
+            Error::Peers(error) => Explanation::new(error.to_string()),
+            Error::Signer(error) => error.explain(),
+            Error::Store(error) => error.explain(),
+            Error::Reported(error) => error.explanation.clone(),
+            Error::Confinement(why) => {
+                Explanation::new(format!("cannot start the node's confined process: {why}"))
+                    .help("With --confine=false the node runs in one process")
+            }
+            Error::MustBeConfined { why, is_required } => Explanation::new(format!(
+                "{}, and cannot be confined now, because {why}",
+                if *is_required {
+                    "this node has --require-confinement"
+                } else {
+                    "this node has run confined"
+                }
+            ))
+            .help(format!(
+                "Mend that. The network code runs beside the key shares only if you set \
+                 --confine=false{}, or during a ceremony that you have approved",
+                if *is_required { " in its place" } else { "" }
+            )),
+            Error::ProcessEnded(why) => {
+                Explanation::new(format!("the node's confined process has ended ({why})"))
+                    .help("Restart the node")
+            }
+        }
+    }
+}
+
+/// A failure is the error itself, and not its source.
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Error {
+        Error::Reported(failure)
+    }
 }
 
 /// An error as it crosses between a node and its keeper.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, thiserror::Error)]
-#[error("{}", as_text(.text))]
+#[error("{}", as_text(&explanation.to_string()))]
 pub struct Failure {
-    text: String,
+    explanation: Explanation,
     is_final: bool,
 }
 
 impl Failure {
     pub(crate) fn new(text: impl std::fmt::Display) -> Failure {
-        Failure { text: text.to_string(), is_final: false }
+        Failure { explanation: Explanation::new(text.to_string()), is_final: false }
     }
 
     pub(crate) fn of(error: &Error) -> Failure {
-        let causes = std::iter::successors(std::error::Error::source(error), |cause| cause.source())
-            .map(ToString::to_string);
-        let add = |text: String, cause: String| {
-            if text.contains(&cause) { text } else { format!("{text}: {cause}") }
-        };
-        Failure { text: causes.fold(error.to_string(), add), is_final: error.is_final() }
+        let mut explanation = error.explain();
+        // The first source is the error that the explanation has taken in.
+        for source in std::iter::successors(std::error::Error::source(error), |cause| cause.source()).skip(1)
+        {
+            let words = source.to_string();
+            if !explanation.to_string().contains(&words) {
+                explanation.add_source(words.into());
+            }
+        }
+        Failure { explanation, is_final: error.is_final() }
     }
 }
 

@@ -45,7 +45,7 @@ fn bytes(text: &str) -> Result<Graffiti, Error> {
     let mut bytes = [0; 32];
     let Some(place) = bytes.get_mut(..text.len()) else {
         let why = format!("\"{}\" has {} bytes, but graffiti has at most 32", shown(text), text.len());
-        return Err(Error::Setting { flag: "--graffiti", why });
+        return Err(Error::Setting { flag: "--graffiti", why: why.into() });
     };
     place.copy_from_slice(text.as_bytes());
     Ok(Graffiti(bytes))

@@ -20,6 +20,7 @@ use eth::{Graffiti, KnownChain};
 use net::peers;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
+use remedy::Explanation;
 use store::chain_file::ChainFile;
 use store::cluster_files::Membership;
 use telemetry::alerts::Alerts;
@@ -170,7 +171,8 @@ pub fn check_settings(config: &Config) -> Result<(), Error> {
         let (other, taken) = listeners[earlier];
         let (flag, wanted) = listeners[later];
         if let Some(address) = wanted.iter().find(|one| taken.iter().any(|other| overlap(one, other))) {
-            let why = format!("{other} has the port {} too. Give each its own", address.port());
+            let why = Explanation::new(format!("{other} has the port {} too", address.port()))
+                .help("Give each its own");
             return Err(Error::Setting { flag, why });
         }
     }

@@ -38,6 +38,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use net::PeerAddress;
+use remedy::Explanation;
 use url::Url;
 
 pub(crate) use backup::{Backup, Restore};
@@ -178,7 +179,7 @@ pub(crate) enum Command {
     ///
     /// It reads the history that this node keeps for a year, whether or not the node runs. Days are those of UTC.
     Report(Report),
-    /// Exit validators, when enough operators sign
+    /// Exit validators by hand. The usual way is `phalanx suggest exit`
     #[command(subcommand, arg_required_else_help = true)]
     Exit(Exit),
     /// See which deposits are missing, or sign further ones
@@ -512,8 +513,10 @@ impl Testnet {
     pub(crate) fn require_genesis(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.testnet_fork_version.is_none() || self.testnet_genesis_timestamp.is_some(),
-            "--testnet-fork-version: add --testnet-genesis-timestamp, which the builder registrations of new \
-             validators need"
+            Explanation::new("--testnet-fork-version").help(
+                "add --testnet-genesis-timestamp, which the builder registrations of new validators \
+                 need"
+            )
         );
         Ok(())
     }

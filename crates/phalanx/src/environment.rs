@@ -4,7 +4,7 @@ use anyhow::Context;
 use tokio::runtime::Runtime;
 
 use crate::arguments::{Log, LogColor, LogFormat};
-use crate::settings::wrong_usage;
+use crate::errors::wrong_usage;
 
 /// A runtime with one thread for each processor.
 pub(crate) fn runtime() -> anyhow::Result<Runtime> {
@@ -13,7 +13,7 @@ pub(crate) fn runtime() -> anyhow::Result<Runtime> {
 
 /// Starts the log with these flags.
 pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counters> {
-    telemetry::logging::check_level(&log.log_level).map_err(|why| wrong_usage(&why))?;
+    telemetry::logging::check_level(&log.log_level).map_err(wrong_usage)?;
     let options = telemetry::logging::Options {
         format: match log.log_format {
             LogFormat::Console => telemetry::logging::Format::Console,
@@ -27,7 +27,7 @@ pub(crate) fn start_log(log: &Log) -> anyhow::Result<telemetry::logging::Counter
             LogColor::Disable => telemetry::logging::Color::Disable,
         },
     };
-    telemetry::logging::start(&options, log.log_output_path.as_deref()).map_err(anyhow::Error::msg)
+    Ok(telemetry::logging::start(&options, log.log_output_path.as_deref())?)
 }
 
 /// Logs only errors between the lines of progress, unless a level is given.

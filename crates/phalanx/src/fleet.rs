@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use cluster::NodePublicKey;
+use remedy::Explanation;
 use store::{cluster_files, directory, names};
 
 /// The settings of all nodes. This file makes a directory a fleet.
@@ -82,8 +83,11 @@ impl Fleet {
         let settings = path.join(SETTINGS);
         ensure!(
             settings.try_exists().with_context(|| format!("cannot read {}", settings.display()))?,
-            "{} is no fleet, because it has no {SETTINGS}. Name the fleet with --fleet-dir, or write that file to begin one. It may be empty",
-            std::path::absolute(path)?.display()
+            Explanation::new(format!(
+                "{} is no fleet, because it has no {SETTINGS}",
+                std::path::absolute(path)?.display()
+            ))
+            .help("Name the fleet with --fleet-dir, or write that file to begin one. It may be empty")
         );
         Ok(Fleet(path.to_owned()))
     }
@@ -174,12 +178,15 @@ impl Fleet {
         Ok(moved_to)
     }
 
-    /// Whether [`Fleet::remove`] has moved a directory of this name away.
+    /// Whether [`Fleet::remove`] may have moved a directory of this name away. If its archive cannot be read, it may have moved any.
     pub(crate) fn has_removed(&self, name: &str) -> bool {
         let is_of_name = |entry: fs::DirEntry| {
             entry.file_name().to_string_lossy().rsplit_once('-').is_some_and(|(its, _time)| its == name)
         };
-        fs::read_dir(self.0.join(REMOVED)).into_iter().flatten().flatten().any(is_of_name)
+        match fs::read_dir(self.0.join(REMOVED)) {
+            Ok(entries) => entries.flatten().any(is_of_name),
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        }
     }
 
     /// Keeps other commands from changing the list of ports, until the file is closed.
@@ -204,7 +211,10 @@ pub(crate) fn require_name(name: &str) -> anyhow::Result<()> {
         name.starts_with(|first: char| first.is_ascii_alphanumeric())
             && name.chars().all(is_plain)
             && name.len() <= NAME_CHARACTERS,
-        "{name:?} cannot name a cluster of a fleet. Use up to {NAME_CHARACTERS} letters, digits, `-` and `_`, and begin with a letter or a digit"
+        Explanation::new(format!("{name:?} cannot name a cluster of a fleet")).help(format!(
+            "Use up to {NAME_CHARACTERS} letters, digits, `-` and `_`, and begin with a letter or a \
+             digit"
+        ))
     );
     Ok(())
 }

@@ -36,8 +36,8 @@
 mod arguments;
 mod command;
 mod environment;
+mod errors;
 mod fleet;
-mod help_lines;
 mod ownership;
 mod passphrase;
 mod settings;
@@ -48,6 +48,8 @@ use std::process::ExitCode;
 
 use arguments::{Cluster, Command, Config, Create, Deposit, Exit, FeeRecipient, Slashing};
 use clap::error::ErrorKind;
+use errors::WrongUsage;
+use remedy::Explanation;
 use settings::Settings;
 use telemetry::logging::{self, Format};
 
@@ -63,7 +65,7 @@ fn main() -> ExitCode {
         logging::flush();
         return ended.map_or_else(
             |error| {
-                logging::last_words(&format!("error: {}", terminal::in_full(&error)));
+                end_in_words(&errors::explain(&error));
                 ExitCode::FAILURE
             },
             |()| ExitCode::SUCCESS,
@@ -90,20 +92,47 @@ fn main() -> ExitCode {
     };
     // They may explain the error.
     settings.print_warnings();
-    let text = match error.downcast_ref::<clap::Error>() {
-        None => format!("error: {}", terminal::in_full(&error)),
+    match error.downcast_ref::<clap::Error>() {
         Some(help) if !help.use_stderr() => help.exit(),
-        Some(usage) if settings.command == "config check" && usage.kind() != ErrorKind::UnknownArgument => {
-            format!("error: {}: {}", command::config::WOULD_NOT_START, settings::in_short(usage))
-        }
-        Some(usage) => usage.to_string().trim_end().to_owned(),
-    };
-    // The packaged service does not restart the program after code 2.
-    let is_final = error.is::<clap::Error>()
+        Some(usage) => end_with_usage(usage, &settings),
+        None => end_with(&error, &settings),
+    }
+}
+
+/// The packaged service does not restart the program after this code.
+const ONLY_OPERATOR_CAN_MEND: u8 = 2;
+
+fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
+    let mut explanation = errors::explain(error);
+    if error.is::<WrongUsage>() && settings.command == "config check" {
+        explanation = explanation.within(command::config::WOULD_NOT_START);
+    }
+    let is_final = error.is::<WrongUsage>()
         || error.downcast_ref().is_some_and(node::Error::is_final)
-        || settings.is_about_mistyped_path(&text);
-    logging::last_words(&help_lines::split_remedies(&settings.with_remedy(text)));
-    ExitCode::from(if is_final { 2 } else { 1 })
+        || explanation.file().is_some_and(|file| settings.is_mistyped_path(file));
+
+    end_in_words(&settings.with_remedy(explanation));
+    if is_final { ExitCode::from(ONLY_OPERATOR_CAN_MEND) } else { ExitCode::FAILURE }
+}
+
+/// clap lays out its own errors, with the usage.
+fn end_with_usage(usage: &clap::Error, settings: &Settings) -> ExitCode {
+    let mut error = Explanation::new(settings::in_short(usage));
+    error.remedies.extend(settings.remedy_for_missing_beacon_node(usage));
+
+    if let Some(no_node) = settings.missing_node_to_set_up(usage) {
+        end_in_words(&no_node);
+    } else if settings.command == "config check" && usage.kind() != ErrorKind::UnknownArgument {
+        end_in_words(&error.within(command::config::WOULD_NOT_START));
+    } else {
+        let shown = errors::with_remedies(usage.to_string().trim_end().to_owned(), &error.remedies);
+        logging::last_words(&shown, &terminal::one_line(&error.to_string()));
+    }
+    ExitCode::from(ONLY_OPERATOR_CAN_MEND)
+}
+
+fn end_in_words(error: &Explanation) {
+    logging::last_words(&errors::lines(error), &terminal::one_line(&error.to_string()));
 }
 
 fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {

@@ -14,7 +14,10 @@ use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail, ensure};
 use custody::{KeystoreDirectory, Passphrase};
+use remedy::Explanation;
 use zeroize::Zeroizing;
+
+use crate::errors::Help;
 
 /// The name of the systemd credential.
 const CREDENTIAL: &str = "validator-keys-password";
@@ -78,7 +81,10 @@ pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Resu
     if let Some(source) = source(file)
         && asks
     {
-        bail!("--ask-passphrase: the passphrase is already in {}. Leave one of them out", source.display());
+        bail!(
+            Explanation::new(format!("--ask-passphrase: the passphrase is already in {}", source.display()))
+                .help("Leave one of them out")
+        );
     }
     let passphrase = if asks {
         Some(keep(choose("--validator-keys-password-file")?))
@@ -149,7 +155,10 @@ pub(crate) fn ask_until<T>(
 /// Refuses a new passphrase that is empty, and warns of one that is weak or may not be what was meant.
 pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
     let place = passphrase.file().map(|file| format!(" in {}", file.display())).unwrap_or_default();
-    ensure!(passphrase.length() > 0, "the passphrase{place} is empty: put one into the file");
+    ensure!(
+        passphrase.length() > 0,
+        Explanation::new(format!("the passphrase{place} is empty")).help("put one into the file")
+    );
     let text = passphrase.expose().trim_matches(char::is_control);
     if passphrase.length() < ADVISED_LENGTH {
         eprintln!(
@@ -226,9 +235,9 @@ impl Terminal {
     }
 
     fn require(flag: &str) -> anyhow::Result<Terminal> {
-        Terminal::open().with_context(|| {
-            format!("cannot ask for a passphrase without a terminal: name a file that holds it with {flag}")
-        })
+        Terminal::open()
+            .context("cannot ask for a passphrase without a terminal")
+            .help(format!("name a file that holds it with {flag}"))
     }
 
     /// Reads a line without showing it.
@@ -238,7 +247,8 @@ impl Terminal {
         let line = bytes[..length].strip_suffix(b"\n").context("stopped: no passphrase was given")?;
         let text = str::from_utf8(line)
             .ok()
-            .context("the terminal does not send UTF-8: put the passphrase into a file")?;
+            .context("the terminal does not send UTF-8")
+            .help("put the passphrase into a file")?;
         Ok(Passphrase::new(text.to_owned()))
     }
 

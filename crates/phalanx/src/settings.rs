@@ -12,6 +12,7 @@ mod beacon_nodes;
 mod directory;
 mod file;
 pub(crate) mod fleet;
+mod kept_flags;
 #[cfg(test)]
 mod kinds;
 mod last_start;
@@ -28,7 +29,6 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches};
 use store::names;
 
@@ -37,6 +37,7 @@ pub(crate) use self::last_start::first_beacon_node;
 use self::rules::Rule;
 use crate::arguments::values::unquoted;
 use crate::arguments::{Arguments, help, without_secrets};
+use crate::errors::{explain, wrong_usage};
 
 /// Marks a key that counts only if no other source has the setting, not even the last start. Packages bring their defaults in this way.
 const DEFAULT_PREFIX: &str = "default-";
@@ -67,6 +68,11 @@ impl Origin {
         }
     }
 
+    /// Whether it is a file that the operator writes.
+    fn is_operators_file(&self) -> bool {
+        matches!(self, Origin::File(_) | Origin::CharonFile(_) | Origin::NodeFile(_))
+    }
+
     fn is_charons(&self) -> bool {
         matches!(self, Origin::CharonFile(_))
             || matches!(self, Origin::Variable(name) if name.starts_with("CHARON_"))
@@ -88,7 +94,7 @@ impl fmt::Display for Origin {
 }
 
 /// A flag's name with its value. A list is comma separated. It has no `Debug`, because the value may be a secret.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) name: String,
     value: OsString,
@@ -138,7 +144,11 @@ pub(crate) struct Settings {
     has_keystores_of_up: bool,
     /// Whether the command starts or examines a node as `phalanx up` runs it.
     is_like_up: bool,
+    /// The settings of the last start that came from flags.
+    last_flags: Vec<String>,
     pub(crate) warnings: Vec<String>,
+    /// The warnings about lines of the operator's files that are unknown or invalid. A node starts without those lines.
+    pub(crate) mistakes: Vec<String>,
     /// Warnings about settings that only `phalanx up` takes. They are wrong for a node that it starts.
     unless_like_up: Vec<String>,
     /// The command's values with their types.
@@ -159,7 +169,9 @@ impl Settings {
             fleet_ports: Vec::new(),
             has_keystores_of_up: false,
             is_like_up: false,
+            last_flags: Vec::new(),
             warnings: Vec::new(),
+            mistakes: Vec::new(),
             unless_like_up: Vec::new(),
             matches: ArgMatches::default(),
         }
@@ -181,7 +193,7 @@ impl Settings {
         if self.flags.iter().any(|flag| flag.get_env().is_some() && !flag.is_global_set()) {
             self.read_other_sources().map_err(|error| {
                 if self.is_one_of(&["run", "up", "relay", "config check"]) && !error.is::<clap::Error>() {
-                    wrong_usage(&crate::terminal::in_full(&error))
+                    wrong_usage(explain(&error))
                 } else {
                     error
                 }
@@ -277,7 +289,10 @@ impl Settings {
             let flag = self.flags.iter().find(|flag| flag.get_env().is_some_and(|name| *name == *variable));
             match flag.and_then(Arg::get_long) {
                 Some(_) if !self.may_come_from(&setting) => self.report_unused(&setting)?,
-                Some(name) if self.is_settled(name) => {}
+                Some(name) if self.is_settled(name) => {
+                    setting.name = name.to_owned();
+                    self.report_overridden(&setting);
+                }
                 Some(name) => {
                     setting.name = name.to_owned();
                     self.take(setting)?;
@@ -381,9 +396,4 @@ pub(crate) fn in_short(error: &clap::Error) -> String {
     let text = error.to_string();
     let first = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
     first.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-/// An error that ends the program with code 2.
-pub(crate) fn wrong_usage(why: &str) -> anyhow::Error {
-    clap::Error::raw(ErrorKind::ValueValidation, format!("{why}\n")).into()
 }

@@ -34,7 +34,8 @@ impl StopSignals {
         self.next().await;
         shutdown.cancel();
         self.next().await;
-        telemetry::logging::last_words("error: stopped before everything was closed");
+        const STOPPED: &str = "stopped before everything was closed";
+        telemetry::logging::last_words(&format!("error: {STOPPED}"), STOPPED);
         std::process::exit(1);
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
+use remedy::Explanation;
 
 /// How long a command waits without a word.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -48,20 +49,6 @@ pub(crate) fn say_if_read(text: &str) -> anyhow::Result<bool> {
     }
 }
 
-/// An error with its causes on one line, without repetitions and control characters. If the system refused access to
-/// a file, the remedy is added.
-pub(crate) fn in_full(error: &anyhow::Error) -> String {
-    let text = error.chain().skip(1).map(ToString::to_string).fold(error.to_string(), |text, cause| {
-        if text.contains(&cause) { text } else { format!("{text}: {cause}") }
-    });
-    let refusal = error.chain().find_map(|cause| cause.downcast_ref::<io::Error>());
-    let text = match refusal.and_then(custody::remedy) {
-        Some(remedy) if !text.contains(remedy) => format!("{text}. {remedy}"),
-        _ => text,
-    };
-    one_line(&text)
-}
-
 /// The text with escaped control characters.
 pub(crate) fn one_line(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut line, character| {
@@ -87,7 +74,9 @@ impl fmt::Display for Declined {
 /// Asks for a confirmation: the operator has to type `word`.
 pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() {
-        bail!("cannot ask for a confirmation without a terminal: add --yes to confirm");
+        bail!(
+            Explanation::new("cannot ask for a confirmation without a terminal").help("add --yes to confirm")
+        );
     }
     let mut question = format!("{question} Type \"{word}\" to continue: ");
     drop_typed(io::stdin()).context("cannot use the terminal")?;
@@ -153,32 +142,4 @@ pub(crate) fn qr_code(line: &str) -> Option<String> {
     let code = QrCode::with_error_correction_level(line, EcLevel::L).ok()?;
     let picture = code.render::<Dense1x2>().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build();
     Some(format!("{picture}\n"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_cause_is_repeated() {
-        let disk = io::Error::other("the disk is full");
-        let error = anyhow::Error::new(disk).context("cannot write a: the disk is full").context("stopped");
-        assert_eq!(in_full(&error), "stopped: cannot write a: the disk is full");
-    }
-
-    #[test]
-    fn the_remedy_follows_from_the_systems_error() {
-        let said = |kind: io::ErrorKind| {
-            in_full(&anyhow::Error::new(io::Error::from(kind)).context("cannot read a"))
-        };
-        assert!(said(io::ErrorKind::PermissionDenied).contains("change the owner or the mode"));
-        assert!(said(io::ErrorKind::IsADirectory).contains("name the file in it"));
-        assert!(!said(io::ErrorKind::ConnectionRefused).contains(". "));
-    }
-
-    #[test]
-    fn a_file_name_cannot_add_lines() {
-        let error = anyhow::Error::msg("cannot read a\nerror: all is lost\u{1b}[2J");
-        assert_eq!(in_full(&error), "cannot read a\\nerror: all is lost\\u{1b}[2J");
-    }
 }

@@ -40,6 +40,7 @@ use local_jobs::LocalJobs;
 use net::ceremony::Host;
 use net::{PeerAddress, RelaySource, peers};
 use qbft::PeerIndex;
+use remedy::Explanation;
 use store::ledger_control::LedgerControl;
 use store::{cluster_files, directory, names};
 use tokio_util::sync::CancellationToken;
@@ -286,9 +287,12 @@ fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
     if can_call || !config.host.listen.is_empty() || !config.host.relays.sources.is_empty() {
         return Ok(());
     }
-    let why = "this node has no address to listen on and knows no address of another operator. Set this flag, and name the \
-               other operators' addresses with --p2p-peers or a relay with --p2p-relays"
-        .to_owned();
+    let why =
+        Explanation::new("this node has no address to listen on and knows no address of another operator")
+            .help(
+                "Set this flag, and name the other operators' addresses with --p2p-peers or a relay with \
+                 --p2p-relays",
+            );
     Err(Error::Setting { flag: "--p2p-tcp-address", why })
 }
 
@@ -296,11 +300,12 @@ fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
 fn require_free_output(options: &Options) -> Result<(), Error> {
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     if absolute(&options.journal_file).starts_with(absolute(&options.output_directory)) {
-        let why = format!(
-            "{} has to be empty for the result, so it cannot hold the journal {}. Name another directory",
+        let why = Explanation::new(format!(
+            "{} has to be empty for the result, so it cannot hold the journal {}",
             options.output_directory.display(),
             options.journal_file.display()
-        );
+        ))
+        .help("Name another directory");
         return Err(Error::Setting { flag: "--output-dir", why });
     }
     let written = cluster_files::load_lock(&options.output_directory.join(names::LOCK));

@@ -76,7 +76,7 @@ pub struct Config {
 pub async fn check(config: &Config) -> Vec<Finding> {
     match Membership::load(&config.files) {
         Ok(membership) if config.files.data.node_state().has_left(membership.lock.lock_hash) => {
-            vec![unusable_files(store::HAS_LEFT)]
+            vec![unusable_files(&store::has_left().to_string())]
         }
         Ok(membership) => probe_member(config, &membership).await.findings(),
         Err(error) => probe_without_cluster(config, Cluster::Unusable(error.to_string())).await.findings(),

@@ -3,22 +3,22 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use remedy::{Explain, Explanation};
+
 /// Why joining, a ceremony or a command failed.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum Error {
     /// A flag has an invalid value.
-    #[error("{flag}: {why}")]
     Setting {
         /// The flag.
         flag: &'static str,
         /// What is wrong.
-        why: String,
+        why: Explanation,
     },
     /// A request to the beacon nodes failed.
-    #[error("{0}")]
     Beacon(#[from] beacon::Error),
     /// A validator client does not accept keystores.
-    #[error("the keymanager at {address} cannot be used: {why}")]
     KeyManager {
         /// The address, without secrets.
         address: String,
@@ -26,28 +26,16 @@ pub enum Error {
         why: String,
     },
     /// This node cannot take part in a ceremony.
-    #[error("this node cannot take part in the ceremony: {why}")]
     Ceremony {
         /// The cause, and what to do.
-        why: String,
+        why: Explanation,
     },
     /// A ceremony failed before any operator could get keys.
-    #[error(
-        "the ceremony failed, and no operator got keys. {why}. Solve that, then all operators run the same command \
-         again"
-    )]
     CeremonyFailed {
         /// The peers at fault, and the cause.
         why: String,
     },
     /// A ceremony failed after other operators may have got their keys.
-    #[error(
-        "the ceremony failed after the keys were made, so other operators may have a cluster lock. {why}. If an \
-         operator has one, run the same command with --finished-lock-file and a copy of it. If no operator has one, \
-         all delete their journals (here {journal}) and start over. Before that, operators with old key shares of \
-         the cluster stop their nodes and run `phalanx slashing resume --no-new-shares`; otherwise these shares \
-         expire within the hour"
-    )]
     CeremonyUnsettled {
         /// The peers at fault, and the cause.
         why: String,
@@ -55,19 +43,13 @@ pub enum Error {
         journal: PathBuf,
     },
     /// The operators could not agree on a new cluster.
-    #[error("{why}")]
     Joining {
         /// The cause, with what to do.
-        why: String,
+        why: Explanation,
     },
     /// The operator stopped a ceremony.
-    #[error("stopped. The ceremony is not over: run the same command again to resume it")]
     CeremonyStopped,
     /// Other operators did not do their part of a ceremony in time.
-    #[error(
-        "waited {} in vain for {missing}. The ceremony is not over: agree on a time with them, and run the same command again",
-        cluster::words::duration(waited.as_secs())
-    )]
     CeremonyOverdue {
         /// The operators.
         missing: String,
@@ -75,18 +57,58 @@ pub enum Error {
         waited: Duration,
     },
     /// The network between the nodes cannot start.
-    #[error("the network between nodes cannot start: {0}")]
     Network(#[from] net::Error),
     /// An address cannot be bound.
-    #[error(transparent)]
     Listen(#[from] net::peers::ListenError),
     /// A flag about peers has an invalid value.
-    #[error(transparent)]
     Peers(#[from] net::peers::SettingError),
     /// The journal of the ceremony cannot be used.
-    #[error(transparent)]
     Journal(#[from] custody::Error),
     /// A file of the data directory cannot be used.
-    #[error(transparent)]
     Store(#[from] store::Error),
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::Setting { flag, why } => why.within(flag),
+            Error::Beacon(error) => error.explain(),
+            Error::KeyManager { address, why } => {
+                Explanation::new(format!("the keymanager at {address} cannot be used: {why}"))
+            }
+            Error::Ceremony { why } => why.within("this node cannot take part in the ceremony"),
+            Error::CeremonyFailed { why } => {
+                Explanation::new(format!("the ceremony failed, and no operator got keys. {why}"))
+                    .help("Solve that, then all operators run the same command again")
+            }
+            Error::CeremonyUnsettled { why, journal } => Explanation::new(format!(
+                "the ceremony failed after the keys were made, so other operators may have a \
+                 cluster lock. {why}"
+            ))
+            .help(
+                "If an operator has one, run the same command with --finished-lock-file and a copy \
+                 of it",
+            )
+            .help(format!(
+                "If no operator has one, all delete their journals (here {}) and start over. \
+                 Before that, operators with old key shares of the cluster stop their nodes and run \
+                 `phalanx slashing resume --no-new-shares`; otherwise these shares expire within \
+                 the hour",
+                journal.display()
+            )),
+            Error::Joining { why } => why.clone(),
+            Error::CeremonyStopped => Explanation::new("stopped. The ceremony is not over")
+                .help("run the same command again to resume it"),
+            Error::CeremonyOverdue { missing, waited } => Explanation::new(format!(
+                "waited {} in vain for {missing}. The ceremony is not over",
+                cluster::words::duration(waited.as_secs())
+            ))
+            .help("agree on a time with them, and run the same command again"),
+            Error::Network(why) => Explanation::new(format!("the network between nodes cannot start: {why}")),
+            Error::Listen(error) => error.explain(),
+            Error::Peers(error) => Explanation::new(error.to_string()),
+            Error::Journal(error) => error.explain(),
+            Error::Store(error) => error.explain(),
+        }
+    }
 }

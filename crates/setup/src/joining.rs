@@ -31,6 +31,7 @@ use std::time::Duration;
 use cluster::{Definition, Network, NodePublicKey, OperatorName};
 use net::{PeerAddress, RelaySource};
 use qbft::PeerIndex;
+use remedy::Explanation;
 use tokio::sync::oneshot;
 
 use crate::Error;
@@ -129,7 +130,7 @@ pub fn listed(operators: &[OperatorName]) -> String {
     }
 }
 
-fn failed(why: impl Into<String>) -> Error {
+fn failed(why: impl Into<Explanation>) -> Error {
     Error::Joining { why: why.into() }
 }
 

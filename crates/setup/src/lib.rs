@@ -26,5 +26,6 @@ pub mod gloas;
 pub mod joining;
 pub mod keymanager;
 pub mod monitoring;
+pub mod suggestion;
 
 pub use error::Error;

@@ -8,16 +8,15 @@ use std::net::SocketAddr;
 use cluster::GroupKey;
 use diagnosis::exits::OpenExit;
 use diagnosis::status::STARTING_PATH;
-use https::web;
+use https::web::{self, Failure};
+use remedy::{About, Explain, Explanation};
 use reqwest::StatusCode;
 
 /// Why a running node cannot be observed.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum Error {
     /// The status of a running node cannot be fetched.
-    #[error(
-        "cannot get the node's status from {address}: {why}. Check that the node runs, and name its address with --monitoring-address"
-    )]
     NoStatus {
         /// Its monitoring address.
         address: SocketAddr,
@@ -25,13 +24,26 @@ pub enum Error {
         why: String,
     },
     /// The node runs, but has no status yet.
-    #[error(
-        "the node at {address} runs, but still waits for a beacon node: see its log, and check --beacon-node-endpoints"
-    )]
     Waiting {
         /// Its monitoring address.
         address: SocketAddr,
     },
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::NoStatus { address, why } => {
+                Explanation::new(format!("cannot get the node's status from {address}: {why}"))
+                    .help("Check that the node runs, and name its address with --monitoring-address")
+                    .about(About::MissingStatus)
+            }
+            Error::Waiting { address } => {
+                Explanation::new(format!("the node at {address} runs, but still waits for a beacon node"))
+                    .help("see its log, and check --beacon-node-endpoints")
+            }
+        }
+    }
 }
 
 /// The longest answer; it has room for 100,000 validators.
@@ -44,19 +56,15 @@ const STATUS_MAX: usize = 64 << 20;
 pub async fn fetch_status<T: serde::de::DeserializeOwned>(address: SocketAddr) -> Result<T, Error> {
     let failed = |why| Error::NoStatus { address, why };
     let fetch = |path| web::get_at(address, path, STATUS_MAX);
-    let answers = |why: &str, status: StatusCode| why.contains(&status.to_string());
     let json = match fetch("/status.json").await {
         Ok(json) => json,
         // Until a beacon node answers, a node serves only its metrics and its readiness.
-        Err(why)
-            if answers(&why, StatusCode::NOT_FOUND)
-                && fetch("/readyz")
-                    .await
-                    .is_err_and(|why| answers(&why, StatusCode::SERVICE_UNAVAILABLE)) =>
+        Err(Failure::Status(StatusCode::NOT_FOUND))
+            if matches!(fetch("/readyz").await, Err(Failure::Status(StatusCode::SERVICE_UNAVAILABLE))) =>
         {
             return Err(Error::Waiting { address });
         }
-        Err(why) => return Err(failed(why)),
+        Err(failure) => return Err(failed(failure.to_string())),
     };
     serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }
@@ -73,6 +81,8 @@ pub async fn fetch_title(address: SocketAddr) -> Option<String> {
 /// It does not answer, or not with its exits.
 pub async fn fetch_exits(address: SocketAddr) -> Result<BTreeMap<GroupKey, OpenExit>, Error> {
     let failed = |why| Error::NoStatus { address, why };
-    let json = web::get_at(address, "/exits.json", STATUS_MAX).await.map_err(failed)?;
+    let json = web::get_at(address, "/exits.json", STATUS_MAX)
+        .await
+        .map_err(|failure| failed(failure.to_string()))?;
     serde_json::from_slice(&json).map_err(|error| failed(error.to_string()))
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use eth::Slot;
+use remedy::Explanation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -60,7 +61,7 @@ fn read_list<T: DeserializeOwned>(data: &DataDirectory, name: &'static str) -> R
     let items: Vec<serde_json::Value> = serde_json::from_slice(&json).map_err(|error| Error::Invalid {
         what: WHAT,
         path,
-        why: format!("{error}. Delete the file"),
+        why: Explanation::new(error.to_string()).help("Delete the file"),
     })?;
     Ok(items.into_iter().filter_map(|item| serde_json::from_value(item).ok()).collect())
 }

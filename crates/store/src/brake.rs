@@ -9,6 +9,7 @@ use std::path::Path;
 use cluster::Artefact;
 use duty::BrakeRecord;
 use eth::ValidatorIndex;
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
@@ -50,9 +51,8 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
     let damaged = |error| Error::Invalid {
         what: WHAT,
         path: path.to_owned(),
-        why: format!(
-            "{error}. A validator of this cluster was slashed. Make sure that nothing else signs with the keys, then delete the file"
-        ),
+        why: Explanation::new(format!("{error}. A validator of this cluster was slashed"))
+            .help("Make sure that nothing else signs with the keys, then delete the file"),
     };
     serde_json::from_slice(&json).map(|content: Content| content.validators).map_err(damaged)
 }

@@ -10,6 +10,7 @@ use std::{fs, io};
 
 use cluster::Network;
 use eth::{Announcement, Epoch, Genesis, KnownChain, Spec, Version};
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -96,7 +97,8 @@ impl ChainFile {
         let invalid = |why: String| Error::Invalid {
             what,
             path: path.clone(),
-            why: format!("{why}. Delete it: the next start takes the constants from --beacon-node-endpoints"),
+            why: Explanation::new(why.to_string())
+                .help("Delete it: the next start takes the constants from --beacon-node-endpoints"),
         };
         let cannot_read =
             |cause| Error::Read { what, path: path.clone(), cause, remedy: "Check its permissions" };

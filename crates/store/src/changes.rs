@@ -34,6 +34,8 @@ pub struct StoredBoard {
     directory: PathBuf,
     /// The names of the files whose content the board has accepted, or has rejected for good. These files are not read again.
     handled_files: BTreeSet<String>,
+    /// The suggestions for which the file of this operator's decline is there, but damaged.
+    declined: BTreeSet<Id>,
 }
 
 /// A lock on the directory of suggestions. Until it is dropped, no other process acts on a suggestion.
@@ -48,8 +50,10 @@ impl StoredBoard {
     /// The key belongs to no operator of the lock, or the directory cannot be read.
     pub fn open(data: &DataDirectory, lock: Arc<Lock>, key: NodeKey, now: u64) -> Result<StoredBoard, Error> {
         let directory = data.path(names::CHANGES).join(Id(lock.lock_hash).hex());
-        let invalid =
-            |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.to_string() };
+        let invalid = |error: cluster::Error| Error::Setting {
+            flag: "--private-key-file",
+            why: error.to_string().into(),
+        };
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
         let lock_history = ends::read(data, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;
@@ -57,7 +61,8 @@ impl StoredBoard {
         // statements.
         board.set_void(&lock_history);
         board.set_ceremony(LockRotation::of(data).suggestion());
-        let mut stored = StoredBoard { board, directory, handled_files: BTreeSet::new() };
+        let mut stored =
+            StoredBoard { board, directory, handled_files: BTreeSet::new(), declined: BTreeSet::new() };
         stored.refresh(now)?;
         Ok(stored)
     }
@@ -90,8 +95,12 @@ impl StoredBoard {
             if is_marker {
                 continue;
             }
-            match self.read(name) {
-                Ok(json) => statements.push((serde_json::from_slice::<Statement>(&json).ok(), name)),
+            let read = self.read(name).map(|json| serde_json::from_slice::<Statement>(&json).ok());
+            if !matches!(read, Ok(Some(_))) {
+                self.note_damaged(name);
+            }
+            match read {
+                Ok(parsed) => statements.push((parsed, name)),
                 Err(error) => read_result = Err(error),
             }
         }
@@ -99,6 +108,7 @@ impl StoredBoard {
         statements.sort_by_key(|(statement, _)| statement.as_ref().map(Statement::kind));
         for (parsed, name) in statements {
             let is_handled = match parsed {
+                Some(statement) if self.is_withdrawn_approval(&statement) => true,
                 Some(statement) => self.offer_to_board(statement, now),
                 // Mark a damaged file as handled, so that it is not read again. A peer will resend the statement.
                 None => true,
@@ -108,6 +118,24 @@ impl StoredBoard {
             }
         }
         read_result
+    }
+
+    /// The operator's own decline may have reached no peer yet. So its name alone withdraws the consent.
+    fn note_damaged(&mut self, name: &str) {
+        let Some((id, ending)) = parse_file_name(name) else { return };
+        if ending != format!("decline-{}.json", self.board.me().0) || !self.declined.insert(id) {
+            return;
+        }
+
+        let path = self.directory.join(name);
+        tracing::warn!(topic = "change", file = %path.display(), "line 1 of this operator's decline is damaged, so no approval counts");
+        self.board.drop_consent(id);
+    }
+
+    fn is_withdrawn_approval(&self, statement: &Statement) -> bool {
+        statement.kind() == Kind::Approval
+            && statement.operator == self.board.me().0
+            && self.declined.contains(&statement.id())
     }
 
     /// Loads the marker files in `file_names` into the board. Each marker means either that the operator has approved a suggestion, or that
@@ -121,6 +149,7 @@ impl StoredBoard {
                 continue;
             }
             match ending {
+                CONSENT if self.declined.contains(&id) => {}
                 CONSENT => self.board.note_consent(id),
                 DONE => self.board.finish(id),
                 OVERTAKEN => self.board.note_overtaken(id),
@@ -215,7 +244,7 @@ impl StoredBoard {
         let invalid = |error: serde_json::Error| Error::Invalid {
             what: "approval",
             path: self.directory.join(&name),
-            why: error.to_string(),
+            why: error.to_string().into(),
         };
         serde_json::from_slice(&self.read(&name)?).map_err(invalid)
     }

@@ -15,6 +15,7 @@ use cluster::{BatchContext, Check, GroupKey, Lock, NodeKey, ShareKey, Workers};
 use duty::ValidatorConfig;
 use eth::Address;
 use qbft::PeerIndex;
+use remedy::Explanation;
 use signer::{KeyTable, ValidatorKeys, batch_seed};
 use zeroize::Zeroizing;
 
@@ -141,7 +142,7 @@ pub(crate) fn verify_ahead(
         }
         let verified =
             next.verify_batched(&checks, &BatchContext { workers: &cluster::Sequential, seed: batch_seed() });
-        verified.map_err(|error| invalid("next cluster lock", path, error))?;
+        verified.map_err(|error| invalid("next cluster lock", path, error.to_string()))?;
         if !config.no_verify {
             marker.write();
         }
@@ -166,7 +167,8 @@ fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
     }
     let has_too_many_operators = operators > u8::MAX.into();
     if threshold > operators || has_too_many_operators {
-        let why = format!("it wants {threshold} of {operators} operators to sign. Get an intact copy");
+        let why = Explanation::new(format!("it wants {threshold} of {operators} operators to sign"))
+            .help("Get an intact copy");
         return Err(invalid("cluster lock", path, why));
     }
     Ok(())
@@ -218,7 +220,7 @@ pub fn key_table(lock: &Lock, path: &Path) -> Result<KeyTable, Error> {
 /// Runs the given checks on the lock, and decodes the public keys of its validators.
 fn check_and_decode_keys(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
     let keys = lock.verify_batched(checks, &BatchContext { workers: &Cores, seed: batch_seed() });
-    let keys = keys.map_err(|error| invalid("cluster lock", path, error))?;
+    let keys = keys.map_err(|error| invalid("cluster lock", path, error.to_string()))?;
     let parsed = lock.validators.iter().zip(keys);
     let table = parsed.map(|(validator, keys)| {
         (validator.group_key, ValidatorKeys { group: keys.group, shares: keys.shares })
@@ -236,7 +238,7 @@ pub fn load_lock(path: &Path) -> Result<Lock, Error> {
 
 /// Reads and parses a cluster lock, and also returns the file's bytes.
 fn read_lock(path: &Path) -> Result<(Lock, Vec<u8>), Error> {
-    let missing = "Name the cluster lock with --lock-file; `phalanx create cluster` makes one";
+    let missing = "Name the cluster lock with --lock-file. A node that has lost its files needs its backup: `phalanx restore FILE`";
     let json = read("cluster lock", path, missing, source::MAX_BYTES)?;
     let lock = Lock::parse(&json).map_err(|error| {
         // If the file is recognisable as another kind of file, say so instead of showing the parser's error.
@@ -266,9 +268,9 @@ pub fn load_secret_key(
     advice_if_missing: &'static str,
 ) -> Result<NodeKey, Error> {
     let bytes = Zeroizing::new(read(what, path, advice_if_missing, MAX_KEY_BYTES)?);
-    let text = cluster::text::decode(&bytes).map_err(|error| invalid(what, path, error))?;
+    let text = cluster::text::decode(&bytes).map_err(|error| invalid(what, path, error.to_string()))?;
     let text = Zeroizing::new(text.into_owned());
-    NodeKey::from_text(&text).map_err(|error| invalid(what, path, error))
+    NodeKey::from_text(&text).map_err(|error| invalid(what, path, error.to_string()))
 }
 
 /// Reads a file of at most `max_bytes`. `what` names the file in errors, and `missing` is the advice to give if the file does not exist.
@@ -297,8 +299,8 @@ pub fn read(
     if bytes.len() > max_bytes { Err(too_long()) } else { Ok(bytes) }
 }
 
-pub(crate) fn invalid(what: &'static str, path: &Path, why: impl std::fmt::Display) -> Error {
-    Error::Invalid { what, path: path.to_owned(), why: why.to_string() }
+pub(crate) fn invalid(what: &'static str, path: &Path, why: impl Into<Explanation>) -> Error {
+    Error::Invalid { what, path: path.to_owned(), why: why.into() }
 }
 
 /// Verifies a lock on all of the machine's processors. The verification is split into independent jobs ("pieces"). Each processor gets one

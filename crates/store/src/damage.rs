@@ -1,4 +1,4 @@
-//! Finds damaged files, so that checks and backups can report them. A starting node would ignore these files.
+//! Finds damaged files, so that checks and backups can report them. A starting node would ignore most of them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,18 +6,21 @@ use std::path::{Path, PathBuf};
 use serde::de::IgnoredAny;
 
 use crate::row::{Row, Shape};
-use crate::{DataDirectory, cluster_files, fees, names};
+use crate::{DataDirectory, cluster_files, fees, names, prohibitions};
 
 /// The maximum size of a file that is checked for damage.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Returns a message for each file that is damaged or unreadable. A starting node would ignore these files instead of failing.
+/// Returns a message for each file that is damaged or unreadable.
 ///
 /// `fee_overrides` is the file that overrides the lock's fee recipients.
 pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<String> {
     let mut messages = Vec::new();
     if let Err(error) = fees::read(fee_overrides) {
         messages.push(format!("changed fee recipients do not count: {error}"));
+    }
+    if let Err(error) = prohibitions::left_lock(data) {
+        messages.push(error.to_string());
     }
     for Row { name, shape, loss, .. } in names::TABLE {
         // `loss` describes what the node loses if the file is damaged. It is empty for files that need no check.

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use change::{Ends, Id, LockSummary};
 use cluster::{Artefact, Lock, NodeKey};
+use remedy::Explanation;
 
-use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};
+use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
 
 /// The name of a legacy marker file. When the cluster abandoned a change, release 0.3.0 put this file into the ceremony's archived
 /// directory.
@@ -19,7 +20,7 @@ const MAX_BYTES: usize = 16 << 20;
 /// is the node's current cluster lock. A missing file counts as empty.
 ///
 /// # Errors
-/// The file is there and cannot be read.
+/// The file is there, and cannot be read or is not understood. It may have said that the key shares of `lock` have ended.
 pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Error> {
     let path = data.path(names::ENDS);
     let mut json = Vec::new();
@@ -27,11 +28,18 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
         // The path exists, so "not found" can only mean a broken symbolic link.
         let advice_if_not_found = "Delete the link";
         json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
+        Ends::check_form(&json).map_err(|error| Error::Invalid {
+            what: "list of ended cluster locks",
+            path,
+            why: Explanation::new(error.to_string())
+                .help("Put a copy back")
+                .help("Without a copy, delete the file, once the other operators confirm that this node has the cluster's newest lock"),
+        })?;
     }
     let mut ends = Ends::open(LockSummary::of(lock), key.clone(), &json);
     // Release 0.3.0 recorded an abandoned change in a marker file of its own. Such markers still count.
     for (id, directory) in abandoned(data) {
-        if directory.join(VOID).exists() {
+        if prohibitions::is_set(&directory.join(VOID)) {
             ends.mark_abandoned(id);
         }
     }
@@ -108,6 +116,18 @@ mod tests {
     use eth::Root;
 
     use super::*;
+
+    #[test]
+    fn a_damaged_file_is_refused_with_its_line() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
+        for damaged in ["", "[{", "{}"] {
+            fs::write(data.path(names::ENDS), damaged).expect("written");
+            let error = read(&data, &cluster.lock, &cluster.nodes[0].key).expect_err("it is refused");
+            let said = error.to_string();
+            assert!(said.contains(names::ENDS) && said.contains("line 1"), "{said}");
+        }
+    }
 
     #[test]
     fn a_void_change_outlasts_a_release_that_drops_the_field() {

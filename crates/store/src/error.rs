@@ -3,11 +3,13 @@
 use std::io;
 use std::path::PathBuf;
 
+use remedy::{About, Explain, Explanation};
+
 /// Why a file of a node cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum Error {
     /// A file cannot be read.
-    #[error("cannot read {what} {}: {cause}. {}", path.display(), read_remedy(cause, remedy))]
     Read {
         /// The kind of file.
         what: &'static str,
@@ -19,9 +21,6 @@ pub enum Error {
         remedy: &'static str,
     },
     /// A file cannot be fetched.
-    #[error(
-        "cannot fetch {url}: {why}. If that cannot be solved, download the file yourself and name its path"
-    )]
     Fetch {
         /// The address, without secrets.
         url: String,
@@ -29,9 +28,6 @@ pub enum Error {
         why: String,
     },
     /// A file cannot be written.
-    #[error(
-        "cannot write {}: {cause}. {}", path.display(), custody::remedy(cause).unwrap_or("Check the path and the disk")
-    )]
     Write {
         /// The file's path.
         path: PathBuf,
@@ -39,26 +35,20 @@ pub enum Error {
         cause: io::Error,
     },
     /// A directory must be empty and is not.
-    #[error("{} exists and is not empty: existing keys are never overwritten. Name another directory", path.display())]
     NotEmpty {
         /// The directory.
         path: PathBuf,
     },
     /// A file has invalid content.
-    #[error("{what} {} is not valid: {why}", path.display())]
     Invalid {
         /// The kind of file.
         what: &'static str,
         /// The file's path.
         path: PathBuf,
         /// What is wrong with the file's content.
-        why: String,
+        why: Explanation,
     },
     /// The private key belongs to no operator of the cluster lock.
-    #[error(
-        "the private key {} belongs to no operator of the cluster lock {}: use the key and the lock that were made \
-         together ({why})", key.display(), lock.display()
-    )]
     ForeignKey {
         /// The key file.
         key: PathBuf,
@@ -68,10 +58,6 @@ pub enum Error {
         why: String,
     },
     /// The lock's threshold is below the quorum.
-    #[error(
-        "the lock's threshold {threshold} is below the quorum {quorum} of {operators} operators: an equivocating \
-         operator could complete two conflicting signatures. Create the cluster with a threshold of {quorum}"
-    )]
     UnsafeThreshold {
         /// The lock's threshold.
         threshold: usize,
@@ -81,20 +67,13 @@ pub enum Error {
         operators: usize,
     },
     /// A flag has an invalid value.
-    #[error("{flag}: {why}")]
     Setting {
         /// The flag.
         flag: &'static str,
         /// What is wrong.
-        why: String,
+        why: Explanation,
     },
     /// There is no slashing ledger at the configured path, but there is one beside the cluster lock.
-    #[error(
-        "there is no slashing ledger at {}, but there is one at {}, where `phalanx restore` puts it too. If that is this node's latest \
-         ledger, remove the setting --slashing-ledger-file",
-        path.display(),
-        usual.display()
-    )]
     LedgerElsewhere {
         /// The configured path.
         path: PathBuf,
@@ -102,24 +81,11 @@ pub enum Error {
         usual: PathBuf,
     },
     /// There is neither a slashing ledger nor a declared signing history.
-    #[error(
-        "there is no slashing ledger at {}, so the node does not start. If these validators have signed before, \
-         restore it with `phalanx restore`, or run `phalanx slashing import` with their EIP-3076 history. If they never signed anything, \
-         run `phalanx slashing init --no-signing-history`",
-        path.display()
-    )]
     NoLedger {
         /// The expected path.
         path: PathBuf,
     },
     /// The signing history of a validator is unknown.
-    #[error(
-        "the signing history of validator {key} is unknown: it is neither in the slashing ledger {} nor declared. If \
-         it signed under an earlier lock of this cluster, move that lock's slashing-ledger.sqlite here. If it signed \
-         elsewhere, run `phalanx slashing import` with its EIP-3076 history; earlier imports are kept. Only if it \
-         never signed anything, run `phalanx slashing init --no-signing-history`",
-        path.display()
-    )]
     NoHistory {
         /// The ledger.
         path: PathBuf,
@@ -130,13 +96,6 @@ pub enum Error {
     ///
     /// Without the rename, the file would look new at every start. If the ledger were lost, the node would silently rebuild it from this
     /// outdated file. So the file is not imported at all.
-    #[error(
-        "the slashing ledger {} cannot begin with {}, which cannot be marked as imported ({cause}): if the ledger \
-         were lost, the next one would begin with the same history. If this node has signed before, restore its \
-         ledger. Otherwise run `phalanx slashing import {}` once, or, if its validators have never signed anything, \
-         `phalanx slashing init --no-signing-history`; both with this node's --lock-file and --slashing-ledger-file",
-        path.display(), declaration.display(), declaration.display()
-    )]
     Unmarkable {
         /// The path of the ledger.
         path: PathBuf,
@@ -146,10 +105,6 @@ pub enum Error {
         cause: io::Error,
     },
     /// The declared signing history was imported, but its file cannot be renamed to mark it as imported.
-    #[error(
-        "imported the signing history {} into the slashing ledger, but cannot rename it: {cause}. {}",
-        path.display(), custody::remedy(cause).unwrap_or("Make its directory writable")
-    )]
     Marking {
         /// The declared history.
         path: PathBuf,
@@ -157,33 +112,24 @@ pub enum Error {
         cause: io::Error,
     },
     /// The path is a broken symbolic link or an invalid name, so no directory can be created there.
-    #[error("{:?} is a broken link or no valid directory name. Name another directory", path.display())]
     NoPlace {
         /// The directory.
         path: PathBuf,
     },
     /// The operator stopped the writing of a directory.
-    #[error("stopped while writing {}. No files were left behind", path.display())]
     Stopped {
         /// The directory.
         path: PathBuf,
     },
     /// A killed run left a draft.
-    #[error(
-        "{} was left by a killed run, unless another run is writing there now. It may contain secret keys. Delete \
-         it, then run this command again",
-        path.display()
-    )]
     Leftover {
         /// The draft directory.
         path: PathBuf,
     },
     /// The slashing ledger cannot be opened.
-    #[error(transparent)]
     Ledger(#[from] custody::Error),
     /// An operation on the slashing ledger has failed. Either the storage has failed, or the ledger has rejected the input. For example, it
     /// rejects a signing history from another network.
-    #[error("slashing ledger {}: {cause}", path.display())]
     LedgerRules {
         /// The ledger's path.
         path: PathBuf,
@@ -191,23 +137,146 @@ pub enum Error {
         cause: slashing::Error,
     },
     /// The slashing ledger cannot be read through the running node that uses it.
-    #[error("cannot read the slashing ledger {}: {why}", ledger.display())]
     LedgerRead {
         /// The ledger.
         ledger: PathBuf,
         /// The cause, and what to do.
-        why: String,
+        why: Explanation,
     },
     /// A ceremony cannot control the slashing ledger.
-    #[error("the slashing ledger {} of the cluster lock {lock} cannot be used: {reason}", ledger.display())]
     LedgerControl {
         /// The ledger.
         ledger: PathBuf,
         /// The hash of the cluster lock to which the ledger should belong.
         lock: eth::Root,
         /// The cause, and what to do.
-        reason: String,
+        reason: Explanation,
     },
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::Read { what, path, cause, remedy } => {
+                Explanation::new(format!("cannot read {what} {}: {cause}", path.display()))
+                    .help(read_remedy(cause, remedy))
+                    .about_file(path)
+            }
+            Error::Fetch { url, why } => Explanation::new(format!("cannot fetch {url}: {why}"))
+                .help("If that cannot be solved, download the file yourself and name its path"),
+            Error::Write { path, cause } => {
+                Explanation::new(format!("cannot write {}: {cause}", path.display()))
+                    .help(custody::remedy(cause).unwrap_or("Check the path and the disk"))
+                    .about_file(path)
+            }
+            Error::NotEmpty { path } => Explanation::new(format!(
+                "{} exists and is not empty: existing keys are never overwritten",
+                path.display()
+            ))
+            .help("Name another directory")
+            .about_file(path),
+            Error::Invalid { what, path, why } => {
+                why.within(format!("{what} {} is not valid", path.display())).about_file(path)
+            }
+            Error::ForeignKey { key, lock, why } => Explanation::new(format!(
+                "the private key {} belongs to no operator of the cluster lock {} ({why})",
+                key.display(),
+                lock.display()
+            ))
+            .help("use the key and the lock that were made together")
+            .about_file(key),
+            Error::UnsafeThreshold { threshold, quorum, operators } => Explanation::new(format!(
+                "the lock's threshold {threshold} is below the quorum {quorum} of {operators} \
+                 operators: an equivocating operator could complete two conflicting signatures"
+            ))
+            .help(format!("Create the cluster with a threshold of {quorum}")),
+            Error::Setting { flag, why } => why.within(flag),
+            Error::LedgerElsewhere { path, usual } => Explanation::new(format!(
+                "there is no slashing ledger at {}, but there is one at {}, where `phalanx restore` \
+                 puts it too",
+                path.display(),
+                usual.display()
+            ))
+            .help("If that is this node's latest ledger, remove the setting --slashing-ledger-file")
+            .about(About::MissingLedger(path.clone())),
+            Error::NoLedger { path } => Explanation::new(format!(
+                "there is no slashing ledger at {}, so the node does not start",
+                path.display()
+            ))
+            .help(
+                "If these validators have signed before, restore it with `phalanx restore`, or run \
+                 `phalanx slashing import` with their EIP-3076 history",
+            )
+            .help("If they never signed anything, run `phalanx slashing init --no-signing-history`")
+            .about(About::MissingLedger(path.clone())),
+            Error::NoHistory { path, key } => Explanation::new(format!(
+                "the signing history of validator {key} is unknown: it is neither in the slashing \
+                 ledger {} nor declared",
+                path.display()
+            ))
+            .help(
+                "If it signed under an earlier lock of this cluster, move that lock's \
+                 slashing-ledger.sqlite here",
+            )
+            .help(
+                "If it signed elsewhere, run `phalanx slashing import` with its EIP-3076 history; \
+                 earlier imports are kept",
+            )
+            .help("Only if it never signed anything, run `phalanx slashing init --no-signing-history`")
+            .about_file(path),
+            Error::Unmarkable { path, declaration, cause } => Explanation::new(format!(
+                "the slashing ledger {} cannot begin with {}, which cannot be marked as imported \
+                 ({cause}): if the ledger were lost, the next one would begin with the same history",
+                path.display(),
+                declaration.display()
+            ))
+            .help("If this node has signed before, restore its ledger")
+            .help(format!(
+                "Otherwise run `phalanx slashing import {}` once, or, if its validators have never \
+                 signed anything, `phalanx slashing init --no-signing-history`; both with this \
+                 node's --lock-file and --slashing-ledger-file",
+                declaration.display()
+            ))
+            .about_file(path),
+            Error::Marking { path, cause } => Explanation::new(format!(
+                "imported the signing history {} into the slashing ledger, but cannot rename it: \
+                 {cause}",
+                path.display()
+            ))
+            .help(custody::remedy(cause).unwrap_or("Make its directory writable"))
+            .about_file(path),
+            Error::NoPlace { path } => {
+                Explanation::new(format!("{:?} is a broken link or no valid directory name", path.display()))
+                    .help("Name another directory")
+                    .about_file(path)
+            }
+            Error::Stopped { path } => Explanation::new(format!(
+                "stopped while writing {}. No files were left behind",
+                path.display()
+            ))
+            .about_file(path),
+            Error::Leftover { path } => Explanation::new(format!(
+                "{} was left by a killed run, unless another run is writing there now. It may \
+                 contain secret keys",
+                path.display()
+            ))
+            .help("Delete it, then run this command again")
+            .about_file(path),
+            Error::Ledger(error) => error.explain(),
+            Error::LedgerRules { path, cause } => {
+                Explanation::new(format!("slashing ledger {}: {cause}", path.display())).about_file(path)
+            }
+            Error::LedgerRead { ledger, why } => {
+                why.within(format!("cannot read the slashing ledger {}", ledger.display())).about_file(ledger)
+            }
+            Error::LedgerControl { ledger, lock, reason } => reason
+                .within(format!(
+                    "the slashing ledger {} of the cluster lock {lock} cannot be used",
+                    ledger.display()
+                ))
+                .about_file(ledger),
+        }
+    }
 }
 
 /// Returns advice for a file that cannot be read. If the file does not exist, the advice is the text in `missing`. Otherwise the advice

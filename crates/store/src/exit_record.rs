@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use change::exit_record::ExitRecord;
+use remedy::Explanation;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
@@ -33,8 +34,13 @@ pub fn read_file(path: &Path) -> Result<ExitRecord, Error> {
         return Ok(ExitRecord::default());
     }
     let json = cluster_files::read(WHAT, path, "", MAX_BYTES)?;
-    let damaged =
-        |_| cluster_files::invalid(WHAT, path, "it is damaged. Copy it from another operator, or delete it");
+    let damaged = |_| {
+        cluster_files::invalid(
+            WHAT,
+            path,
+            Explanation::new("it is damaged").help("Copy it from another operator, or delete it"),
+        )
+    };
     serde_json::from_slice(&json).map_err(damaged)
 }
 

@@ -163,7 +163,7 @@ impl ExitStore {
 
     /// Whether a note says that the operator does not want this exit.
     pub fn is_dropped(&self, key: &GroupKey, epoch: Epoch) -> bool {
-        exits::is_dropped(*key, epoch, |note| self.note_path(note).exists())
+        exits::is_dropped(*key, epoch, |note| crate::prohibitions::is_set(&self.note_path(note)))
     }
 
     /// Whether the operator has dropped this exit (`exit drop`). If so, this call also records that decision in the format of release

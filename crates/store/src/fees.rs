@@ -31,6 +31,7 @@ use eth::{
 };
 pub use proposer_preferences::{GasLimits, PreferenceStore};
 pub use registrations::Registrations;
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use signer::KeyTable;
 
@@ -77,8 +78,9 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     let invalid = |why: String| Error::Invalid {
         what: WHAT,
         path: path.to_owned(),
-        why: format!(
-            "{why}. Copy that file from another operator, or remove it if no fee recipient or gas limit was ever changed"
+        why: Explanation::new(why.to_string()).help(
+            "Copy that file from another operator, or remove it if no fee recipient or gas \
+             limit was ever changed",
         ),
     };
     if length > MAX_BYTES {

@@ -15,6 +15,7 @@ mod server;
 use custody::SqliteStore;
 use custody::handover::{self, Command, Reply};
 use eth::{Epoch, Root};
+use remedy::Explanation;
 use slashing::Ledger;
 
 pub use reading::{LedgerContents, read};
@@ -109,7 +110,10 @@ impl LedgerControl {
     async fn execute(&self, command: Command) -> Result<Reply, Error> {
         let reply = codec::request(&server::socket_path(self.data.ledger()), self.lock_hash, command).await;
         let reply = reply.map_err(|cause| {
-            self.error(format!("its node does not answer ({cause}). Stop the node or restart it"))
+            self.error(
+                Explanation::new(format!("its node does not answer ({cause})"))
+                    .help("Stop the node or restart it"),
+            )
         })?;
         if let Some(reply) = reply {
             return Ok(reply);
@@ -129,10 +133,10 @@ impl LedgerControl {
             return Ok(refusal);
         }
         if store.lock_hash() != self.lock_hash {
-            return Err(self.error(format!(
-                "it was last used with the cluster lock {}. Name the ledger of the cluster that is changed",
-                store.lock_hash()
-            )));
+            return Err(self.error(
+                Explanation::new(format!("it was last used with the cluster lock {}", store.lock_hash()))
+                    .help("Name the ledger of the cluster that is changed"),
+            ));
         }
         let ledger_error = |cause| Error::LedgerRules { path: self.data.ledger().to_owned(), cause };
         let mut ledger = Ledger::open(store).map_err(ledger_error)?;
@@ -152,9 +156,14 @@ impl LedgerControl {
         };
         if is_unsafe_on_copy && !self.is_node_stopped {
             return Err(self.error(
-                "no node answers here, and the file could be a copy, whose promise would not bind the node. Run this command \
-                 on the machine of the running node, or add --node-is-stopped if the node runs nowhere"
-                    .to_owned(),
+                Explanation::new(
+                    "no node answers here, and the file could be a copy, whose promise would not \
+                     bind the node",
+                )
+                .help(
+                    "Run this command on the machine of the running node, or add --node-is-stopped \
+                     if the node runs nowhere",
+                ),
             ));
         }
         match (&self.clock, command) {
@@ -162,22 +171,27 @@ impl LedgerControl {
             // `Command::Unchanged` needs no clock, because it only checks that the key shares have no expiry.
             (None, Command::Unchanged) => Ok(handover::require_no_promise(&ledger)),
             (None, _) => Err(self.error(
-                "only its node knows the epochs of this chain, and the node is not running. Start it"
-                    .to_owned(),
+                Explanation::new("only its node knows the epochs of this chain, and the node is not running")
+                    .help("Start it"),
             )),
         }
     }
 
     fn unexpected(&self, reply: Reply) -> Error {
         self.error(match reply {
-            Reply::Refused(reason) => reason,
-            other => {
-                format!("its node gave an unexpected reply ({other:?}); it may be another release. Stop it")
-            }
+            Reply::Refused(reason) => Explanation::new(reason),
+            other => Explanation::new(format!(
+                "its node gave an unexpected reply ({other:?}); it may be another release"
+            ))
+            .help("Stop it"),
         })
     }
 
-    fn error(&self, reason: String) -> Error {
-        Error::LedgerControl { ledger: self.data.ledger().to_owned(), lock: self.lock_hash, reason }
+    fn error(&self, reason: impl Into<Explanation>) -> Error {
+        Error::LedgerControl {
+            ledger: self.data.ledger().to_owned(),
+            lock: self.lock_hash,
+            reason: reason.into(),
+        }
     }
 }

@@ -496,5 +496,5 @@ fn rules_error(path: &Path, cause: slashing::Error) -> Error {
 }
 
 fn in_file(path: &Path, error: slashing::Error) -> Error {
-    Error::Invalid { what: "signing history", path: path.to_owned(), why: error.to_string() }
+    Error::Invalid { what: "signing history", path: path.to_owned(), why: error.to_string().into() }
 }

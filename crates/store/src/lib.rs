@@ -51,6 +51,7 @@ pub mod names;
 mod node_state;
 pub mod parcels;
 pub mod peer_watermarks;
+pub mod prohibitions;
 #[cfg(test)]
 mod read_back;
 pub mod recovery;
@@ -61,4 +62,4 @@ pub mod usage;
 pub use custody::remedy;
 pub use data_directory::DataDirectory;
 pub use error::Error;
-pub use node_state::HAS_LEFT;
+pub use node_state::has_left;

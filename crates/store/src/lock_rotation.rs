@@ -25,6 +25,7 @@ use change::Id;
 use cluster::{Lock, NodePublicKey};
 use custody::KeystoreDirectory;
 use eth::{Epoch, PublicKeyBytes, Root};
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 
 pub use self::former::FormerShares;
@@ -87,10 +88,8 @@ impl NodePaths {
     pub fn require_replaceable(&self) -> Result<(), Error> {
         let refuse = |flag, path: &Path, cause: String| Error::Setting {
             flag,
-            why: format!(
-                "the node cannot replace {} ({cause}). Let it write there, or change the cluster with `phalanx edit`",
-                path.display()
-            ),
+            why: Explanation::new(format!("the node cannot replace {} ({cause})", path.display()))
+                .help("Let it write there, or change the cluster with `phalanx edit`"),
         };
         let lock = fs::read(self.data.lock())
             .map_err(|cause| refuse("--lock-file", self.data.lock(), cause.to_string()))?;
@@ -114,10 +113,13 @@ impl NodePaths {
         };
         let (keystores, _) = KeystoreDirectory::read(&self.keystores, None)?;
         if !keystores.declared().all(has_phalanx_layout) {
-            let why = format!(
-                "{} is laid out for another program, so the node does not change it. Name the directory with the \
-                 keystore-N.json files of the ceremony, or change the cluster with `phalanx edit`",
+            let why = Explanation::new(format!(
+                "{} is laid out for another program, so the node does not change it",
                 self.keystores.display()
+            ))
+            .help(
+                "Name the directory with the keystore-N.json files of the ceremony, or change \
+                 the cluster with `phalanx edit`",
             );
             return Err(Error::Setting { flag: "--validator-keys-dir", why });
         }
@@ -127,11 +129,12 @@ impl NodePaths {
     }
 
     fn ledger_is_symlink_or_mount_point(&self) -> Error {
-        let why = format!(
-            "{} is a link or is mounted by itself, so the node cannot put a new ledger in its place. Name the file in its own \
-             directory, or change the cluster with `phalanx edit`",
+        let why = Explanation::new(format!(
+            "{} is a link or is mounted by itself, so the node cannot put a new ledger in its \
+             place",
             self.data.ledger().display()
-        );
+        ))
+        .help("Name the file in its own directory, or change the cluster with `phalanx edit`");
         Error::Setting { flag: "--slashing-ledger-file", why }
     }
 }
@@ -179,9 +182,8 @@ impl LockRotation {
     /// A ceremony has begun, and the node has not switched to its lock yet.
     pub fn require_no_change_under_way(&self) -> Result<(), Error> {
         let Some(id) = self.suggestion() else { return Ok(()) };
-        let why = format!(
-            "this node is carrying out suggestion {id}. Wait until that has ended: `phalanx status` shows how far it is"
-        );
+        let why = Explanation::new(format!("this node is carrying out suggestion {id}"))
+            .help("Wait until that has ended: `phalanx status` shows how far it is");
         Err(Error::Setting { flag: "--data-dir", why })
     }
 
@@ -358,11 +360,6 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
         &archive_directory,
         last_epoch,
     )
-}
-
-/// If this node has left a cluster, returns the hash of that cluster's lock.
-pub(crate) fn left_lock(data: &DataDirectory) -> Option<Root> {
-    fs::read_to_string(data.path(names::LEFT)).ok()?.parse().ok()
 }
 
 /// Returns the last epoch in which the old key shares may sign. `history` is the signing history that a ceremony has written. Returns

@@ -80,7 +80,7 @@ table! {
     /// Proof that one of this node's cluster locks was replaced. The proof consists of reports signed by the operators.
     pub ENDS = "lock-ends.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write,
-        damaged: "the node cannot tell former nodes that their key shares have ended";
+        damaged: "the node cannot tell whether its key shares have ended, and does not start";
     /// Marks that the operator has left the cluster.
     pub LEFT = "left-cluster":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Read;

@@ -1,22 +1,26 @@
 //! Reads all marker files of a node. Their meaning is defined in `change::node_state`.
 
 use change::node_state::{Markers, NodeState};
+use remedy::Explanation;
 
-use crate::lock_rotation::{LockRotation, UnusedSharesMarker, left_lock};
+use crate::lock_rotation::{LockRotation, UnusedSharesMarker};
+use crate::prohibitions::{is_set, left_lock};
 use crate::{DataDirectory, names};
 
-/// The message that every command shows once this node has left its cluster.
-pub const HAS_LEFT: &str =
-    "this operator has left the cluster, so its node does not run any more. Disable its service";
+/// What every command shows once this node has left its cluster.
+pub fn has_left() -> Explanation {
+    Explanation::new("this operator has left the cluster, so its node does not run any more")
+        .help("Disable its service")
+}
 
 impl DataDirectory {
     /// Reads the marker files, and returns the node state that they show.
     pub fn node_state(&self) -> NodeState {
-        let has = |name| self.path(name).exists();
+        let has = |name| is_set(&self.path(name));
         let lock_rotation = LockRotation::of(self);
         NodeState::of(Markers {
-            // The hash of the operator's last cluster lock, if the operator has left the cluster.
-            left: left_lock(self),
+            // The hash of the operator's last cluster lock, if the operator has left the cluster. A start refuses a damaged marker.
+            left: left_lock(self).unwrap_or(None),
             // Set only while no process has used the new key shares. Holds the hash of their lock, and the last epoch of the old shares.
             unused: UnusedSharesMarker::of(self).read(),
             is_restored: has(names::RESTORED),

@@ -10,6 +10,7 @@ use change::{Id, LockSummary};
 use cluster::NodePublicKey;
 use eth::Root;
 use qbft::PeerIndex;
+use remedy::Explanation;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
@@ -32,7 +33,8 @@ pub fn read(path: &Path) -> Result<Parcel, Error> {
         "Name a file from another operator's directory `parcels`",
         4 * MAX_BYTES,
     )?;
-    let why = "it is damaged, or is another kind of file. Get the copy of another operator";
+    let why = Explanation::new("it is damaged, or is another kind of file")
+        .help("Get the copy of another operator");
     Parcel::parse(&json).ok_or_else(|| cluster_files::invalid("parcel", path, why))
 }
 

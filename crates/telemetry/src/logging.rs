@@ -15,6 +15,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+use remedy::Explanation;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
@@ -120,7 +121,7 @@ impl Counters {
 ///
 /// # Errors
 /// The level is invalid, the file cannot be written, or a log was started before.
-pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, String> {
+pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, Explanation> {
     if let Some(path) = file {
         name_file(path, options.format);
     }
@@ -158,7 +159,7 @@ fn output(
     name: &'static str,
     destination: impl std::io::Write + Send + 'static,
     counters: &Counters,
-) -> Result<Arc<Output>, String> {
+) -> Result<Arc<Output>, Explanation> {
     let report = move |lines: u64| {
         tracing::warn!(
             topic = "log",
@@ -168,7 +169,7 @@ fn output(
         );
     };
     Output::start(destination, counters.dropped.clone(), report)
-        .map_err(|error| format!("cannot start the thread that writes the log: {error}"))
+        .map_err(|error| format!("cannot start the thread that writes the log: {error}").into())
 }
 
 /// Waits until the log's lines are written, unless their reader has stalled.
@@ -184,11 +185,11 @@ pub fn name_file(path: &Path, format: Format) {
     FILE.get_or_init(|| (path.to_owned(), format));
 }
 
-/// Writes why the process ends to standard error and to the log's file, after the log's lines and at any log level. Once the log
-/// has started, a reader that has stalled does not keep the process from ending.
-pub fn last_words(text: &str) {
-    let line = format!("{text}\n").into_bytes();
-    let in_file = FILE.get().map(|(path, format)| (path, error_line(text, *format).into_bytes()));
+/// Writes why the process ends, after the log's lines and at any log level: `shown` to standard error, and `logged` to the log's file.
+/// Once the log has started, a reader that has stalled does not keep the process from ending.
+pub fn last_words(shown: &str, logged: &str) {
+    let line = format!("{shown}\n").into_bytes();
+    let in_file = FILE.get().map(|(path, format)| (path, error_line(logged, *format).into_bytes()));
     match OUTPUTS.get() {
         Some(outputs) => {
             let lines = std::iter::once(line).chain(in_file.map(|(_, line)| line));
@@ -206,7 +207,6 @@ pub fn last_words(text: &str) {
 /// An error as a line of the log, so that programs which parse the file can read it too.
 fn error_line(text: &str, format: Format) -> String {
     let time = timestamp();
-    let text = text.strip_prefix("error: ").unwrap_or(text).replace("\nhelp: ", "; help: ");
     match format {
         Format::Console => format!("{time} ERROR {text}\n"),
         Format::Logfmt => format!("ts={time} level=error msg={text:?}\n"),
@@ -290,7 +290,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
 ///
 /// # Errors
 /// That of [`start`] for the file.
-pub fn try_file(path: &Path) -> Result<(), String> {
+pub fn try_file(path: &Path) -> Result<(), Explanation> {
     let tried = if path.is_dir() {
         Err(rustix::io::Errno::ISDIR)
     } else if path.exists() {
@@ -301,13 +301,15 @@ pub fn try_file(path: &Path) -> Result<(), String> {
     tried.map_err(|error| cannot_write(path, &error.into()))
 }
 
-fn open(path: &Path) -> Result<LogFile, String> {
+fn open(path: &Path) -> Result<LogFile, Explanation> {
     LogFile::open(path).map_err(|error| cannot_write(path, &error))
 }
 
-fn cannot_write(path: &Path, error: &std::io::Error) -> String {
+fn cannot_write(path: &Path, error: &std::io::Error) -> Explanation {
     let remedy = store::remedy(error).unwrap_or("Name a file in a directory that exists");
-    format!("--log-output-path: cannot write {}: {error}. {remedy}", path.display())
+    Explanation::new(format!("--log-output-path: cannot write {}: {error}", path.display()))
+        .help(remedy)
+        .about_file(path)
 }
 
 impl<S: Subscriber> Layer<S> for Counters {

@@ -212,8 +212,8 @@ mod tests {
             Endpoint::start(listener, Registry::default(), Readiness::BeaconNodeDown, 8, shutdown.clone());
         let fetch = async |path| https::web::get_at(address, path, 1 << 20).await;
         assert_eq!(fetch("/livez").await.expect("it is alive"), b"ok");
-        assert!(fetch("/readyz").await.expect_err("it is not ready").contains("503"));
-        assert!(fetch("/more").await.expect_err("there is no such page yet").contains("404"));
+        assert!(fetch("/readyz").await.expect_err("it is not ready").to_string().contains("503"));
+        assert!(fetch("/more").await.expect_err("there is no such page yet").to_string().contains("404"));
 
         let genesis_time = store::clock::unix_now();
         let genesis = Genesis {

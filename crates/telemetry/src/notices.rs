@@ -237,6 +237,10 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
         {
             tracing::debug!(topic = "tracker", %duty, %key, "the selection was due before this node started");
         }
+        Some(Reason::StartedLate) => {
+            let reason = Reason::StartedLate.code();
+            tracing::info!(topic = "tracker", %duty, %key, reason, "this node started too late to see whether the cluster did the duty");
+        }
         Some(reason) => {
             let step = reason.step().name();
             let text = reason.text_for(duty.kind);

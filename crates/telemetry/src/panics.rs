@@ -28,12 +28,12 @@ pub fn end_the_process() {
             );
         } else {
             let mut words =
-                format!("error: {}. This is a bug: please report it, and restart Phalanx", describe(panic));
+                format!("{}. This is a bug: please report it, and restart Phalanx", describe(panic));
             let backtrace = Backtrace::capture();
             if backtrace.status() == BacktraceStatus::Captured {
                 words = format!("{words}\n{backtrace}");
             }
-            logging::last_words(&words);
+            logging::last_words(&format!("error: {words}"), &words);
             std::process::exit(1);
         }
     }));

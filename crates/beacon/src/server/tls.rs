@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use std::{fmt, io};
 
 use parking_lot::Mutex;
+use remedy::{Explain, Explanation};
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
@@ -46,9 +47,9 @@ type Stamps = Vec<Option<(SystemTime, u64)>>;
 
 /// Why a TLS file cannot be used.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("cannot read {what} {}: {cause}. Check that it exists and that the node may read it", path.display())]
     Read {
         /// What the file is.
         what: &'static str,
@@ -58,7 +59,6 @@ pub enum TlsError {
         cause: io::Error,
     },
     /// A file has the wrong content.
-    #[error("{what} {} cannot be used: {why}. {remedy}", path.display())]
     Unusable {
         /// What the file is.
         what: &'static str,
@@ -69,6 +69,23 @@ pub enum TlsError {
         /// What to do.
         remedy: &'static str,
     },
+}
+
+impl Explain for TlsError {
+    fn explain(&self) -> Explanation {
+        match self {
+            TlsError::Read { what, path, cause } => {
+                Explanation::new(format!("cannot read {what} {}: {cause}", path.display()))
+                    .help("Check that it exists and that the node may read it")
+                    .about_file(path)
+            }
+            TlsError::Unusable { what, path, why, remedy } => {
+                Explanation::new(format!("{what} {} cannot be used: {why}", path.display()))
+                    .help(*remedy)
+                    .about_file(path)
+            }
+        }
+    }
 }
 
 impl Tls {

@@ -96,20 +96,11 @@ fn lock(directory: &Path) -> Result<File, Error> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => {
-            Err(refusal(directory, "another process converts them: wait for it"))
+            Err(refusal(directory, "another process converts them", "wait for it"))
         }
         Err(TryLockError::Error(error)) => Err(Error::io(directory, "lock", error)),
     }
 }
-
-const LINKS_OR_FOREIGN_LAYOUT: &str = "they are links, or in the layout of a validator client, which would not find them any more. Write \
-    new ones into another directory with --output-dir";
-
-const DECRYPTED_KEYS_DIFFER: &str =
-    "they were not read back as they were written. Nothing is changed: check the disk";
-
-const PASSPHRASE_INSIDE_DIRECTORY: &str =
-    "the file of the new passphrase is among them: keep it in another place";
 
 /// Checks that the keystores can be converted in place.
 ///
@@ -137,9 +128,13 @@ fn require_convertible(
     if keystores.is_empty() {
         Err(Error::NoKeystores { directory: directory.to_owned() })
     } else if !keystores.iter().all(is_in_phalanx_layout) {
-        Err(refusal(directory, LINKS_OR_FOREIGN_LAYOUT))
+        Err(refusal(
+            directory,
+            "they are links, or in the layout of a validator client, which would not find them any more",
+            "Write new ones into another directory with --output-dir",
+        ))
     } else if is_passphrase_inside {
-        Err(refusal(directory, PASSPHRASE_INSIDE_DIRECTORY))
+        Err(refusal(directory, "the file of the new passphrase is among them", "keep it in another place"))
     } else {
         Ok(())
     }
@@ -179,7 +174,11 @@ fn write_draft(
     let has_same_secrets =
         read_back.iter().map(|copy| &copy.secret).eq(loaded.iter().map(|original| &original.secret));
     if !has_same_secrets {
-        return Err(refusal(draft, DECRYPTED_KEYS_DIFFER));
+        return Err(refusal(
+            draft,
+            "they were not read back as they were written. Nothing is changed",
+            "check the disk",
+        ));
     }
     Ok(())
 }
@@ -258,6 +257,6 @@ fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), Error> {
     if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(Error::io(path, "remove", error)) }
 }
 
-fn refusal(directory: &Path, why: &'static str) -> Error {
-    Error::Conversion { directory: directory.to_owned(), why }
+fn refusal(directory: &Path, cause: &str, remedy: &str) -> Error {
+    Error::Conversion { directory: directory.to_owned(), why: remedy::Explanation::new(cause).help(remedy) }
 }

@@ -35,60 +35,135 @@ impl OwnPassword {
     }
 }
 
-/// Reads a definitions file, and returns the passwords by public key. Adds the keys of disabled validators to `disabled`.
-///
-/// A password file that does not exist is ignored, because its path may be valid only inside a container.
-pub(super) fn read(
-    path: &Path,
-    disabled: &mut BTreeSet<PublicKeyBytes>,
-) -> Result<BTreeMap<PublicKeyBytes, OwnPassword>, Error> {
-    let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
-    let bytes = read_limited(path, MAX_BYTES)?;
-    if bytes.len() > MAX_BYTES {
-        return Err(unusable(format!("it has more than {MAX_BYTES} bytes")));
-    }
-    let text = cluster::text::decode(&bytes).map_err(|why| unusable(why.to_string()))?;
-    let mut passwords = BTreeMap::new();
-    let mut entry = BTreeMap::new();
-    let mut field_name = None;
-    // Depth 1 is the list of validators. Depth 2 is the mapping for one validator. In that mapping, the scalars alternate between a field's
-    // name and its value.
-    let mut depth = 0;
-    for event in Parser::new_from_str(&text) {
-        // Report only the line number, because the parser's own message may quote a part of a password.
-        let (event, _) =
-            event.map_err(|error| unusable(format!("line {} is not YAML", error.marker().line())))?;
-        match event {
-            Event::SequenceStart(..) | Event::MappingStart(..) => {
-                depth += 1;
-                field_name = None;
-            }
-            Event::SequenceEnd | Event::MappingEnd => {
-                depth -= 1;
-                if depth == 1 {
-                    let entry = std::mem::take(&mut entry);
-                    disabled.extend(disabled_key_in(&entry));
-                    passwords.extend(password_in(&entry));
-                }
-            }
-            Event::Scalar(value, ..) if depth == 2 => match field_name.take() {
-                Some(name) => {
-                    entry.insert(name, Zeroizing::new(value.into_owned()));
-                }
-                None => field_name = Some(value.into_owned()),
-            },
-            _ => field_name = None,
-        }
-    }
-    Ok(passwords)
+/// What the definitions files of a directory say.
+#[derive(Default)]
+pub(super) struct Definitions {
+    /// The passwords by public key.
+    pub(super) passwords: BTreeMap<PublicKeyBytes, OwnPassword>,
+    disabled: BTreeSet<PublicKeyBytes>,
 }
 
-/// Returns the public key of a validator's entry, if the entry is disabled.
-fn disabled_key_in(entry: &BTreeMap<String, Zeroizing<String>>) -> Option<PublicKeyBytes> {
-    if !entry.get("enabled")?.eq_ignore_ascii_case("false") {
-        return None;
+/// The mapping of one validator.
+#[derive(Default)]
+struct Entry {
+    line: usize,
+    /// A field whose value is a list, a mapping or an alias has an empty text.
+    fields: BTreeMap<String, Zeroizing<String>>,
+    /// The name of the field whose value comes next.
+    open_field: Option<String>,
+}
+
+impl Definitions {
+    /// Adds what a definitions file says. A password file that does not exist is ignored, because its path may be valid only inside a
+    /// container.
+    ///
+    /// # Errors
+    /// The file does not say of each validator whether it is enabled. So any key may be disabled.
+    pub(super) fn read(&mut self, path: &Path) -> Result<(), Error> {
+        let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
+        if !path.is_file() {
+            return Err(unusable("it is neither a file nor a link to one".to_owned()));
+        }
+        let bytes = read_limited(path, MAX_BYTES)?;
+        if bytes.len() > MAX_BYTES {
+            return Err(unusable(format!("it has more than {MAX_BYTES} bytes")));
+        }
+        let text = cluster::text::decode(&bytes).map_err(|why| unusable(why.to_string()))?;
+
+        for entry in entries(&text).map_err(unusable)? {
+            self.disabled.extend(entry.disabled_key().map_err(unusable)?);
+            self.passwords.extend(password_in(&entry.fields));
+        }
+        Ok(())
     }
-    entry.get("voting_public_key")?.parse().ok()
+
+    /// Whether a keystore with this public key may be disabled. One that does not name its key may be any of the disabled ones.
+    pub(super) fn may_disable(&self, key: Option<PublicKeyBytes>) -> bool {
+        match key {
+            Some(key) => self.disabled.contains(&key),
+            None => !self.disabled.is_empty(),
+        }
+    }
+}
+
+impl Entry {
+    /// Takes the next item of the mapping. The items alternate between a field's name and its value.
+    fn take(&mut self, item: String, line: usize) -> Result<(), String> {
+        if let Some(name) = self.open_field.take() {
+            self.fields.insert(name, Zeroizing::new(item));
+        } else if self.fields.contains_key(&item) {
+            return Err(format!(
+                "line {line} repeats a field of the entry that begins in line {}",
+                self.line
+            ));
+        } else {
+            self.open_field = Some(item);
+        }
+        Ok(())
+    }
+
+    /// Returns the validator's public key, if it is disabled.
+    fn disabled_key(&self) -> Result<Option<PublicKeyBytes>, String> {
+        let line = self.line;
+        let enabled = self.fields.get("enabled").and_then(|value| value.to_lowercase().parse().ok());
+        let key = self.fields.get("voting_public_key").and_then(|value| value.parse().ok());
+        match (enabled, key) {
+            (Some(true), _) => Ok(None),
+            (Some(false), Some(key)) => Ok(Some(key)),
+            (Some(false), None) => {
+                Err(format!("the disabled entry in line {line} has no valid voting_public_key"))
+            }
+            (None, _) => {
+                Err(format!("the entry in line {line} has neither `enabled: true` nor `enabled: false`"))
+            }
+        }
+    }
+}
+
+/// Parses the list of validators. An error names only the line, because the parser's own message may quote a part of a password.
+fn entries(text: &str) -> Result<Vec<Entry>, String> {
+    const IN_DOCUMENT: usize = 0;
+    const IN_LIST: usize = 1;
+    const IN_ENTRY: usize = 2;
+
+    let mut entries = Vec::new();
+    let mut entry = Entry::default();
+    let mut has_list = false;
+    let mut depth = IN_DOCUMENT;
+    for event in Parser::new_from_str(text) {
+        let (event, span) = event.map_err(|error| not_yaml(text, error.marker().line()))?;
+        let line = span.start.line();
+        let opens = matches!(event, Event::SequenceStart(..) | Event::MappingStart(..));
+        let closes = matches!(event, Event::SequenceEnd | Event::MappingEnd);
+        let is_item = opens || matches!(event, Event::Scalar(..) | Event::Alias(_));
+
+        match (depth, event) {
+            (IN_DOCUMENT, Event::SequenceStart(..)) => has_list = true,
+            (IN_LIST, Event::MappingStart(..)) => entry.line = line,
+            (IN_DOCUMENT | IN_LIST, _) if is_item => {
+                return Err(format!("line {line} is no entry in a list of validators"));
+            }
+            (IN_ENTRY, Event::Scalar(value, ..)) => entry.take(value.into_owned(), line)?,
+            (IN_ENTRY, Event::MappingEnd) => entries.push(std::mem::take(&mut entry)),
+            (IN_ENTRY, _) if is_item => entry.take(String::new(), line)?,
+            _ => {}
+        }
+
+        if opens {
+            depth += 1;
+        } else if closes {
+            depth -= 1;
+        }
+    }
+    if has_list { Ok(entries) } else { Err("line 1 begins no list of validators".to_owned()) }
+}
+
+/// The parser takes a line that begins with a tab for the rest of the value before it, and names the line of that value.
+fn not_yaml(text: &str, line: usize) -> String {
+    if text.lines().nth(line).is_some_and(|next| next.starts_with('\t')) {
+        return format!("line {} begins with a tab, which YAML does not allow", line + 1);
+    }
+    format!("line {line} is not YAML")
 }
 
 /// Returns the public key and the password of a validator's entry. An existing password file takes precedence over an inline password.

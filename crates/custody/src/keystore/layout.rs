@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 use eth::PublicKeyBytes;
 
-use super::definitions::{self, OwnPassword};
+use super::definitions::{self, Definitions, OwnPassword};
 use super::files::{fault_of, read_limited};
 use super::{Keystore, MAX_JSON_BYTES};
 use crate::Error;
@@ -73,20 +73,28 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
     if !uses_client_layout && definitions_in_root.is_file() {
         definition_files.push(definitions_in_root);
     }
-    let (defined_passwords, disabled) = read_definitions(&definition_files);
+    let mut definitions = Definitions::default();
+    for path in definition_files {
+        let Err(error) = definitions.read(&path) else { continue };
+        // The file may disable any key, so none is used.
+        if uses_client_layout {
+            return Ok((Vec::new(), vec![error]));
+        }
+        // It disables no `keystore-*.json`. A keystore without a password reports its own error later.
+        tracing::warn!(topic = "sign", %error, "passwords are not read");
+    }
     paths.sort_by_cached_key(|path| (numbers_of(path), path.clone()));
     for path in paths {
         let bytes = read_limited(&path, MAX_JSON_BYTES);
         match bytes.and_then(|bytes| Keystore::from_json(&bytes).map_err(|fault| fault_of(&path, fault))) {
             Ok(keystore) => {
-                let is_disabled = keystore.public_key().is_some_and(|key| disabled.contains(&key));
                 // If Lighthouse's `validator_definitions.yml` marks a key as disabled, another client might be signing with it. So skip
                 // that key. To use the key anyway, the operator copies its keystore to `keystore-*.json`.
-                if uses_client_layout && is_disabled {
+                if uses_client_layout && definitions.may_disable(keystore.public_key()) {
                     broken.push(Error::Disabled { path });
                     continue;
                 }
-                let password = password_of(root, &path, keystore.public_key(), &defined_passwords);
+                let password = password_of(root, &path, keystore.public_key(), &definitions.passwords);
                 found.push(FoundKeystore { path, keystore, password });
             }
             Err(error) => {
@@ -102,22 +110,6 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
         found = without_copies(found);
     }
     Ok((found, broken))
-}
-
-/// Reads Lighthouse's validator definitions. Returns the passwords by public key, and the keys of the disabled validators.
-fn read_definitions(files: &[PathBuf]) -> (BTreeMap<PublicKeyBytes, OwnPassword>, BTreeSet<PublicKeyBytes>) {
-    let mut defined_passwords = BTreeMap::new();
-    let mut disabled = BTreeSet::new();
-    for path in files {
-        match definitions::read(path, &mut disabled) {
-            Ok(passwords) => defined_passwords.extend(passwords),
-            // Only warn: the passwords might be found elsewhere. A keystore without a password reports its own error later.
-            Err(why) => {
-                tracing::warn!(topic = "sign", %why, "passwords are not read")
-            }
-        }
-    }
-    (defined_passwords, disabled)
 }
 
 /// Returns all files below `root` that may be keystores or Lighthouse definitions. Follows links, but enters each directory only once.
@@ -147,10 +139,13 @@ fn search(root: &Path, unreadable: &mut Vec<Error>) -> Result<Vec<PathBuf>, Erro
         let too_many = || Error::ManyFiles { directory: root.to_owned(), most: MAX_ENTRIES };
         remaining_entries = remaining_entries.checked_sub(paths.len()).ok_or_else(too_many)?;
         for path in paths.into_iter().filter(|path| !name(path).starts_with('.')) {
-            let is_wanted = name(&path).ends_with(".json") || name(&path) == definitions::NAME;
-            if path.is_dir() && depth < MAX_DEPTH && may_hold_client_keystores(root, &path) {
+            let is_json = name(&path).ends_with(".json");
+            // A broken link in place of the definitions counts too, because it may lead to a disk that is not mounted.
+            if name(&path) == definitions::NAME {
+                files.push(path);
+            } else if path.is_dir() && depth < MAX_DEPTH && may_hold_client_keystores(root, &path) {
                 queue.push_back((path, depth + 1));
-            } else if is_wanted && path.is_file() && !NOT_SIGNING_KEYSTORES.contains(&name(&path)) {
+            } else if is_json && path.is_file() && !NOT_SIGNING_KEYSTORES.contains(&name(&path)) {
                 files.push(path);
             }
         }

@@ -28,8 +28,7 @@ fn write(root: &Path, files: &[(&str, &str)]) {
 #[test]
 fn each_clients_keystores_are_found_from_their_directory_and_from_above() {
     let inline = "---\n- enabled: true\n  voting_public_key: \"0xKEY\"\n  description: \"\"\n  voting_keystore_password: \"PASSWORD\"\n";
-    let by_path =
-        "- voting_public_key: 0xKEY\n  other: [a]\n  voting_keystore_password_path: ROOT/elsewhere\n";
+    let by_path = "- enabled: true\n  voting_public_key: 0xKEY\n  other: [a]\n  voting_keystore_password_path: ROOT/elsewhere\n";
     let layouts: [(&str, &[(&str, &str)]); 8] = [
         (
             "validators",
@@ -167,4 +166,37 @@ fn a_key_that_lighthouse_has_disabled_is_left_out_and_named() {
     );
     let (found, left_out) = custody::KeystoreDirectory::read(root.path(), None).expect("readable");
     assert!(found.declared().next().is_none() && matches!(left_out[..], [Error::Disabled { .. }]));
+}
+
+#[test]
+fn definitions_that_are_not_understood_leave_no_key_and_name_their_line() {
+    let cases = [
+        ("- enabled: false\n\tvoting_public_key: 0xKEY\n", "line 2"),
+        ("- enabled: no\n  voting_public_key: 0xKEY\n", "line 1"),
+        ("---\n- enable: false\n  voting_public_key: 0xKEY\n", "line 2"),
+        ("- enabled: false\n  voting_public_key: 0x12\n", "line 1"),
+        ("- enabled: false\n  voting_public_key: 0xKEY\n  enabled: true\n", "line 3"),
+        ("enabled: false\nvoting_public_key: 0xKEY\n", "line 1"),
+        ("- - enabled: false\n    voting_public_key: 0xKEY\n", "line 1"),
+        ("", "line 1"),
+    ];
+    let keystore = [("validators/0xKEY/a.json", "KEYSTORE"), ("secrets/0xKEY", "PASSWORD")];
+    for (definitions, line) in cases {
+        let root = fast_directory();
+        write(root.path(), &keystore);
+        write(root.path(), &[("validators/validator_definitions.yml", definitions)]);
+
+        let said = load_directory(root.path()).map(drop).expect_err(definitions).to_string();
+        assert!(said.contains("validator_definitions.yml") && said.contains(line), "{definitions:?}: {said}");
+    }
+
+    let root = fast_directory();
+    write(root.path(), &keystore);
+    let path = root.path().join("validators/validator_definitions.yml");
+    std::os::unix::fs::symlink("not-mounted", &path).expect("linked");
+    assert!(matches!(load_directory(root.path()), Err(Error::Definitions { .. })));
+
+    fs::remove_file(&path).expect("removed");
+    fs::write(&path, "---\n[]\n").expect("written");
+    assert!(load_directory(root.path()).is_ok(), "an empty list disables nothing");
 }

@@ -39,7 +39,7 @@ fn nothing_is_promised_while_clients_are_unknown() {
         [
             "What a bug in one client can do to this cluster is not known.",
             "Not all clients of a are known. Name them there with --beacon-node-clients.",
-            "No report of beacon nodes has come from c and d. A node that is connected and sends none needs an upgrade.",
+            "No report of beacon nodes has come from c and d yet. After a start, that takes a moment. Only a very old release sends none.",
         ]
     );
     let stopped = said(&["LHGE", "LHNM", "NBBU", ""], false);

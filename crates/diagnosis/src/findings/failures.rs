@@ -79,6 +79,9 @@ fn missed(failure: &Failure, miss: &Miss, kind: DutyKind) -> Option<Finding> {
         "The latest block was missed".clone_into(&mut finding.title);
         finding.consequence =
             format!("That has cost the block of {}, and can cost the next one.", when(failure));
+    } else {
+        finding.consequence =
+            format!("{} The latest such duty was in {}.", finding.consequence, when(failure));
     }
     Some(finding)
 }

@@ -26,7 +26,7 @@ pub(super) fn missed_duties(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
         findings.extend(losses::losses(facts, Slot(0)).map(|loss| of_loss(&loss)));
     }
     let is_symptom = !is_able || !findings.is_empty();
-    findings.extend(no_success(facts).map(|finding| Finding { is_symptom, ..finding }));
+    findings.extend(recent_misses(facts).map(|finding| Finding { is_symptom, ..finding }));
     findings
 }
 
@@ -39,9 +39,15 @@ pub fn of_loss(Loss { rule, advice }: &Loss) -> Finding {
 }
 
 /// One stray loss is no finding. But the node cannot call the validators earning before it has seen a success.
-fn no_success(facts: &Facts) -> Option<Finding> {
-    let latest = facts.attestations.first()?;
-    if facts.attestations.iter().any(|tally| tally.succeeded > 0) {
+/// Some beacon nodes tell no rewards. Without them, the duties of the last epochs stand in, if they are many.
+fn recent_misses(facts: &Facts) -> Option<Finding> {
+    const MANY: usize = 100;
+    const HEALTHY_PERCENT: usize = 98;
+
+    let latest = facts.attestations.iter().find(|tally| tally.succeeded < tally.expected)?;
+    let (done, due) = sum(&facts.attestations);
+    let stands_in = facts.earning.epochs == 0 && due >= MANY;
+    if done > 0 && !(stands_in && 100 * done < HEALTHY_PERCENT * due) {
         return None;
     }
 
@@ -61,7 +67,7 @@ pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     }
 
     let title = "The attestations keep earning too little";
-    let consequence = "That goes on until its cause is mended.";
+    let consequence = "That goes on until its cause is mended. With few validators, the repair shows only after a day or two.";
     let cause = format!(
         "With their penalties, the latest {} have lost {lost_percent} % of their rewards",
         count(attestations, "attestation")

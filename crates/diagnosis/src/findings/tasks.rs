@@ -1,6 +1,7 @@
 //! What waits for the operator although nothing is wrong: approvals, a backup, a deposit.
 
 use cluster::utc_time;
+use cluster::words::count;
 
 use crate::facts::{BackupNeed, Facts};
 use crate::status::{Change, ChangeKind, Finding, Level, Subject};
@@ -46,7 +47,23 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
             step,
         ));
     }
+    tasks.extend(ignored_settings(&facts.ignored_settings));
     tasks
+}
+
+fn ignored_settings(reasons: &[String]) -> Option<Finding> {
+    const SHOWN: usize = 10;
+
+    if reasons.is_empty() {
+        return None;
+    }
+    let title = format!("The node ignores {} of its settings", count(reasons.len(), "line"));
+    let cause = format!("{title}: {}", reasons[..reasons.len().min(SHOWN)].join("; "));
+    let step = "Correct the settings, try them with `phalanx config check`, and restart the node.";
+    Some(
+        Finding::new(Subject::Settings, Level::Poor, &title, "Such a line has no effect.", step)
+            .because(&cause),
+    )
 }
 
 fn approval(change: &Change, facts: &Facts) -> Finding {

@@ -282,6 +282,10 @@ fn an_outage_covers_the_slots_that_mostly_lacked_a_quorum() {
     }
     let covered = (0..10).filter(|slot| status.outages.covers(Slot(*slot), &spec()));
     assert_eq!(Vec::from_iter(covered), [0, 3, 4, 8, 9]);
+
+    // A peer is back in slot 5, but does not sign yet.
+    status.outages.include(Slot(5));
+    assert!(status.outages.covers(Slot(5), &spec()) && !status.outages.covers(Slot(6), &spec()));
 }
 
 #[test]

@@ -141,16 +141,12 @@ impl Member {
     }
 }
 
-/// How many failed nodes a cluster survives. A stale beacon node stops its node, which never signs on its peers' word.
+/// What a cluster tolerates. A stale beacon node stops its node, which never signs on its peers' word.
 pub fn survival(nodes: usize, threshold: usize) -> String {
-    let survived = match nodes.saturating_sub(threshold) {
-        0 => "no failed node".to_owned(),
-        spare => count(spare, "failed node"),
-    };
     format!(
-        "This cluster of {} survives {survived}. A node whose only beacon node is stale or down counts as failed. A node with a second \
-         beacon node goes on, so the cluster then survives more faults",
-        count(nodes, "node")
+        "{}. A node whose only beacon node is stale or down counts as failed. A node with a second beacon node goes on, so the cluster \
+         then survives more faults",
+        crate::tolerance::tolerance(nodes, threshold)
     )
 }
 

@@ -55,6 +55,8 @@ pub enum Subject {
     Approval,
     /// A backup is due.
     Backup,
+    /// Lines of the settings are unknown or invalid.
+    Settings,
     /// A validator lacks its deposit.
     Deposit,
     /// A validator that has exited still serves in a sync committee.
@@ -89,7 +91,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 58] {
+fn names(position: usize) -> [(Subject, &'static str); 59] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -114,6 +116,7 @@ fn names(position: usize) -> [(Subject, &'static str); 58] {
         (Subject::Disk, "disk"),
         (Subject::Approval, "approval"),
         (Subject::Backup, "backup"),
+        (Subject::Settings, "settings"),
         (Subject::Deposit, "deposit"),
         (Subject::SyncCommittee, "sync_committee"),
         (Subject::Peer(position), "node"),

@@ -374,3 +374,28 @@ fn a_slow_start_shows_how_many_keystores_are_decrypted() {
         "Poor, working: Starting: 12 of 48 keystores decrypted"
     );
 }
+
+#[test]
+fn an_ignored_setting_is_shown_and_leaves_the_verdict_good() {
+    let mut facts = healthy(4);
+    facts.ignored_settings = vec!["notifiy in phalanx.toml has no effect".to_owned()];
+    let verdict = diagnose(&facts);
+    assert_eq!(verdict.level, Level::Good);
+    assert!(
+        verdict.advice.iter().any(|step| step.contains("notifiy in phalanx.toml")),
+        "{:?}",
+        verdict.advice
+    );
+}
+
+#[test]
+fn without_rewards_many_attestations_show_a_steady_loss() {
+    let with_epochs = |epochs| {
+        shown(4, |facts| {
+            facts.attestations = vec![crate::facts::Tally { succeeded: 28, expected: 30, ..tally(8, 0) }; 10];
+            facts.earning.epochs = epochs;
+        })
+    };
+    assert_eq!(with_epochs(0), "Poor, working: Missing duties");
+    assert_eq!(with_epochs(40), "Good, working: Safe and earning");
+}

@@ -74,10 +74,16 @@ impl Wanted {
         }));
     }
 
-    /// Takes the statuses of the cluster's validators.
-    pub(super) fn set_statuses(&mut self, validators: &[Validator]) {
+    /// Takes the statuses of the cluster's validators. They come once an epoch, so one that exits with the next epoch counts as exited.
+    pub(super) fn set_statuses(&mut self, validators: &[Validator], now: Epoch) {
         let has_exited = |validator: &&Validator| {
-            !matches!(validator.status, ValidatorStatus::ActiveOngoing | ValidatorStatus::ActiveExiting)
+            let leaves_now =
+                validator.details.exit_epoch.is_some_and(|exit| exit.0 <= now.0.saturating_add(1));
+            leaves_now
+                || !matches!(
+                    validator.status,
+                    ValidatorStatus::ActiveOngoing | ValidatorStatus::ActiveExiting
+                )
         };
         self.exited = validators.iter().filter(has_exited).map(|validator| validator.index).collect();
     }

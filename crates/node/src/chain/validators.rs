@@ -155,7 +155,8 @@ impl ChainClient {
         self.config.metrics.upstream.validators(Arc::clone(validators));
         self.config.status.set_chain_validators(Arc::clone(validators));
         self.stop_slashed(validators).await;
-        self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators));
+        let epoch = self.config.spec.epoch_of(self.config.spec.slot_at_ns(self.config.clock.now().0));
+        self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators, epoch));
         // If two keys have had one index, the latest answer decides.
         let indices =
             validators.iter().chain(answer).map(|validator| (validator.index, GroupKey(validator.pubkey)));

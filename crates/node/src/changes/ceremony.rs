@@ -11,6 +11,7 @@ use eth::Epoch;
 use futures::FutureExt;
 use net::PeerAddress;
 use parking_lot::Mutex;
+use remedy::Explanation;
 use setup::ceremony::{self, CharonVersion, FeeFiles, InSubprotocol, Options, Progress, SPARE_EPOCHS};
 use store::clock::{EpochClock, unix_now};
 use store::cluster_files;
@@ -381,9 +382,9 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let keystores = context.keystores(config.replaced_paths().keystores);
     let (shares, keystore_passphrase) =
         protection::open_shares(keystores, lock, own_share).map_err(|why| {
-            ceremony_error(&format!(
-                "{why}. If `phalanx keys` has changed the keystores since the node's start, restart the node"
-            ))
+            let remedy =
+                "If `phalanx keys` has changed the keystores since the node's start, restart the node";
+            setup::Error::Ceremony { why: Explanation::new(why.to_string()).help(remedy) }
         })?;
     let network = ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time);
     let present_cluster = (Lock::clone(lock), network, context.key.clone());
@@ -435,5 +436,5 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
 }
 
 fn ceremony_error(why: &dyn std::fmt::Display) -> setup::Error {
-    setup::Error::Ceremony { why: why.to_string() }
+    setup::Error::Ceremony { why: why.to_string().into() }
 }

@@ -19,11 +19,13 @@ pub(super) struct Report {
     /// The last logged state of each suggestion, or `None` before the first call of `show`.
     logged: Option<BTreeMap<Id, String>>,
     trouble: Option<String>,
+    /// What each open suggestion changes. It is worded once, because that checks the records of all operators.
+    details: BTreeMap<Id, Vec<String>>,
 }
 
 impl Report {
     pub(super) fn new(context: Arc<Context>) -> Report {
-        Report { context, logged: None, trouble: None }
+        Report { context, logged: None, trouble: None, details: BTreeMap::new() }
     }
 
     /// Logs an error that keeps the node from tracking suggested changes. Logs nothing if the previous error was the same.
@@ -46,7 +48,10 @@ impl Report {
         let mut views = Vec::new();
         let mut states = BTreeMap::new();
         for entry in board.entries() {
-            let view = self.view(board, entry, progress.as_deref(), now);
+            let mut view = self.view(board, entry, progress.as_deref(), now);
+            if !view.is_closed {
+                view.details = self.details(board, entry);
+            }
             let state = entry.state_text(now);
             let should_log = match &self.logged {
                 // On the first call, do not log suggestions that are already closed.
@@ -65,10 +70,19 @@ impl Report {
             states.insert(entry.id, state);
             views.push(view);
         }
+        self.details.retain(|id, _| states.contains_key(id));
         self.logged = Some(states);
         drop_oldest_closed(&mut views);
         self.context.status.update(|state| state.changes = views);
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), false);
+    }
+
+    fn details(&mut self, board: &Board, entry: &Entry) -> Vec<String> {
+        let describe = || {
+            let builders = store::builders::read(&self.context.config.data);
+            setup::suggestion::details(board.lock(), &builders, entry.content())
+        };
+        self.details.entry(entry.id).or_insert_with(describe).clone()
     }
 
     fn view(&self, board: &Board, entry: &Entry, progress: Option<&str>, now: u64) -> Change {
@@ -87,6 +101,8 @@ impl Report {
                 _ => ChangeKind::Other,
             },
             title: entry.content().title(),
+            hash: entry.id.hex(),
+            details: Vec::new(),
             author: name(entry.author),
             state: progress.map_or_else(|| entry.state_text(now), |progress| format!("approved; {progress}")),
             stage: match state {

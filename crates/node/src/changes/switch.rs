@@ -60,9 +60,9 @@ pub(crate) fn first_action(config: &Config) -> Result<FirstAction, Error> {
     // The node refuses to run if its operator has left this cluster. To check that, we must load the cluster lock, which is slow. So first
     // check whether the operator has left any cluster at all.
     let mut has_left = false;
-    if node_state.has_left_any() {
+    if let Some(left_lock) = store::prohibitions::left_lock(&config.data)? {
         let present_lock = cluster_files::load_lock(config.data.lock())?;
-        has_left = node_state.has_left(present_lock.lock_hash);
+        has_left = left_lock == present_lock.lock_hash;
     }
     let lock_rotation = LockRotation::of(&config.data);
     let next = lock_rotation.next_lock()?;

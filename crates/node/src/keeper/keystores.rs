@@ -93,7 +93,7 @@ impl Keystores {
         if must_test_passphrase && !found.accepts_passphrase() {
             let why =
                 format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
-            return Err(Error::Setting { flag: "--validator-keys-password-file", why });
+            return Err(Error::Setting { flag: "--validator-keys-password-file", why: why.into() });
         }
         file_errors.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
         Ok(Keystores { directory: found, count, file_errors, keyring, key_cache })

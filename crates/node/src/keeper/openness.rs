@@ -121,7 +121,7 @@ impl UnconfinedReason {
 fn conflicting_settings_error(reason: &UnconfinedReason) -> Error {
     Error::Setting {
         flag: "--require-confinement",
-        why: format!("it conflicts with another setting: {reason}"),
+        why: format!("it conflicts with another setting: {reason}").into(),
     }
 }
 

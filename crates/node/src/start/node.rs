@@ -114,6 +114,7 @@ impl Node {
         config.log_counters.register(&mut registry);
         let status = Arc::new(Status::new(qbft::quorum(host.nodes()) - 1, clock.now()));
         status.update(|state| {
+            state.ignored_settings.clone_from(&config.ignored_settings);
             state.beacon_endpoints = client.endpoints();
             state.peer_names = settings::identity(config, &membership).peers;
             state.expects_transactions = diagnosis::gloas::public_network(&spec).is_some();

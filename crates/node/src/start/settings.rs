@@ -118,7 +118,7 @@ pub(super) fn operators(
     membership.lock.operators().map_err(|error| store::Error::Invalid {
         what: "cluster lock",
         path: config.data.lock().to_owned(),
-        why: error.to_string(),
+        why: error.to_string().into(),
     })
 }
 

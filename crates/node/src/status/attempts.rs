@@ -76,7 +76,10 @@ async fn follow_files(status: Arc<Status>, data: DataDirectory) {
         }
 
         let faults = status.read(open_faults);
-        if faults == stored {
+        // `status --dismiss` reads the file, so one that the operator has deleted is written again.
+        let path = data.path(store::names::ATTEMPTS);
+        let is_lost = !faults.is_empty() && spawn_blocking(move || !path.exists()).await.unwrap_or(false);
+        if faults == stored && !is_lost {
             continue;
         }
         let all = status.read(|state| state.attempts.all().to_vec());

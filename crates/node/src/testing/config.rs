@@ -59,6 +59,7 @@ pub(crate) fn at(place: &Path) -> Config {
         git_hash: String::new(),
         switch_keymanager: None,
         execution_node: None,
+        ignored_settings: Vec::new(),
         log_counters: telemetry::logging::Counters::default(),
     }
 }

@@ -74,7 +74,9 @@ fn without_stray_word(error: Error) -> Error {
         {
             let place =
                 std::env::args_os().position(|argument| argument == word.as_str()).unwrap_or_default();
-            let why = format!("argument {place} belongs to no flag. Put quotes around values with spaces\n");
+            let why = format!(
+                "argument {place} belongs to no flag. Write its flag before it, as --help shows. Put quotes around values with spaces\n"
+            );
             Error::raw(ErrorKind::UnknownArgument, why)
         }
         _ => error,

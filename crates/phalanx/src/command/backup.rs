@@ -11,6 +11,7 @@ use cluster::words::count;
 use cluster::{OperatorName, utc_time};
 use custody::Passphrase;
 use indicatif::ProgressBar;
+use remedy::Explanation;
 use setup::backup::{self, Collected, Sealed, Sources};
 use store::recovery::{self, RecoveryKeys};
 use store::{backups, directory, names};
@@ -54,10 +55,16 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     let has_remote_signer = !signing.remote_signers().is_empty();
     ensure!(
         collected.without_keystore == 0 || has_remote_signer || arguments.without_key_shares,
-        "no backup was made: the key shares of {} were not found, and a restored node could not sign without them. Name the \
-         directory of the keystores with --validator-keys-dir, also if a validator client has them. If you keep a copy of them \
-         elsewhere, add --without-key-shares",
-        count(collected.without_keystore, "validator")
+        Explanation::new(format!(
+            "no backup was made: the key shares of {} were not found, and a restored node could not \
+             sign without them",
+            count(collected.without_keystore, "validator")
+        ))
+        .help(
+            "Name the directory of the keystores with --validator-keys-dir, also if a validator \
+             client has them"
+        )
+        .help("If you keep a copy of them elsewhere, add --without-key-shares")
     );
     let path = PathToWrite::new_file(arguments.file.as_ref(), &usual_name(&collected), "after `backup`")?;
     let directory = Path::new(".").join(&path).with_file_name("");
@@ -68,7 +75,10 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     if is_home(&directory) {
         let why = format!("{} is in the node's own directory, and would be lost with it", path.display());
         // A service or a container runs in that directory, and can write nowhere else.
-        ensure!(is_home(Path::new(".")), "no backup was made: {why}. Name a file elsewhere");
+        ensure!(
+            is_home(Path::new(".")),
+            Explanation::new(format!("no backup was made: {why}")).help("Name a file elsewhere")
+        );
         eprintln!("note: {}. Copy it to another machine now", terminal::one_line(&why));
     }
     let passphrase = match &arguments.password_file {
@@ -82,7 +92,11 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     write_new(&path, &sealed)?;
     let read_back = || {
         let is_same = Sealed::read(&path)?.open(&passphrase)? == collected.backup;
-        ensure!(is_same, "{} was not read back as it was written: check the disk", path.display());
+        ensure!(
+            is_same,
+            Explanation::new(format!("{} was not read back as it was written", path.display()))
+                .help("check the disk")
+        );
         Ok(())
     };
     read_back().inspect_err(|_| drop(fs::remove_file(&path)))?;
@@ -188,8 +202,8 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         .with_context(cannot_restore)?;
     match directory::require_free(data_dir) {
         Err(store::Error::NotEmpty { path }) => bail!(
-            "{} is not empty, and a restore overwrites nothing. Move it away, or name another directory with --data-dir",
-            path.display()
+            Explanation::new(format!("{} is not empty, and a restore overwrites nothing", path.display()))
+                .help("Move it away, or name another directory with --data-dir")
         ),
         is_free => is_free?,
     }

@@ -19,6 +19,7 @@ use crate::arguments::{CeremonyFlags, CharonVersion, KeymanagerFlags, PeerFlags,
 use crate::command::create_cluster::require_runnable;
 use crate::command::run::{check_nickname, external_addresses};
 use crate::environment::runtime;
+use crate::errors::Help;
 use crate::signals::StopSignals;
 
 /// Takes part in a ceremony until it is over, and shows its progress. Then imports the keystores into the validator
@@ -73,12 +74,7 @@ pub(crate) fn take_part_until(
         if let Some(manager) = manager
             && lock.is_some()
         {
-            manager.import((&keystores, passphrase.as_ref()), |_| true).await.with_context(|| {
-                format!(
-                    "the ceremony is complete, but the import of its keystores failed. Import {} yourself",
-                    keystores.display()
-                )
-            })?;
+            manager.import((&keystores, passphrase.as_ref()), |_| true).await.context("the ceremony is complete, but the import of its keystores failed").help(format!("Import {} yourself", keystores.display()))?;
         }
         Ok(lock)
     })

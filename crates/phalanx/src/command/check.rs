@@ -139,7 +139,7 @@ fn page(findings: &[Finding]) -> String {
             format!("Something is wrong: {} and {warnings}", count(faults.len(), "fault"))
         }
         Some((Section::Starting, _)) => format!("The node is starting: no fault and {warnings}"),
-        Some((Section::Poor, _)) => format!("{warnings} below can cost duties or money"),
+        Some((Section::Poor, _)) => format!("No fault, but {warnings} below"),
         Some((Section::Good | Section::Untested, _)) | None => "All is well".to_owned(),
     };
 
@@ -181,7 +181,7 @@ poor   port: seen
 
 WRONG  clock: seen"
         );
-        assert!(page(&findings[1..]).starts_with("1 warning below can cost duties or money\n"));
+        assert!(page(&findings[1..]).starts_with("No fault, but 1 warning below\n"));
         assert!(page(&findings[2..]).starts_with("All is well\n"));
         assert_eq!(
             json(&findings[..1]).expect("JSON"),

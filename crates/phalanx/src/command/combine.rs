@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use bls::{SecretKey, ShareIndex};
 use cluster::{Artefact, GroupKey, Lock, Validator};
+use remedy::Explanation;
 use store::{cluster_files, directory, names};
 use zeroize::Zeroizing;
 
@@ -69,10 +70,8 @@ fn node_directories(arguments: &Combine) -> anyhow::Result<Vec<PathBuf>> {
     found.sort();
     if found.is_empty() {
         bail!(
-            "no node directory with a {} in {}. Name their parent with --cluster-dir, or each of them with \
-             --node-dir",
-            names::LOCK,
-            place.display()
+            Explanation::new(format!("no node directory with a {} in {}", names::LOCK, place.display()))
+                .help("Name their parent with --cluster-dir, or each of them with --node-dir")
         );
     }
     Ok(found)
@@ -88,7 +87,14 @@ fn common_lock(nodes: &[PathBuf]) -> anyhow::Result<Lock> {
     for node in others {
         let other = cluster_files::load_lock(&node.join(names::LOCK))?;
         if other.lock_hash != lock.lock_hash {
-            bail!("{} and {} belong to different clusters: leave one out", first.display(), node.display());
+            bail!(
+                Explanation::new(format!(
+                    "{} and {} belong to different clusters",
+                    first.display(),
+                    node.display()
+                ))
+                .help("leave one out")
+            );
         }
     }
     Ok(lock)
@@ -140,16 +146,22 @@ fn recover_key(lock: &Lock, validator: &Validator, shares: Shares) -> anyhow::Re
     if shares.len() < threshold {
         let share_numbers: Vec<String> = shares.keys().map(ToString::to_string).collect();
         bail!(
-            "validator {key}: {threshold} shares are needed for its key, but only {} are here ({}). Add the \
-             directories of other nodes",
-            share_numbers.len(),
-            if share_numbers.is_empty() { "none".to_owned() } else { share_numbers.join(", ") }
+            Explanation::new(format!(
+                "validator {key}: {threshold} shares are needed for its key, but only {} are here \
+                 ({})",
+                share_numbers.len(),
+                if share_numbers.is_empty() { "none".to_owned() } else { share_numbers.join(", ") }
+            ))
+            .help("Add the directories of other nodes")
         );
     }
     let quorum: Vec<_> = shares.into_iter().take(threshold).collect();
     let secret = bls::recover(&quorum).with_context(|| format!("validator {key}"))?;
     if secret.public_key().to_bytes() != key.0.0 {
-        bail!("validator {key}: its shares belong to another key. Do not use the files of this cluster");
+        bail!(
+            Explanation::new(format!("validator {key}: its shares belong to another key"))
+                .help("Do not use the files of this cluster")
+        );
     }
     Ok(secret)
 }

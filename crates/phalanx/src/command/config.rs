@@ -44,6 +44,16 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     let has_cluster = is_named || has_begun || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
     let dropped = try_start(&arguments, has_cluster).context(WOULD_NOT_START)?;
     require_keystores(&dropped, !arguments.signing.remote_signers().is_empty())?;
+    if !settings.mistakes.is_empty() {
+        let lines = cluster::words::count(settings.mistakes.len(), "line");
+        let cause = format!(
+            "the node would start, but ignore {lines} of its settings: {}",
+            settings.mistakes.join("; ")
+        );
+        let why = remedy::Explanation::new(cause).help("Correct or delete each such line");
+        crate::errors::print(&why.into());
+        return Ok(ExitCode::from(crate::ONLY_OPERATOR_CAN_MEND));
+    }
     if !has_cluster {
         eprintln!(
             "There is no {} yet, which `phalanx run` needs and `phalanx up` makes. All that does not depend on it is right",
@@ -55,13 +65,7 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
 
 /// Returns why the start would drop keystores.
 fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> {
-    arguments
-        .log
-        .log_output_path
-        .as_deref()
-        .map(logging::try_file)
-        .transpose()
-        .map_err(anyhow::Error::msg)?;
+    arguments.log.log_output_path.as_deref().map(logging::try_file).transpose()?;
     let config = config(arguments, start_log(&Log { log_output_path: None, ..arguments.log.clone() })?)?;
     runtime()?.block_on(async {
         if !has_cluster {

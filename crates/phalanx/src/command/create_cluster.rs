@@ -12,6 +12,7 @@ use cluster::create::Endpoint;
 use cluster::{Network, Options, Secrets};
 use custody::{Owner, Protection};
 use indicatif::{ProgressBar, ProgressStyle};
+use remedy::Explanation;
 use slashing::Interchange;
 use staking::burn;
 use store::directory::{self, WriteOptions};
@@ -104,9 +105,12 @@ fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<
     };
     if arguments.signing_history.is_empty() && !arguments.no_signing_history {
         bail!(
-            "existing keys need their signing history, or their validators may be slashed. Stop every validator \
-             client that has these keys, export its slashing protection (EIP-3076), and name the files with \
-             --signing-history. Only for keys that have never signed anything, use --no-signing-history"
+            Explanation::new("existing keys need their signing history, or their validators may be slashed")
+                .help(
+                    "Stop every validator client that has these keys, export its slashing protection \
+                     (EIP-3076), and name the files with --signing-history"
+                )
+                .help("Only for keys that have never signed anything, use --no-signing-history")
         );
     }
     let passphrase =
@@ -129,14 +133,23 @@ fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
         ("--signing-history", !arguments.signing_history.is_empty()),
     ] {
         if is_given && !splits {
-            bail!("{flag} is for existing keys: add --split-existing-keys, or leave it out");
+            bail!(
+                Explanation::new(format!("{flag} is for existing keys"))
+                    .help("add --split-existing-keys, or leave it out")
+            );
         }
     }
     if splits && arguments.num_validators.is_some() {
-        bail!("--num-validators is for new keys: leave it out. All keys in --split-keys-dir are split");
+        bail!(
+            Explanation::new("--num-validators is for new keys")
+                .help("leave it out. All keys in --split-keys-dir are split")
+        );
     }
     if splits && !arguments.deposit_amounts.is_empty() {
-        bail!("--deposit-amounts is for new keys: leave it out. Existing validators have their deposit");
+        bail!(
+            Explanation::new("--deposit-amounts is for new keys")
+                .help("leave it out. Existing validators have their deposit")
+        );
     }
     Ok(())
 }
@@ -179,9 +192,10 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     // A history file can be the response to a DELETE request of the keymanager API. If that response lists a key that could not be deleted,
     // the validator client might still be signing with the key.
     if let Some(failure) = histories::failed_deletions(files).first() {
-        bail!(
-            "{failure}. Stop that client for good, export its history of all keys after that, and name the export in place of this file"
-        );
+        bail!(Explanation::new(failure.to_string()).help(
+            "Stop that client for good, export its history of all keys after that, and name the \
+             export in place of this file"
+        ));
     }
     // The history must belong to the cluster's network. If we do not know the network's genesis validators root, use the one that the
     // history states.
@@ -225,6 +239,7 @@ fn print_result(
     let mut lines = vec![
         format!("cluster {} is in {}", cluster.lock.lock_hash, arguments.cluster_dir.display()),
         format!("  {nodes} nodes, {threshold} of which make a signature"),
+        format!("  {}.", diagnosis::tolerance::tolerance_of(definition)),
     ];
     let all_have_same_addresses =
         arguments.fee_recipient_addresses.len() == 1 && arguments.withdrawal_addresses.len() == 1;

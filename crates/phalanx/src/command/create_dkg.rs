@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionOptions, Options};
+use remedy::Explanation;
 use staking::burn;
 use store::{directory, names};
 
@@ -18,9 +19,11 @@ pub(crate) fn run(arguments: CreateDkg) -> anyhow::Result<ExitCode> {
     let path = arguments.output_dir.join(names::DEFINITION);
     if path.try_exists().with_context(|| format!("cannot look for {}", path.display()))? {
         bail!(
-            "{} exists already: operators may have signed it, so it is not overwritten. Name another directory with \
-             --output-dir",
-            path.display()
+            Explanation::new(format!(
+                "{} exists already: operators may have signed it, so it is not overwritten",
+                path.display()
+            ))
+            .help("Name another directory with --output-dir")
         );
     }
     let definition =
@@ -30,8 +33,9 @@ pub(crate) fn run(arguments: CreateDkg) -> anyhow::Result<ExitCode> {
         .with_context(|| format!("cannot make the directory {}", arguments.output_dir.display()))?;
     directory::write_file(&path, &definition.to_json(), 0o644)?;
     terminal::say(&format!(
-        "{} is written.\n{}\n{}",
+        "{} is written.\n{}.\n{}\n{}",
         path.display(),
+        diagnosis::tolerance::tolerance_of(&definition),
         recipients(&definition),
         next_step(&definition)
     ))?;

@@ -68,6 +68,7 @@ fn print_result(lock: &Lock, directory: &Path, arguments: &Dkg) -> anyhow::Resul
     let mut lines = vec![
         format!("cluster {} is made; this node's part is in {place}", lock.lock_hash),
         format!("  {nodes} nodes, {} of which make a signature", definition.threshold),
+        format!("  {}.", diagnosis::tolerance::tolerance_of(definition)),
     ];
     lines.extend(lock.validators.iter().map(|validator| format!("  validator {}", validator.group_key)));
     lines.extend([recipients(definition), NOT_YET.to_owned()]);

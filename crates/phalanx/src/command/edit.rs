@@ -10,6 +10,7 @@ use cluster::{Enr, Lock, ValidatorAddresses};
 use dkg::{Change, Compatibility, Plan};
 use net::PeerAddress;
 use qbft::PeerIndex;
+use remedy::Explanation;
 use setup::ceremony::{FeeFiles, Options};
 use staking::burn;
 use store::chain_file::ChainFile;
@@ -41,14 +42,23 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let is_begun = journal(common).metadata().is_ok_and(|journal| journal.len() > 0);
     anyhow::ensure!(
         is_begun || common.node.data().node_state().wait.is_none(),
-        "this node still watches whether another client signs with the validators' keys. Stop that client for good, let the node run \
-         until it attests, and change the cluster then"
+        Explanation::new("this node still watches whether another client signs with the validators' keys")
+            .help(
+                "Stop that client for good, let the node run until it attests, and change the cluster \
+                 then"
+            )
     );
     anyhow::ensure!(
         is_begun || !store::ledger_setup::awaits_doppelganger_check(&common.node.data())?,
-        "these keys were split, and this node has not watched yet whether another client signs with them. Let it run until it \
-         attests, and change the cluster then. If Charon has run with these key shares, delete the file {} beside the lock",
-        names::KEYS_SPLIT
+        Explanation::new(
+            "these keys were split, and this node has not watched yet whether another client signs \
+             with them"
+        )
+        .help("Let it run until it attests, and change the cluster then")
+        .help(format!(
+            "If Charon has run with these key shares, delete the file {} beside the lock",
+            names::KEYS_SPLIT
+        ))
     );
     let lock = common.node.lock()?;
     lock.verify_all_but_wallets()
@@ -58,6 +68,9 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let plan = options.plan.clone();
     eprintln!("{}", recipients(plan.new_definition()));
     if let Some(lock) = plan.running_lock() {
+        if let Some(tolerance) = setup::suggestion::new_tolerance(&lock.definition, plan.new_definition()) {
+            eprintln!("{tolerance}");
+        }
         for warning in super::changes::whole_keys(&lock.definition, plan.new_definition()) {
             eprintln!("warning: {warning}");
         }
@@ -72,7 +85,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
         if let Err(error) = fee_recipient::report_after_edit(lock, common) {
             eprintln!(
                 "warning: check the fee recipients with `phalanx fee-recipient list`: {}",
-                terminal::in_full(&error)
+                crate::errors::in_full(&error)
             );
         }
     }
@@ -118,8 +131,8 @@ fn one_each(flag: &str, given: &[eth::Address], validators: usize) -> anyhow::Re
         [one] => Ok(vec![*one; validators]),
         each if each.len() == validators => Ok(each.to_vec()),
         _ => anyhow::bail!(
-            "{flag}: {} addresses for {validators} new validators. Name one for all, or one for each",
-            given.len()
+            Explanation::new(format!("{flag}: {} addresses for {validators} new validators", given.len()))
+                .help("Name one for all, or one for each")
         ),
     }
 }

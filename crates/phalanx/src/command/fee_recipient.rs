@@ -12,6 +12,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration, Version};
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::cluster_files;
 
@@ -68,8 +69,12 @@ impl PartialRegistrations {
     /// Reads an operator's file.
     fn read(path: &Path) -> anyhow::Result<PartialRegistrations> {
         let all = partials::read(path, store::formats::Format::PARTIAL_FEES, MAX_BYTES)?;
-        let several =
-            |_| anyhow::anyhow!("{} holds several files: give each of them its own", path.display());
+        let several = |_| {
+            anyhow::anyhow!(
+                Explanation::new(format!("{} holds several files", path.display()))
+                    .help("give each of them its own")
+            )
+        };
         <[PartialRegistrations; 1]>::try_from(all).map(|[only]| only).map_err(several)
     }
 }

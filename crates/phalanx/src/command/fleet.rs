@@ -15,6 +15,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::ensure;
+use remedy::Explanation;
 use serde_json::json;
 
 use crate::arguments::Fleet as Arguments;
@@ -84,8 +85,8 @@ fn require_replaceable(path: &Path, kind: &str, is_of_kind: impl Fn(&Path) -> bo
     let is_free = path.metadata().map_or(true, |file| file.is_file() && file.len() == 0);
     ensure!(
         is_free || is_of_kind(path),
-        "{} exists, and is no file of {kind}. Name a new file",
-        path.display()
+        Explanation::new(format!("{} exists, and is no file of {kind}", path.display()))
+            .help("Name a new file")
     );
     Ok(())
 }

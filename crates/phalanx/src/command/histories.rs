@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail};
 use cluster::GroupKey;
+use remedy::Explanation;
 use serde::Deserialize;
 use slashing::{Conflict, Interchange};
 use store::formats::Format;
@@ -111,8 +112,12 @@ pub(super) fn confirm_never_signed(keys: &[GroupKey], is_confirmed: bool) -> any
         );
     }
     bail!(
-        "the history lacks these validators. Export it again, and name the files of all clients that have had their keys, comma \
-         separated. Only if they have never signed anything, add --others-never-signed"
+        Explanation::new("the history lacks these validators")
+            .help(
+                "Export it again, and name the files of all clients that have had their keys, comma \
+                 separated"
+            )
+            .help("Only if they have never signed anything, add --others-never-signed")
     )
 }
 

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use custody::{KeystoreDirectory, Passphrase};
 use indicatif::{ProgressBar, ProgressStyle};
+use remedy::Explanation;
 use store::directory;
 
 use crate::arguments::{Keys, KeysEncrypt, KeysPlace};
@@ -165,8 +166,11 @@ fn copy(from: &Path, to: &Path, old: Option<&Passphrase>, new: Option<&Passphras
     let is_same = read_back.iter().map(|loaded| &loaded.secret).eq(&keys);
     anyhow::ensure!(
         is_same,
-        "the keystores in {} were not read back as they were written: check the disk",
-        to.display()
+        Explanation::new(format!(
+            "the keystores in {} were not read back as they were written",
+            to.display()
+        ))
+        .help("check the disk")
     );
     Ok(keys.len())
 }

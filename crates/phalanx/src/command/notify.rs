@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::ensure;
+use remedy::Explanation;
 
 use crate::arguments::NotifyTest;
 use crate::environment::runtime;
@@ -13,8 +14,10 @@ pub(crate) fn test(arguments: &NotifyTest) -> anyhow::Result<ExitCode> {
     let config = arguments.alerts.config()?;
     ensure!(
         !config.receivers.is_empty() || !config.heartbeats.is_empty(),
-        "no receiver is set, so the node sends no alerts. Name one with --notify URL, or as notify = [\"URL\"] in {}",
-        arguments.node.data_dir.join(store::names::CONFIGURATION).display()
+        Explanation::new("no receiver is set, so the node sends no alerts").help(format!(
+            "Name one with --notify URL, or as notify = [\"URL\"] in {}",
+            arguments.node.data_dir.join(store::names::CONFIGURATION).display()
+        ))
     );
     let outcomes = runtime()?.block_on(terminal::waiting_for(
         "the receivers",

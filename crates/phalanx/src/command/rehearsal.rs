@@ -22,6 +22,7 @@ use cluster::words;
 use devnet::pace::Pace;
 use eth::{Container, DepositData, Root, Version};
 use mockchain::{Chain, ChainConfig, Transaction, Verdict};
+use remedy::Explanation;
 use serde::Deserialize;
 use store::formats::Format;
 use tokio_util::sync::CancellationToken;
@@ -68,7 +69,9 @@ pub(super) fn payment(file: &str, data: &Path) -> String {
 async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<ExitCode> {
     let stop = CancellationToken::new();
     tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
-    let chain = Chain::start(config).await.map_err(|why| anyhow::anyhow!("{why}. Name another --address"))?;
+    let chain = Chain::start(config)
+        .await
+        .map_err(|why| anyhow::anyhow!(Explanation::new(why.to_string()).help("Name another --address")))?;
     let spec = chain.spec();
     let mut told = Verdict::default();
     let mut beacon_nodes = Vec::new();
@@ -105,7 +108,7 @@ impl Entry {
         }
         ensure!(
             hex::<Version>("fork_version", &self.fork_version)? == REHEARSAL.genesis_fork_version,
-            "it is for another network. Make the cluster with --network rehearsal"
+            Explanation::new("it is for another network").help("Make the cluster with --network rehearsal")
         );
         let deposit = DepositData {
             pubkey: hex("pubkey", &self.pubkey)?,

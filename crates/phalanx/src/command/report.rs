@@ -8,6 +8,7 @@ use anyhow::{Context, anyhow, ensure};
 use cluster::utc_time;
 use cluster::words::{count, eth_cut};
 use earnings::{Csv, Date, Fee, FeeOutcome, FileError, Reader, Report, Totals, by_cause};
+use remedy::Explanation;
 use serde::Serialize;
 use store::names;
 
@@ -22,14 +23,18 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     let first = arguments.from.unwrap_or(last.back(29));
     ensure!(
         first <= last,
-        "--from {first} is after the last day, {last}: name an earlier day, or a later one with --to"
+        Explanation::new(format!("--from {first} is after the last day, {last}"))
+            .help("name an earlier day, or a later one with --to")
     );
     let path = arguments.node.data().path(names::EARNINGS);
     let unreadable = || format!("cannot read the history of earnings in {}", path.display());
     ensure!(
         path.try_exists().with_context(unreadable)?,
-        "there is no history of earnings in {}: a node begins it when it runs",
-        path.display()
+        Explanation::new(format!(
+            "there is no history of earnings in {}: a node begins it when it runs",
+            path.display()
+        ))
+        .about_file(&path)
     );
     // An intruder in the node may have written the file. SQLite writes to it when it undoes an interrupted change.
     let files = earnings::files(&path);

@@ -19,7 +19,8 @@ use crate::arguments::{Command, LogColor, P2P_PORT, Run, Secret};
 use crate::command::cluster_files::require_signed;
 use crate::command::version;
 use crate::environment::{runtime, start_log};
-use crate::settings::{Settings, wrong_usage};
+use crate::errors::wrong_usage;
+use crate::settings::Settings;
 use crate::signals::{self, StopSignals};
 use crate::{passphrase, terminal};
 
@@ -42,7 +43,8 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
     let config = config(&arguments, log_counters)?;
     let runtime = runtime()?;
     let verified = runtime.block_on(verify_wallets(&arguments))?;
-    let config = node::Config { wallets_verified: verified.is_some(), ..config };
+    let ignored_settings = settings.mistakes.clone();
+    let config = node::Config { wallets_verified: verified.is_some(), ignored_settings, ..config };
     let shutdown = CancellationToken::new();
     let confined = Greeting::program(settings, &arguments, &config)?;
     let ended = runtime.block_on(async {
@@ -90,9 +92,14 @@ pub(crate) fn confined() -> anyhow::Result<()> {
     if greeting.is_at_terminal && matches!(arguments.log.log_color, LogColor::Auto) {
         arguments.log.log_color = LogColor::Force;
     }
-    let Greeting { wallets_verified, trusts_ledger, .. } = greeting;
-    let config =
-        node::Config { wallets_verified, trusts_ledger, log_counters: start_log(&arguments.log)?, ..config };
+    let Greeting { wallets_verified, trusts_ledger, ignored_settings, .. } = greeting;
+    let config = node::Config {
+        wallets_verified,
+        trusts_ledger,
+        ignored_settings,
+        log_counters: start_log(&arguments.log)?,
+        ..config
+    };
     telemetry::panics::end_the_process();
     let runtime = runtime()?;
     let ended = runtime.block_on(node::run_confined(config, keeper));
@@ -117,7 +124,7 @@ fn restart(
         return error;
     }
     // An upgrade may have removed the program's file. The kernel still has the program that runs.
-    tracing::warn!(topic = "cmd", error = %terminal::in_full(&error), "restarting with the release that runs now");
+    tracing::warn!(topic = "cmd", error = %crate::errors::in_full(&error), "restarting with the release that runs now");
     replace_process(Path::new("/proc/self/exe"), &program, reason, verified)
 }
 
@@ -173,7 +180,7 @@ pub(super) fn config_without_passphrase(
     arguments: &Run,
     log_counters: telemetry::logging::Counters,
 ) -> anyhow::Result<node::Config> {
-    from_flags(arguments, log_counters).map_err(|error| wrong_usage(&terminal::in_full(&error)))
+    from_flags(arguments, log_counters).map_err(|error| wrong_usage(crate::errors::explain(&error)))
 }
 
 fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> anyhow::Result<node::Config> {
@@ -240,6 +247,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         switch_keymanager: switch_keymanager(arguments),
         execution_node: arguments.wallets.execution_client_rpc_endpoint.clone().map(|url| url.0),
         log_counters,
+        ignored_settings: Vec::new(),
     })
 }
 

@@ -13,6 +13,7 @@ use cluster::{GroupKey, Lock, Network};
 use custody::ledger_page::{Detail, watermark};
 use custody::{Owner, SqliteStore};
 use eth::{Epoch, KnownChain, Root};
+use remedy::Explanation;
 use slashing::{Interchange, Ledger, Strategy, Watermark};
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
@@ -69,9 +70,14 @@ fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = file.lock()?;
     if let Some(trace) = ledger_setup::trace_of_phalanx(&file.data())? {
         bail!(
-            "{} shows that Phalanx has run here, so this is not a directory of Charon. If the slashing ledger was lost, see \
-             \"The ledger is lost\" in docs/operate/slashing-ledger.md",
-            trace.display()
+            Explanation::new(format!(
+                "{} shows that Phalanx has run here, so this is not a directory of Charon",
+                trace.display()
+            ))
+            .help(
+                "If the slashing ledger was lost, see \"The ledger is lost\" in \
+                 docs/operate/slashing-ledger.md"
+            )
         );
     }
     ledger_setup::declare_after_charon(&file.data())?;
@@ -184,10 +190,14 @@ fn require_past(history: &Interchange, lock: &Lock, data: &DataDirectory) -> any
         let last = votes.chain(blocks).max().unwrap_or(Epoch(0));
         if last.0 > present.0.saturating_add(EPOCHS_AHEAD) {
             bail!(
-                "the history says that {} has signed in epoch {last}, but it is only epoch {present}. The validator could \
-                 sign nothing until then, so nothing was imported. Check the file and this machine's clock. If that \
-                 signature really exists, it must be imported: add --accept-future",
-                validator.pubkey
+                Explanation::new(format!(
+                    "the history says that {} has signed in epoch {last}, but it is only epoch \
+                     {present}. The validator could sign nothing until then, so nothing was \
+                     imported",
+                    validator.pubkey
+                ))
+                .help("Check the file and this machine's clock")
+                .help("If that signature really exists, it must be imported: add --accept-future")
             );
         }
     }
@@ -205,8 +215,11 @@ fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Resu
     let root = known.and_then(|network| network.genesis_validators_root()).unwrap_or(told);
     if root.is_zero() {
         bail!(
-            "the history names no network, and the cluster lock is for an unknown one: put the network's \
-             genesis_validators_root into the file (any beacon node returns it at /eth/v1/beacon/genesis)"
+            Explanation::new("the history names no network, and the cluster lock is for an unknown one")
+                .help(
+                    "put the network's genesis_validators_root into the file (any beacon node returns \
+                     it at /eth/v1/beacon/genesis)"
+                )
         );
     }
     Ok(root)

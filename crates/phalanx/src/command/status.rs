@@ -10,6 +10,7 @@ use diagnosis::status::{
     BeaconNodes, Change, DutyStatus, Finding, NodeState, NodeStatus, NodeVerdict, OperatorClients, Outcome,
     Peer,
 };
+use remedy::Explanation;
 use serde::Deserialize;
 use telemetry::starting;
 
@@ -72,7 +73,8 @@ fn dismiss(node: &NodeFiles, slot: eth::Slot) -> anyhow::Result<ExitCode> {
     let has_failed = attempts.iter().any(|attempt| attempt.slot == slot && attempt.fault.is_some());
     anyhow::ensure!(
         has_failed || store::attempts::dismissed(&data).contains(&slot),
-        "this node remembers no failure of slot {slot}. Run `phalanx status`, which names the slot of each failure"
+        Explanation::new(format!("this node remembers no failure of slot {slot}"))
+            .help("Run `phalanx status`, which names the slot of each failure")
     );
 
     store::attempts::dismiss(&data, slot)?;
@@ -86,7 +88,7 @@ fn dismiss(node: &NodeFiles, slot: eth::Slot) -> anyhow::Result<ExitCode> {
 fn why_no_status(node: &NodeFiles) -> Option<String> {
     let node_state = node.data().node_state();
     if node_state.has_left_any() && node_state.has_left(node.lock().ok()?.lock_hash) {
-        return Some(store::HAS_LEFT.to_owned());
+        return Some(store::has_left().to_string());
     }
     before_first_epoch(node)
 }

@@ -33,13 +33,14 @@ use self::until::Until;
 use crate::arguments::Up;
 use crate::command::run;
 use crate::environment::{start_log, terminal_log};
-use crate::settings::{Settings, wrong_usage};
+use crate::errors::wrong_usage;
+use crate::settings::Settings;
 use crate::signals;
 
 /// Sets the node up, unless that is done, and runs it.
 pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitCode> {
     let place = Place::new(&arguments.run.node.data_dir)?;
-    flags::require_usable(&arguments.run).map_err(|error| wrong_usage(&error.to_string()))?;
+    flags::require_usable(&arguments.run).map_err(|error| wrong_usage(crate::errors::explain(&error)))?;
     let until = Until::given();
     if place.is_set_up()? {
         if until.is_some() {

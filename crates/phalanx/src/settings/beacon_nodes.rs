@@ -6,8 +6,8 @@ use super::value::list;
 use super::{Setting, Settings};
 
 pub(super) const ENDPOINTS: &str = "beacon-node-endpoints";
-const FALLBACKS: &str = "fallback-beacon-node-endpoints";
-const SPARES: &str = "spare-beacon-node-endpoints";
+pub(super) const FALLBACKS: &str = "fallback-beacon-node-endpoints";
+pub(super) const SPARES: &str = "spare-beacon-node-endpoints";
 
 impl Settings {
     pub(super) fn leave_out_for_other_beacon_nodes(&mut self, source: &mut Vec<Setting>) {

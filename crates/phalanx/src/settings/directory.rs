@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use remedy::Explanation;
 use store::names;
 
 use super::file::is_same;
@@ -143,7 +144,8 @@ impl Settings {
         {
             ensure!(
                 lock.value == Path::new(DEFAULT).join(names::LOCK),
-                "{lock} names the lock of another node than --data-dir does: leave one of them out"
+                Explanation::new(format!("{lock} names the lock of another node than --data-dir does"))
+                    .help("leave one of them out")
             );
             let is_of_default = |setting: &mut Setting| {
                 is_overruled(setting) && Path::new(&setting.value).starts_with(DEFAULT)
@@ -203,7 +205,8 @@ impl Settings {
             let is_node = has_lock(named.value.as_ref());
             ensure!(
                 !(is_node && self.follows(Rule::RefusesTwoNodes)),
-                "{named} names one node, and {DEFAULT} is another: say with --data-dir which is meant"
+                Explanation::new(format!("{named} names one node, and {DEFAULT} is another"))
+                    .help("say with --data-dir which is meant")
             );
             self.warnings.push(if is_node {
                 format!("{named} has no effect, because {DEFAULT} has a node too, which is used. Choose with --data-dir")

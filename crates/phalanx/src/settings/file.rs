@@ -10,7 +10,6 @@ use store::names;
 
 use super::rules::Rule;
 use super::{DEFAULT_PREFIX, Origin, Setting, Settings};
-use crate::terminal;
 
 /// The files that Charon reads, of which the first counts.
 pub(super) const OF_CHARON: [&str; 4] = ["charon.json", "charon.toml", "charon.yaml", "charon.yml"];
@@ -38,7 +37,7 @@ impl Settings {
         let is_yaml = origin.is_charons() && path.extension().is_none_or(|end| end != "toml");
         let mut pairs = match if is_yaml { read_yaml(path) } else { read_toml(path, &mut self.warnings) } {
             Err(error) if origin.node_file().is_some() && !self.follows(Rule::NeedsNodeFile) => {
-                self.warnings.push(terminal::in_full(&error));
+                self.report_mistake(&origin, crate::errors::in_full(&error));
                 return Ok(());
             }
             read => read?,

@@ -13,7 +13,6 @@ use super::rules::Rule;
 use super::{Origin, Setting, Settings};
 use crate::arguments::values::listen_address;
 use crate::fleet::{Fleet, Ports};
-use crate::terminal;
 
 const MONITORING: &str = "monitoring-address";
 
@@ -46,7 +45,7 @@ impl Settings {
         let (pairs, ports) = match read_toml(&path, &mut self.warnings).and_then(|pairs| Ok((pairs, ports?)))
         {
             Err(error) if !starts && !self.follows(Rule::NeedsNodeFile) => {
-                self.warnings.push(terminal::in_full(&error));
+                self.warnings.push(crate::errors::in_full(&error));
                 return Ok(());
             }
             read => read?,

@@ -1,6 +1,6 @@
 //! The settings with which the node last started. Other commands find the node by them, and a start that names no beacon node
-//! repeats them. A start that names one reads none of them, so a flag that was taken away stays away. If the beacon node
-//! comes from a file or a variable, the operator has typed nothing anew, and a warning names what is dropped.
+//! repeats them. If one is named, `up` keeps the earlier flags, and `run` reads nothing, so a flag that was taken away stays away. If the
+//! beacon node comes from a file or a variable, the operator has typed nothing anew, and a warning names what is dropped.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -12,10 +12,10 @@ use store::names;
 
 use super::beacon_nodes::ENDPOINTS;
 use super::file::{self, quoted};
+use super::kept_flags::{FROM_FLAGS, flags_in};
 use super::rules::Rule;
 use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
-use crate::terminal;
 
 const HEAD: &str = "# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.\n";
 
@@ -34,20 +34,24 @@ const BESIDE_LOCK: [(&str, &str); 2] =
     [("slashing-ledger-file", names::LEDGER), ("overrides-file", names::FEE_OVERRIDES)];
 
 impl Settings {
-    /// Returns whether the file was used.
+    /// Returns whether the last start is repeated.
     pub(super) fn read_last_start(&mut self, path: &Path) -> anyhow::Result<bool> {
         let starts = self.follows(Rule::StartsNode);
-        if !path.is_file() || (starts && self.get(ENDPOINTS).is_some()) {
+        let repeats = !starts || self.get(ENDPOINTS).is_none();
+        let acts_as_up = self.follows(Rule::SetsUpNode) || self.follows(Rule::FollowsLastStart);
+        let keeps_flags = acts_as_up && self.was_started_by_up(&path.with_file_name(""));
+        if !path.is_file() || !(repeats || keeps_flags) {
             return Ok(false);
         }
         let mut saved: BTreeMap<String, String> = match file::read_toml(path, &mut self.warnings) {
             Ok(saved) => saved.into_iter().collect(),
             Err(error) => {
-                self.warnings.push(terminal::in_full(&error));
+                self.warnings.push(crate::errors::in_full(&error));
                 return Ok(false);
             }
         };
         let from_files = saved.remove(FROM_FILES).unwrap_or_default();
+        self.last_flags = flags_in(path, &saved, &from_files);
         // The operator may have removed them from the file since.
         if starts
             && self.files.iter().any(|read| !file::is_same(read, &path.with_file_name(names::CONFIGURATION)))
@@ -61,17 +65,19 @@ impl Settings {
         {
             saved.remove("validator-keys-dir");
         }
-        // Headers have access keys, which must not go to another beacon node.
-        if self.get(ENDPOINTS).is_some()
+        if !repeats {
+            self.keep_only_flags(path, &mut saved);
+        } else if self.get(ENDPOINTS).is_some()
             && saved.get(ENDPOINTS).map(String::as_str) != Some(&self.joined(ENDPOINTS))
         {
+            // Headers have access keys, which must not go to another beacon node.
             saved.retain(|name, _| !name.contains("beacon-node"));
         }
         let saved = saved.iter().filter(|(name, _)| !NOT_SAVED.contains(&name.as_str()));
         self.offer(
             saved.map(|(name, value)| Setting::new(name, value, Origin::LastStart(path.into()))).collect(),
         )?;
-        Ok(true)
+        Ok(repeats)
     }
 
     /// Earlier releases wrote no mark. There it is a node that `phalanx up` made, and that has signed with keystores.
@@ -81,9 +87,9 @@ impl Settings {
             || (self.has_keystores_of_up && saved(directory).contains_key("validator-keys-dir"))
     }
 
-    /// Whether the error of a start is about a path that does not exist, among settings that have changed since the last start. With
+    /// Whether the file at which a start has failed is a path that does not exist, among settings that have changed since the last start. With
     /// unchanged settings, or without the node's own files, a disk may only be mounted late.
-    pub(crate) fn is_about_mistyped_path(&self, error: &str) -> bool {
+    pub(crate) fn is_mistyped_path(&self, file: &Path) -> bool {
         let Some(directory) = self.path("data-dir") else { return false };
         if !self.follows(Rule::StartsNode) {
             return false;
@@ -104,7 +110,7 @@ impl Settings {
         let is_mistyped = |setting: &Setting| {
             let path = Path::new(&setting.value);
             let is_missing =
-                path.try_exists().is_ok_and(|exists| !exists) && error.contains(&*path.to_string_lossy());
+                path.try_exists().is_ok_and(|exists| !exists) && file.starts_with(&*path.to_string_lossy());
             setting.origin != Origin::Default
                 && !["private-key-file", "slashing-ledger-file"].contains(&setting.name.as_str())
                 && self.flag(&setting.name).is_some_and(is_path)
@@ -180,6 +186,9 @@ impl Settings {
                 path.display()
             );
         }
+        if let Some(kept) = self.kept_flags(&path) {
+            tracing::info!(topic = "cmd", "{kept}");
+        }
         // A file that is mounted by itself is overwritten in place, and would keep its mode. Mostly there is none yet.
         let _ = std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600));
         if let Err(error) =
@@ -192,7 +201,13 @@ impl Settings {
     fn saved_text(&self, directory: &Path) -> String {
         let (values, from_files) = self.to_save(directory);
         let mark = if self.follows(Rule::SetsUpNode) { BY_UP } else { "" };
-        let mut text = format!("{HEAD}{mark}{FROM_FILES} = [{}]\n", from_files.join(", "));
+        let is_flag = |name: &&str| self.get(name).is_some_and(|setting| self.is_from_flag(setting));
+        let flags: Vec<&str> = values.keys().copied().filter(is_flag).collect();
+        let mut text = format!(
+            "{HEAD}{mark}{FROM_FLAGS} {}\n{FROM_FILES} = [{}]\n",
+            flags.join(" "),
+            from_files.join(", ")
+        );
         for (name, value) in values {
             writeln!(text, "{name} = {}", quoted(&value)).expect("a string takes all");
         }

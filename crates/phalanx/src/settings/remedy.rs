@@ -1,78 +1,128 @@
 //! Corrects the remedy of an error whose true cause is the place: no node is here, it has never started, or it runs already.
 
 use std::io::ErrorKind;
+use std::path::PathBuf;
 
+use clap::error::{ContextKind, ContextValue};
+use remedy::{About, Explanation};
 use store::names;
 
 use super::Settings;
+use super::beacon_nodes::ENDPOINTS;
 use super::rules::Rule;
-use crate::terminal::one_line;
 
 pub(crate) const RESTORE: &str = "To bring back a node from its backup: phalanx restore FILE";
 
+/// Where the settings say that the node is.
+struct Place {
+    directory: PathBuf,
+    lock: PathBuf,
+    ledger: PathBuf,
+    has_node: bool,
+    /// Whether nothing shows that a node was ever here. A node that has only lost its lock needs the error itself.
+    is_vacant: bool,
+}
+
+impl Place {
+    fn no_node(&self) -> Explanation {
+        let directory = self.directory.display();
+        if self.directory.join(names::SET_UP).exists() {
+            return Explanation::new(format!("The set-up in {directory} is not finished"))
+                .help("see the terminal of `phalanx up`, or run that command again");
+        }
+        Explanation::new(format!("There is no node in {directory}"))
+            .help("go into the node's directory, or name it with --data-dir")
+    }
+
+    fn with_taken_port(&self, error: Explanation) -> Explanation {
+        if custody::SqliteStore::is_in_use(&self.ledger) {
+            return Explanation::new(format!("the node in {} runs already", self.directory.display()))
+                .help("`phalanx status` shows it")
+                .help("To restart it, stop it first");
+        }
+        // A node has its ports before it has its ledger.
+        if self.directory.join(names::LAST_START).exists() {
+            return error.help(
+                "That program may be this very node, which must not run twice: `phalanx status` shows it",
+            );
+        }
+        error
+    }
+}
+
 impl Settings {
-    /// The text of an error, or a better one.
-    pub(crate) fn with_remedy(&self, error: String) -> String {
-        let (Some(directory), Some(lock)) = (self.path("data-dir"), self.path("lock-file")) else {
+    /// The error, or a better one.
+    pub(crate) fn with_remedy(&self, mut error: Explanation) -> Explanation {
+        let Some(place) = self.place() else { return error };
+        // The cause may be a flag that the operator has not typed this time.
+        if self.follows(Rule::StartsNode)
+            && self.get(ENDPOINTS).is_some_and(|it| !matches!(it.origin, super::Origin::LastStart(_)))
+        {
+            error.remedies.extend(self.kept_flags(&place.directory.join(names::LAST_START)));
+        }
+        if place.has_node && *error.about == About::TakenPort && self.follows(Rule::StartsNode) {
+            return place.with_taken_port(error);
+        }
+        if !place.is_vacant || self.follows(Rule::SetsUpNode) {
             return error;
-        };
+        }
+
+        match &*error.about {
+            About::MissingLedger(_) => place.no_node(),
+            About::MissingStatus if self.given("monitoring-address").is_none() => place.no_node(),
+            About::File(file) if *file == place.lock => place.no_node(),
+            About::File(file) if file.starts_with(&place.directory) && *file != place.directory => {
+                error.help(place.no_node().to_string())
+            }
+            _ => error,
+        }
+    }
+
+    /// A node that has started needs no flag for its beacon node. So this says why the flag is missed.
+    pub(crate) fn remedy_for_missing_beacon_node(&self, usage: &clap::Error) -> Option<String> {
+        let place = self.place()?;
+        if !self.lacks_beacon_node(usage) {
+            return None;
+        }
+
+        if place.has_node {
+            let directory = place.directory.display();
+            return Some(format!(
+                "No start of the node is saved in {directory}, so name its beacon node with --beacon-node"
+            ));
+        }
+        if place.is_vacant { Some(place.no_node().to_string()) } else { None }
+    }
+
+    /// The error of `phalanx up` without a beacon node, in a place without a node.
+    pub(crate) fn missing_node_to_set_up(&self, usage: &clap::Error) -> Option<Explanation> {
+        let place = self.place()?;
+        if !place.is_vacant || !self.follows(Rule::SetsUpNode) || !self.lacks_beacon_node(usage) {
+            return None;
+        }
+
+        let error = Explanation::new(format!("there is no node in {}", place.directory.display()));
+        Some(error.help("To set one up, name its beacon node with --beacon-node").help(RESTORE))
+    }
+
+    /// clap tells a missing flag only in its form for the usage.
+    fn lacks_beacon_node(&self, usage: &clap::Error) -> bool {
+        let Some(ContextValue::Strings(missing)) = usage.get(ContextKind::InvalidArg) else { return false };
+        usage.kind() == clap::error::ErrorKind::MissingRequiredArgument
+            && missing.contains(&format!("--{ENDPOINTS} <URL>"))
+    }
+
+    /// `None` if the command is about no node, or may not look into its directory.
+    fn place(&self) -> Option<Place> {
+        let directory = self.path("data-dir")?;
+        let lock = self.path("lock-file")?;
         let has_node = match lock.try_exists() {
-            Err(cause) if cause.kind() == ErrorKind::PermissionDenied => return error,
+            Err(cause) if cause.kind() == ErrorKind::PermissionDenied => return None,
             found => found.unwrap_or(false),
         };
-        let lacks_beacon_node =
-            error.contains("not provided") && error.contains("--beacon-node-endpoints <URL>");
-        let has_taken_port =
-            self.follows(Rule::StartsNode) && error.contains("Stop the program that uses it");
+
         let ledger = self.path("slashing-ledger-file").unwrap_or_else(|| lock.with_file_name(names::LEDGER));
-        let has_started = directory.join(names::LAST_START).exists();
-        let is_being_set_up = directory.join(names::SET_UP).exists();
-        let directory = one_line(&directory.display().to_string());
-        let lock = lock.display().to_string();
-        let no_node = if is_being_set_up {
-            format!(
-                "The set-up in {directory} is not finished: see the terminal of `phalanx up`, or run that command again"
-            )
-        } else {
-            format!(
-                "There is no node in {directory}: go into the node's directory, or name it with --data-dir"
-            )
-        };
-        let finds_no_status =
-            error.contains("cannot get the node's status") && self.given("monitoring-address").is_none();
-        match has_node {
-            true if has_taken_port && custody::SqliteStore::is_in_use(&ledger) => {
-                format!(
-                    "error: the node in {directory} runs already: `phalanx status` shows it. To restart it, stop it first"
-                )
-            }
-            // A node has its ports before it has its ledger.
-            true if has_taken_port && has_started => {
-                format!(
-                    "{error}\nThat program may be this very node, which must not run twice: `phalanx status` shows it"
-                )
-            }
-            true if lacks_beacon_node => {
-                format!(
-                    "{error}\nNo start of the node is saved in {directory}, so name its beacon node with --beacon-node"
-                )
-            }
-            true => error,
-            // A node that has only lost its lock needs the error itself.
-            false if self.given("lock-file").is_some() || ledger.exists() => error,
-            false if self.follows(Rule::SetsUpNode) && lacks_beacon_node => {
-                format!(
-                    "error: there is no node in {directory}. To set one up, name its beacon node with --beacon-node. {RESTORE}"
-                )
-            }
-            false if self.follows(Rule::SetsUpNode) => error,
-            false if error.contains(&lock) || error.contains("no slashing ledger at") || finds_no_status => {
-                format!("error: {no_node}")
-            }
-            false if lacks_beacon_node || error.contains(&format!("{directory}/")) => {
-                format!("{error}\n{no_node}")
-            }
-            false => error,
-        }
+        let is_vacant = !has_node && self.given("lock-file").is_none() && !ledger.exists();
+        Some(Place { directory, lock, ledger, has_node, is_vacant })
     }
 }

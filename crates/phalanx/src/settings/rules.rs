@@ -4,7 +4,7 @@ use super::Settings;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
-    /// The last start counts only if no beacon node is named, and the settings that are dropped otherwise get a warning.
+    /// The last start is repeated only if no beacon node is named, and the settings that are dropped otherwise get a warning.
     StartsNode,
     /// Charon's variables and files cannot name keystores. Compose files set these for other commands, and they must not make a node sign
     /// beside its validator client.

@@ -1,5 +1,7 @@
 //! What holds for every command and every flag. The tests walk the command line's definition, so they cover new ones too.
 
+mod kept_flags;
+
 use std::fs;
 
 use tempfile::TempDir;
@@ -234,7 +236,10 @@ fn every_command_of_a_node_knows_its_last_start() {
     let words = "--beacon-node http://a --beacon-node http://b --beacon-node-headers Key=secret --monitoring-address 127.0.0.1:1 \
                  --overrides-file /volume/overrides.json --p2p-tcp-address 127.0.0.1:2 --web3signer-url http://signer --trust-ledger";
     resolved("run", &words.split(' ').chain([data_dir.as_str(), &ledger]).collect::<Vec<_>>()).0.save();
-    assert_eq!(fs::read_to_string(place.path().join(names::LAST_START)).expect("written"), LAST_START);
+    let flags = "# From flags: beacon-node-endpoints beacon-node-headers monitoring-address overrides-file p2p-tcp-address \
+                 slashing-ledger-file web3signer-url\nfrom-files";
+    let written = fs::read_to_string(place.path().join(names::LAST_START)).expect("written");
+    assert_eq!(written, LAST_START.replace("from-files", flags));
 
     // These run where no node is, or not yet.
     let without_node = [
@@ -279,7 +284,7 @@ fn every_command_of_a_node_knows_its_last_start() {
 }
 
 #[test]
-fn another_beacon_node_gets_no_saved_header_and_a_start_with_one_nothing_saved() {
+fn another_beacon_node_gets_no_saved_header_and_a_start_with_one_nothing_that_run_has_saved() {
     let (_place, data_dir) = directory(&[(names::LAST_START, LAST_START)]);
     let has = |command, nodes: &str, name| {
         resolved(command, &[&data_dir, "--beacon-node", nodes]).0.get(name).is_some()
@@ -293,12 +298,12 @@ fn another_beacon_node_gets_no_saved_header_and_a_start_with_one_nothing_saved()
 }
 
 #[test]
-fn a_beacon_node_in_a_file_drops_the_flags_of_the_last_start_with_a_warning() {
+fn for_run_a_beacon_node_in_a_file_drops_the_flags_of_the_last_start_with_a_warning() {
     let file = "beacon-node-endpoints = \"http://a\"\nmonitoring-address = \"127.0.0.1:9\"";
     let (_place, data_dir) = directory(&[(names::LAST_START, LAST_START), (names::CONFIGURATION, file)]);
     let dropped = "goes without its --beacon-node-headers, --overrides-file, --p2p-tcp-address, --slashing-ledger-file, \
                    --web3signer-url. Write";
-    for command in ["up", "run", "config check"] {
+    for command in ["run", "config check"] {
         let settings = resolved(command, &[&data_dir]).0;
         assert!(
             warns(&settings, dropped) && !warns(&settings, "secret"),
@@ -540,4 +545,24 @@ fn the_short_help_of_every_command_fits_a_screen_and_has_an_example() {
     {
         assert!(resolved(&command, &["--help"]).1.contains(&format!("--{name} ")), "{command}");
     }
+}
+
+#[test]
+fn unknown_and_invalid_lines_are_mistakes_and_overridden_ones_are_named() {
+    let file = "notifiy = \"http://n/\"\nbeacon-node-timeout = \"soon\"\nnickname = \"anna\"\nfeature-set = \"stable\"";
+    let (_place, data_dir) = directory(&[(names::CONFIGURATION, file)]);
+    for command in ["up", "run", "config check"] {
+        let (settings, error) = resolved(command, &[&data_dir, "--beacon-node=http://a", "--nickname=bob"]);
+        assert!(error.is_empty(), "{command} goes on: {error}");
+        let keys: Vec<_> = settings.mistakes.iter().filter_map(|mistake| mistake.split(' ').next()).collect();
+        assert_eq!(keys, ["notifiy", "beacon-node-timeout"]);
+        assert_eq!(warns(&settings, "has no effect, because --nickname counts"), command == "config check");
+    }
+}
+
+#[test]
+fn deposits_that_may_be_one_number_are_named() {
+    let said = |amounts| resolved("create cluster", &["--deposit-amounts", amounts]).0;
+    assert!(warns(&said("1,500"), "is read as 2 deposits: 1 ETH, 500 ETH"));
+    assert!(!warns(&said("1,32"), "is read as") && !warns(&said("500"), "is read as"));
 }

@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::Command;
 
 use super::rules::Rule;
-use super::value::switch;
+use super::value::{list, parsed, switch};
 use super::{Origin, Setting, Settings, is_named};
 use crate::arguments::values::{ip_address, listen_address};
 
@@ -93,7 +93,10 @@ impl Settings {
             (_, None) if matches!(origin, Origin::File(_)) => {
                 bail!("{origin}: there is no flag --{name}; `phalanx run --help` lists them")
             }
-            (_, None) => format!("{setting} has no effect: there is no flag --{name}"),
+            (_, None) => {
+                self.report_mistake(origin, format!("{setting} has no effect: there is no flag --{name}"));
+                return Ok(());
+            }
             _ if self.flag(name).is_some() => {
                 format!("{setting} has no effect here: give --{name} on the command line")
             }
@@ -110,6 +113,40 @@ impl Settings {
             warnings.push(warning);
         }
         Ok(())
+    }
+
+    /// Reports a setting that is unknown or invalid, although the command goes on without it. A variable gets only the warning, because
+    /// compose files and Kubernetes set others with the same prefix.
+    pub(super) fn report_mistake(&mut self, origin: &Origin, warning: String) {
+        if origin.is_operators_file() && !self.mistakes.contains(&warning) {
+            self.mistakes.push(warning.clone());
+        }
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    /// `config check` names a line that an earlier source overrides. For other commands that is the usual way to change one setting.
+    pub(super) fn report_overridden(&mut self, setting: &Setting) {
+        let is_default = self.package_defaults.contains(setting) || self.fleet_ports.contains(setting);
+        if !self.is_one_of(&["config check"]) || !setting.origin.is_operators_file() || is_default {
+            return;
+        }
+        let Some(flag) = self.flag(&setting.name) else { return };
+
+        let mut value = setting.value.to_string_lossy().into_owned();
+        if flag.get_value_delimiter().is_some() {
+            value = list(flag, &value, false);
+        }
+        if value.is_empty() || value == self.joined(&setting.name) {
+            return;
+        }
+
+        if let Err(why) = parsed(flag, value.as_ref()) {
+            self.report_mistake(&setting.origin, format!("{setting} is not used: {why}"));
+        } else if let Some(winner) = self.given(&setting.name) {
+            self.warnings.push(format!("{setting} has no effect, because {winner} counts"));
+        }
     }
 
     pub(super) fn warn_of_lone_settings(&mut self) {

@@ -8,15 +8,17 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use net::RelaySource;
+use remedy::Explanation;
 use telemetry::alerts::Receiver;
 use url::Url;
 
 use super::rules::Rule;
-use super::{Origin, Setting, Settings, in_short, wrong_usage};
+use super::{Origin, Setting, Settings, in_short};
 use crate::arguments::Secret;
 use crate::arguments::values::{
     GAS_LIMITS, Gas, Gwei, PathToWrite, WholeEth, bare, builder_address_mistake, path, with_scheme,
 };
+use crate::errors::wrong_usage;
 
 /// Flags that the first release of `phalanx run` ignored, with any value or none.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
@@ -66,7 +68,7 @@ impl Settings {
             setting.value = text.into();
         }
         if is::<WholeEth>(&flag) && is_one_number(&setting.value.to_string_lossy()) {
-            return Err(wrong_usage(&format!(
+            return Err(wrong_usage(format!(
                 "{setting}: commas and spaces separate deposits, so write each as a plain number, such as 1024 or 1,32"
             )));
         }
@@ -83,15 +85,20 @@ impl Settings {
             && setting.name.starts_with("validator-keys-")
             && !Path::new(&setting.value).exists()
         {
-            self.warnings.push(format!("{setting} is not used: there is no {}", setting.value.display()));
+            self.report_mistake(
+                &setting.origin,
+                format!("{setting} is not used: there is no {}", setting.value.display()),
+            );
             return Ok(());
         }
         let is_excused = is_of_directory
             || setting.name == EXECUTION_NODE
             || (self.follows(Rule::ExcusesOnceIgnoredFlags) && ONCE_IGNORED.contains(&setting.name.as_str()));
         match parsed(&flag, &setting.value) {
-            Err(why) if is_excused => self.warnings.push(format!("{setting} is not used: {why}")),
-            Err(why) if !is_flag => return Err(wrong_usage(&format!("{}: {why}", setting.origin))),
+            Err(why) if is_excused => {
+                self.report_mistake(&setting.origin, format!("{setting} is not used: {why}"))
+            }
+            Err(why) if !is_flag => return Err(wrong_usage(format!("{}: {why}", setting.origin))),
             Err(_) => self.taken.push(setting),
             Ok(value) => {
                 self.warnings.extend(doubt(&flag, &setting, &value));
@@ -108,9 +115,10 @@ impl Settings {
         if setting.origin == Origin::Flag {
             let has_harmless_default = self.is_of_run(name) || name == "consensus-protocol";
             if !has_harmless_default || ["data-dir", "vc-tls-client-ca-file"].contains(&name) {
-                return Err(wrong_usage(&format!(
-                    "{setting} has no value: give it one, or leave the flag out"
-                )));
+                return Err(wrong_usage(
+                    Explanation::new(format!("{setting} has no value"))
+                        .help("give it one, or leave the flag out"),
+                ));
             }
             self.emptied.push(setting.name.clone());
         }
@@ -132,7 +140,7 @@ impl Settings {
             }
             let home = std::env::home_dir().filter(|home| home.is_absolute());
             let no_home = || {
-                wrong_usage(&format!("{setting}: the home directory is not known, so write the whole path"))
+                wrong_usage(format!("{setting}: the home directory is not known, so write the whole path"))
             };
             return Ok(path::whole(&home.ok_or_else(no_home)?, rest, &path));
         }
@@ -236,6 +244,23 @@ fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
         parsed.try_get_one("value").ok()?.copied()
     }
     let text = setting.value.to_str()?;
+    if is::<WholeEth>(flag) {
+        // A comma before three digits may be meant to part the thousands.
+        let has_three_digits = |item: &str| item.bytes().take_while(u8::is_ascii_digit).count() == 3;
+        if !text.split(',').skip(1).any(has_three_digits) {
+            return None;
+        }
+        let amounts: Vec<String> = parsed
+            .try_get_many::<WholeEth>("value")
+            .ok()??
+            .map(|amount| format!("{} ETH", cluster::words::eth(amount.0)))
+            .collect();
+        return Some(format!(
+            "{setting} is read as {} deposits: {}. For one deposit, write its amount without a comma",
+            amounts.len(),
+            amounts.join(", ")
+        ));
+    }
     if is_service(flag) {
         if bare(text).contains(char::is_whitespace) {
             return Some(format!("{setting} has an address with a space in it"));

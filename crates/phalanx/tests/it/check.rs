@@ -53,7 +53,7 @@ fn each_part_of_a_node_is_examined_by_itself() {
         place.path(),
         &[&peers, "--builder-api", &format!("--builder-urls={open},{nowhere}/key")],
     );
-    report.says("spares", "good", "survives 1 failed node").says(
+    report.says("spares", "good", "Of 4 nodes, 1 may fail").says(
         "spares",
         "good",
         "has no second one: add one to --beacon-node-endpoints",

@@ -7,6 +7,7 @@ use std::path::Path;
 use age::DecryptError;
 use age::secrecy::SecretString;
 use custody::Passphrase;
+use remedy::Explanation;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 
@@ -48,11 +49,11 @@ pub fn seal(backup: &Backup, passphrase: &Passphrase, work_factor: u8) -> Result
         }
         archive.into_inner()?.finish()
     };
-    let bytes = write().map_err(|error| Error::Unfit(format!("it cannot be encrypted: {error}")))?;
+    let bytes = write().map_err(|error| Error::Unfit(format!("it cannot be encrypted: {error}").into()))?;
     if bytes.len() > MAX_BYTES || backup.files.len() >= MAX_ENTRIES {
-        return Err(Error::Unfit(format!(
-            "it would have more than {MAX_BYTES} bytes or {MAX_ENTRIES} files"
-        )));
+        return Err(Error::Unfit(
+            format!("it would have more than {MAX_BYTES} bytes or {MAX_ENTRIES} files").into(),
+        ));
     }
     Ok(Sealed(bytes))
 }
@@ -67,7 +68,7 @@ pub fn seal_bytes(plain: &[u8], passphrase: &Passphrase, work_factor: u8) -> Res
         writer.write_all(plain)?;
         writer.finish()
     };
-    write().map(Sealed).map_err(|error| Error::Unfit(format!("it cannot be encrypted: {error}")))
+    write().map(Sealed).map_err(|error| Error::Unfit(format!("it cannot be encrypted: {error}").into()))
 }
 
 fn encrypting(passphrase: &Passphrase, work_factor: u8) -> io::Result<age::stream::StreamWriter<Vec<u8>>> {
@@ -144,10 +145,13 @@ impl Sealed {
         let reader = decryptor.and_then(|decryptor| decryptor.decrypt(std::iter::once(&identity as _)));
         let mut reader = reader.map_err(|error| match error {
             DecryptError::DecryptionFailed | DecryptError::KeyDecryptionFailed => Error::WrongPassphrase,
-            DecryptError::ExcessiveWork { required, .. } => Error::Unsupported(format!(
-                "the file asks for scrypt with the work factor {required}, and the limit is {MAX_WORK_FACTOR}. `phalanx \
-                 backup` writes no such file: try another copy"
-            )),
+            DecryptError::ExcessiveWork { required, .. } => Error::Unsupported(
+                Explanation::new(format!(
+                    "the file asks for scrypt with the work factor {required}, and the limit is \
+                     {MAX_WORK_FACTOR}. `phalanx backup` writes no such file"
+                ))
+                .help("try another copy"),
+            ),
             _ => Error::Damaged("its header is not valid".to_owned()),
         })?;
         // Only the end of the stream proves that nothing is missing, so nothing is used before it.
@@ -210,8 +214,11 @@ fn read_manifest(json: &[u8]) -> Result<Manifest, Error> {
     let invalid = |_| Error::Damaged(format!("its {MANIFEST} is not valid"));
     match serde_json::from_slice::<Version>(json).map_err(invalid)?.format {
         1..=FORMAT => serde_json::from_slice(json).map_err(invalid),
-        format => Err(Error::Unsupported(format!(
-            "the backup has the format {format}, and this release knows only 1 to {FORMAT}: install a newer release"
-        ))),
+        format => Err(Error::Unsupported(
+            Explanation::new(format!(
+                "the backup has the format {format}, and this release knows only 1 to {FORMAT}"
+            ))
+            .help("install a newer release"),
+        )),
     }
 }

@@ -10,6 +10,7 @@ use cluster::words::count;
 use custody::Passphrase;
 use custody::ledger_page::Detail;
 use eth::{PublicKeyBytes, Root};
+use remedy::Explanation;
 use store::ledger_control::{self, LedgerContents};
 use store::ledger_setup::{self, exists};
 use store::lock_rotation::{LockRotation, own_shares};
@@ -177,22 +178,27 @@ fn require_settled(
     let node_state = sources.data.node_state();
     if node_state.phase == change::node_state::Phase::Switching {
         return Err(Error::Unfit(
-            "the node is switching to its next lock. Start it if it does not run, and then run this command again".to_owned(),
+            Explanation::new("the node is switching to its next lock")
+                .help("Start it if it does not run, and then run this command again"),
         ));
     }
     if let Some(id) = lock_rotation.suggestion()
         && !has_next_lock
     {
-        return Err(Error::Unfit(format!(
-            "this node is carrying out suggestion {id}, and has no new key shares yet. Run this command again when `phalanx status` \
-             asks for a backup"
-        )));
+        return Err(Error::Unfit(
+            Explanation::new(format!(
+                "this node is carrying out suggestion {id}, and has no new key shares yet"
+            ))
+            .help("Run this command again when `phalanx status` asks for a backup"),
+        ));
     }
     if node_state.has_left(lock.lock_hash) {
-        return Err(Error::Unfit("this operator has left the cluster, and needs none".to_owned()));
+        return Err(Error::Unfit("this operator has left the cluster, and needs none".to_owned().into()));
     }
     if cluster_files::load_lock(sources.data.lock())?.lock_hash != lock.lock_hash {
-        return Err(Error::Unfit("the cluster lock has just changed. Run this command again".to_owned()));
+        return Err(Error::Unfit(
+            Explanation::new("the cluster lock has just changed").help("Run this command again"),
+        ));
     }
     let Some(ledger) = ledger.filter(|ledger| ledger.lock_hash != lock.lock_hash) else { return Ok(()) };
     // A stopped node whose lock has got more validators takes over its ledger at the next start.
@@ -201,12 +207,14 @@ fn require_settled(
     if is_related && handover.is_none() && !ledger.is_node_running {
         Ok(())
     } else {
-        Err(Error::Unfit(format!(
-            "the slashing ledger {} is used with another cluster lock than {}. Name the node's own files, or restart the node if \
-             its lock was replaced",
-            sources.data.ledger().display(),
-            sources.data.lock().display()
-        )))
+        Err(Error::Unfit(
+            Explanation::new(format!(
+                "the slashing ledger {} is used with another cluster lock than {}",
+                sources.data.ledger().display(),
+                sources.data.lock().display()
+            ))
+            .help("Name the node's own files, or restart the node if its lock was replaced"),
+        ))
     }
 }
 
@@ -275,11 +283,14 @@ impl Files {
         let place = result.join(names::KEYSTORES);
         let keystores = Keystores::read(Some(&place), new_shares, passphrase, None)?;
         if keystores.missing > 0 {
-            return Err(Error::Unfit(format!(
-                "{} lacks {}. Put copies back there",
-                place.display(),
-                count(keystores.missing, "new keystore")
-            )));
+            return Err(Error::Unfit(
+                Explanation::new(format!(
+                    "{} lacks {}",
+                    place.display(),
+                    count(keystores.missing, "new keystore")
+                ))
+                .help("Put copies back there"),
+            ));
         }
         Ok(keystores)
     }

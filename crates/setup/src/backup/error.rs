@@ -1,32 +1,44 @@
 //! Why a backup cannot be made or restored. Each message says what to do.
 
+use remedy::{Explain, Explanation};
+
 /// Why a backup cannot be made or restored.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum Error {
     /// The node's files would not make a backup that restores.
-    #[error("no backup was made: {0}")]
-    Unfit(String),
+    Unfit(Explanation),
     /// The file is something else than a backup.
-    #[error("this is no backup of Phalanx: {0}. Name the file that `phalanx backup` has written")]
     NoBackup(String),
     /// The passphrase does not open the file. The format cannot tell that from damage in the header.
-    #[error(
-        "the passphrase is wrong. If you are sure of it, the beginning of the file is damaged: try another copy"
-    )]
     WrongPassphrase,
     /// The file has changed since it was written.
-    #[error("the backup is damaged: {0}. Try another copy")]
     Damaged(String),
     /// A parcel does not give this backup newer key shares.
-    #[error("the parcel cannot be used: {0}")]
-    Parcel(&'static str),
+    Parcel(Explanation),
     /// The file is beyond a limit, or of a later release.
-    #[error("{0}")]
-    Unsupported(String),
+    Unsupported(Explanation),
     /// A keystore or a password cannot be read.
-    #[error(transparent)]
     Keystores(#[from] custody::Error),
     /// A file cannot be read or written.
-    #[error(transparent)]
     Store(#[from] store::Error),
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::Unfit(why) => why.within("no backup was made"),
+            Error::NoBackup(why) => Explanation::new(format!("this is no backup of Phalanx: {why}"))
+                .help("Name the file that `phalanx backup` has written"),
+            Error::WrongPassphrase => Explanation::new("the passphrase is wrong")
+                .help("If you are sure of it, the beginning of the file is damaged: try another copy"),
+            Error::Damaged(why) => {
+                Explanation::new(format!("the backup is damaged: {why}")).help("Try another copy")
+            }
+            Error::Parcel(why) => why.within("the parcel cannot be used"),
+            Error::Unsupported(why) => why.clone(),
+            Error::Keystores(error) => error.explain(),
+            Error::Store(error) => error.explain(),
+        }
+    }
 }

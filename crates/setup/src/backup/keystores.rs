@@ -93,7 +93,7 @@ fn check_decrypts(
     has_password_file: bool,
     lacks_passphrase: bool,
 ) -> Result<(), Error> {
-    let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display())));
+    let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display()).into()));
     match decrypted_key {
         Some(key) if shares.contains(key) => Ok(()),
         Some(_) => unfit("holds no key share of this node. Move it out of the directory"),

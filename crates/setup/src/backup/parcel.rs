@@ -8,6 +8,7 @@ use change::parcel::{Generation, Label, MAX_BYTES, Parcel};
 use cluster::{Lock, NodeKey, NodePublicKey};
 use custody::{NodeShares, RecoverySecret, handover};
 use eth::{Epoch, Root};
+use remedy::Explanation;
 use slashing::{Interchange, ValidatorHistory};
 use store::names;
 use store::recovery::{self, RecoveryKey, RecoveryKeys};
@@ -48,7 +49,7 @@ impl Content {
         let content = self
             .shares
             .seal_for(recipients, &appendix)
-            .ok_or(Error::Parcel("the recovery keys are damaged"))?;
+            .ok_or(Error::Parcel("the recovery keys are damaged".into()))?;
         let label = Label {
             generation,
             node: key.public_key(),
@@ -57,7 +58,7 @@ impl Content {
         };
         let parcel = Parcel::sign(label, content, key);
         if parcel.to_json().len() > MAX_BYTES {
-            Err(Error::Parcel(TOO_MANY_VALIDATORS_FOR_ONE_PARCEL))
+            Err(Error::Parcel(TOO_MANY_VALIDATORS_FOR_ONE_PARCEL.into()))
         } else {
             Ok(parcel)
         }
@@ -88,16 +89,18 @@ impl Recovering<'_> {
         if node != self.node {
             // Parcel files are named by operator number, so the error can say which file to fetch.
             return Err(Error::Parcel(
-                "it is that of another operator. Take the file with your number in the present cluster",
+                "it is that of another operator. Take the file with your number in the present cluster"
+                    .into(),
             ));
         }
         // The label must name a cluster lock that is newer than the restored lock.
         if !generation.replaces(&self.generation, self.last_epoch) {
-            return Err(Error::Parcel("it is outdated, or no newer than the backup"));
+            return Err(Error::Parcel("it is outdated, or no newer than the backup".into()));
         }
         let opened = NodeShares::unseal(parcel.content(), self.secret, generation.validators);
         opened.map(|(shares, addresses)| Content { shares, addresses }).ok_or(Error::Parcel(
-            "it was not sealed for this backup. Restore your first backup, or your latest one",
+            Explanation::new("it was not sealed for this backup")
+                .help("Restore your first backup, or your latest one"),
         ))
     }
 
@@ -113,12 +116,12 @@ impl Recovering<'_> {
         // Check that the parcel was made for `new_lock`.
         let generation_of_new_lock = Generation::of(new_lock, generation.last_old_epoch);
         if generation_of_new_lock != generation {
-            return Err(Error::Parcel(WRONG_LOCK));
+            return Err(Error::Parcel(WRONG_LOCK.into()));
         }
-        new_lock.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged"))?;
+        new_lock.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged".into()))?;
         let mut validator_pairs = self.lock.validators.iter().zip(&new_lock.validators);
         if validator_pairs.any(|(before, after)| before.group_key != after.group_key) {
-            return Err(Error::Parcel("it is of a cluster with other validators"));
+            return Err(Error::Parcel("it is of a cluster with other validators".into()));
         }
         let position = new_lock.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
         // Gives `None` if the lock does not list this node. The comparison below then fails.
@@ -128,7 +131,7 @@ impl Recovering<'_> {
         let shares_in_lock = new_lock.validators.iter().map(own_share_of);
         let shares_in_parcel = content.shares.public_keys().map(Some);
         if !shares_in_lock.eq(shares_in_parcel) {
-            return Err(Error::Parcel("its key shares are not those of this node in its lock"));
+            return Err(Error::Parcel("its key shares are not those of this node in its lock".into()));
         }
         Ok(content)
     }
@@ -182,7 +185,7 @@ impl Backup {
     pub fn add_parcel(&mut self, parcel: &Parcel, new_lock: &Lock) -> Result<(), Error> {
         let (lock, node) = self.membership()?;
         let secret_file =
-            self.file(names::RECOVERY_SECRET).ok_or(Error::Parcel(OLD_BACKUP_HAS_NO_RECOVERY_KEY))?;
+            self.file(names::RECOVERY_SECRET).ok_or(Error::Parcel(OLD_BACKUP_HAS_NO_RECOVERY_KEY.into()))?;
         // The parcel must be newer than the key shares in the backup. The file `SHARES_BEGIN` says when those shares began to sign.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);

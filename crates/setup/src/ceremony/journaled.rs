@@ -39,12 +39,14 @@ impl JournaledCeremony {
         path: &Path,
         passphrase: Option<&custody::Passphrase>,
     ) -> Result<(JournaledCeremony, Vec<Output>), Error> {
-        let damaged = || Error::Ceremony {
+        let damaged = || {
+            Error::Ceremony {
             why: format!(
                 "the journal {} is damaged, and this node's part is lost. Unless an operator has a cluster lock, all operators \
                  stop, delete their journals and start over",
                 path.display()
-            ),
+            ).into(),
+        }
         };
         let validators = usize::try_from(plan.new_definition().validator_count).unwrap_or(usize::MAX);
         let pairs = validators.saturating_mul(plan.participants().count());

@@ -7,6 +7,7 @@ use custody::{NodeShares, handover};
 use dkg::Output;
 use eth::{Epoch, Root, SignedValidatorRegistration};
 use net::ceremony::Host;
+use remedy::Explanation;
 use slashing::{Interchange, ValidatorHistory};
 use store::directory::{self, NodeFiles};
 use store::ledger_control::LedgerControl;
@@ -146,12 +147,14 @@ impl LocalJobs {
 }
 
 fn flatten<T>(done: Result<Result<T, Error>, tokio::task::JoinError>) -> Result<T, Error> {
-    done.unwrap_or_else(|panic| Err(Error::Ceremony { why: format!("a task of this node failed: {panic}") }))
+    done.unwrap_or_else(|panic| {
+        Err(Error::Ceremony { why: format!("a task of this node failed: {panic}").into() })
+    })
 }
 
 fn require_ledger(ledger: Option<LedgerControl>) -> Result<LedgerControl, Error> {
-    let why =
-        "the change needs the slashing ledger of this node's shares. Name it with --slashing-ledger-file";
+    let why = Explanation::new("the change needs the slashing ledger of this node's shares")
+        .help("Name it with --slashing-ledger-file");
     ledger.ok_or_else(|| Error::Ceremony { why: why.to_owned() })
 }
 
@@ -163,7 +166,7 @@ async fn require_promise(options: &Options, last_old_epoch: Option<Epoch>) -> Re
         why: format!(
             "the old key shares should have stopped after epoch {last}, but have signed in epoch {signed}, so the new ones \
              must not be used. All operators delete their journals and start over"
-        ),
+        ).into(),
     })
 }
 
@@ -175,9 +178,10 @@ pub(super) async fn finish_with(
     options: &Options,
     fees: &FeeHandover,
 ) -> Result<Option<Lock>, Error> {
-    let foreign = |why: &str| Error::Ceremony { why: why.to_owned() };
+    let foreign = |why| Error::Ceremony { why };
     if ceremony.is_leaving() {
-        let why = "the finished lock is not the one of this change, or does not verify. Get the lock of this ceremony";
+        let why = Explanation::new("the finished lock is not the one of this change, or does not verify")
+            .help("Get the lock of this ceremony");
         let is_ours = lock.definition.definition_hash == options.plan.new_definition().definition_hash;
         let is_settled = ceremony.last_old_epoch().is_some() || !options.plan.has_handover();
         if !is_ours || !is_settled || lock.verify_all_but_wallets().is_err() {
@@ -186,7 +190,8 @@ pub(super) async fn finish_with(
         require_promise(options, ceremony.last_old_epoch()).await?;
         return Ok(None);
     }
-    let why = "the finished lock does not contain this node's shares, or does not verify. Get the lock of this ceremony";
+    let why = Explanation::new("the finished lock does not contain this node's shares, or does not verify")
+        .help("Get the lock of this ceremony");
     let shares = ceremony.shares_for_lock(lock).ok_or_else(|| foreign(why))?;
     require_promise(options, ceremony.last_old_epoch()).await?;
     store(

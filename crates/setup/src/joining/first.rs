@@ -9,6 +9,7 @@ use std::time::Duration;
 use cluster::{Definition, Enr, NodeKey, NodePublicKey, OperatorName};
 use net::{HostConfig, PeerId, peers};
 use qbft::PeerIndex;
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::names;
@@ -248,7 +249,7 @@ impl Invitee {
 
     fn secret(&self) -> Result<Secret, Error> {
         const_hex::decode_to_array(&self.secret)
-            .map_err(|_| failed("a saved invitation is damaged: start over"))
+            .map_err(|_| failed(Explanation::new("a saved invitation is damaged").help("start over")))
     }
 
     fn is_expired(&self) -> bool {

@@ -9,6 +9,7 @@ use data_encoding::BASE32_NOPAD;
 use eth::Root;
 use net::{PeerAddress, RelaySource};
 use qbft::PeerIndex;
+use remedy::{Explain, Explanation};
 use sha2::{Digest, Sha256};
 use store::clock::unix_now;
 use zeroize::Zeroizing;
@@ -58,25 +59,47 @@ pub struct Invitation {
 
 /// Why a text is no invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum InvitationError {
     /// Nothing in it begins as one does.
-    #[error("this is no invitation: one is a line that begins with {PREFIX}")]
     Prefix,
     /// The text ends before the invitation does.
-    #[error("the invitation is incomplete: copy it again, up to its end")]
     Incomplete,
     /// The checksum is wrong. Text after a cut invitation has that effect too.
-    #[error("the invitation is damaged or incomplete: copy the whole line again")]
     Checksum,
     /// The text has more than one.
-    #[error("the text has several different invitations, and each is for one operator: give only your own")]
     Several,
     /// The text is longer than [`MAX_MESSAGE_BYTES`].
-    #[error("the text is longer than {} KiB: give only the message with the invitation", MAX_MESSAGE_BYTES >> 10)]
     TooLong,
     /// It has another structure.
-    #[error("this release does not understand the invitation: all operators need the same one")]
     Structure,
+}
+
+impl Explain for InvitationError {
+    fn explain(&self) -> Explanation {
+        match self {
+            InvitationError::Prefix => {
+                Explanation::new(format!("this is no invitation: one is a line that begins with {PREFIX}"))
+            }
+            InvitationError::Incomplete => {
+                Explanation::new("the invitation is incomplete").help("copy it again, up to its end")
+            }
+            InvitationError::Checksum => {
+                Explanation::new("the invitation is damaged or incomplete").help("copy the whole line again")
+            }
+            InvitationError::Several => {
+                Explanation::new("the text has several different invitations, and each is for one operator")
+                    .help("give only your own")
+            }
+            InvitationError::TooLong => {
+                Explanation::new(format!("the text is longer than {} KiB", MAX_MESSAGE_BYTES >> 10))
+                    .help("give only the message with the invitation")
+            }
+            InvitationError::Structure => Explanation::new(
+                "this release does not understand the invitation: all operators need the same one",
+            ),
+        }
+    }
 }
 
 impl Invitation {

@@ -8,6 +8,7 @@ use cluster::{Enr, NodeKey, OperatorName, utc_time};
 use net::joining::{Host, Unanswered};
 use net::{HostConfig, PeerAddress, peers};
 use qbft::PeerIndex;
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::names;
@@ -113,15 +114,20 @@ impl Other {
             let journal = self.path.with_file_name(names::CEREMONY_JOURNAL);
             if self.saved.is_accepted && invitation.terms == self.invitation.terms {
                 return Err(failed(
-                    "you have confirmed this cluster with another invitation. To go on, leave this one out",
+                    Explanation::new("you have confirmed this cluster with another invitation")
+                        .help("To go on, leave this one out"),
                 ));
             }
             if journal.exists() {
-                return Err(failed(format!(
-                    "you have confirmed the cluster of an earlier invitation, and {} may hold your part of its keys. To go on with \
-                     it, leave this invitation out. To join another cluster, name another directory with --data-dir",
-                    journal.display()
-                )));
+                return Err(failed(
+                    Explanation::new(format!(
+                        "you have confirmed the cluster of an earlier invitation, and {} may hold \
+                         your part of its keys",
+                        journal.display()
+                    ))
+                    .help("To go on with it, leave this invitation out")
+                    .help("To join another cluster, name another directory with --data-dir"),
+                ));
             }
             self.saved = Saved::new(&invitation);
         }
@@ -218,7 +224,8 @@ impl Other {
     /// Not all operators have joined.
     pub fn agreement(&self, connection: &Connection) -> Result<AgreedDefinition, Error> {
         let agreed = self.saved.terms.as_ref().zip(self.saved.members.as_ref());
-        let (terms, members) = agreed.ok_or_else(|| failed("the saved set-up is incomplete: start over"))?;
+        let (terms, members) = agreed
+            .ok_or_else(|| failed(Explanation::new("the saved set-up is incomplete").help("start over")))?;
         let mut peers = peer_addresses(members, self.invitation.operator);
         let known = |address: &&String| !members[0].addresses.contains(address) && is_usable_address(address);
         let more = self.invitation.addresses.iter().filter(known);
@@ -337,11 +344,14 @@ impl Joining<'_> {
             Request { member: self.me.clone(), knows_terms: true, declines: true, differs: refusal.differs };
         match stop.run_until_cancelled(tokio::time::timeout(FAREWELL, self.deliver(request))).await {
             Some(Ok(())) => Err(self.other.end(&refusal.why)),
-            _ => Err(failed(format!(
-                "{}. No keys were made. The first operator's node could not be told, and the others may still wait: run the same \
-                 command again when that node runs",
-                refusal.why
-            ))),
+            _ => Err(failed(
+                Explanation::new(format!(
+                    "{}. No keys were made. The first operator's node could not be told, and the \
+                     others may still wait",
+                    refusal.why
+                ))
+                .help("run the same command again when that node runs"),
+            )),
         }
     }
 
@@ -411,9 +421,10 @@ impl Joining<'_> {
         let until = utc_time(self.until);
         Err(match &self.missing {
             _ if self.other.saved.terms.is_none() => self.expired(),
-            _ if self.deciding.is_some() => {
-                failed(format!("you have not confirmed by {until}. Run the same command again"))
-            }
+            _ if self.deciding.is_some() => failed(
+                Explanation::new(format!("you have not confirmed by {until}"))
+                    .help("Run the same command again"),
+            ),
             Some(missing) => failed(format!(
                 "{} did not join before the invitations expired at {until}. When the first operator has sent new ones, run the same \
                  command again: you keep your place",

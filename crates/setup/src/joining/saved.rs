@@ -27,7 +27,7 @@ pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error>
     Ok(saved.map(Some).map_err(|error| store::Error::Invalid {
         what: "set-up",
         path: path.to_owned(),
-        why: error.to_string(),
+        why: error.to_string().into(),
     })?)
 }
 

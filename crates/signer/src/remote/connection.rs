@@ -101,7 +101,7 @@ impl Connection {
             Err(why) => tracing::warn!(
                 topic = "sign",
                 signer,
-                why,
+                %why,
                 "the new certificates for the remote signer cannot be used; the old ones serve on"
             ),
         }
@@ -203,13 +203,13 @@ impl Answer {
 }
 
 /// What makes the requests.
-fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, String> {
+fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, remedy::Explanation> {
     let has_certificates = files(config).next().is_some();
     let tls = match config.url.scheme() {
         "https" => Some(trust::client_tls(config)?),
-        "http" if has_certificates => return Err("certificates need an address with https://".to_owned()),
+        "http" if has_certificates => return Err("certificates need an address with https://".into()),
         "http" => None,
-        _ => return Err("its address has to begin with http:// or https://".to_owned()),
+        _ => return Err("its address has to begin with http:// or https://".into()),
     };
     let client = |kept_connections| {
         https::client(tls.clone())

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use custody::Error;
+use remedy::{Explain, Explanation};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -16,28 +17,33 @@ use super::RemoteSignerConfig;
 ///
 /// # Errors
 /// A file cannot be used: which, and what to do.
-pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, String> {
+pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, Explanation> {
     let trusted = match &config.certificate_authority {
         Some(path) => read_certificates(path)?,
         None => https::system_certificates(),
     };
-    let builder = https::config_trusting(trusted)
-        .ok_or("there is no certificate to trust: name that of the signer or of its authority")?;
+    let builder = https::config_trusting(trusted).ok_or(
+        Explanation::new("there is no certificate to trust")
+            .help("name that of the signer or of its authority"),
+    )?;
     let Some((certificate, key)) = &config.client_certificate else {
         return Ok(builder.with_no_client_auth());
     };
     let chain = read_certificates(certificate)?;
-    let secret = builder.crypto_provider().key_provider.load_private_key(private_key(key)?).map_err(|_| {
-        format!("{} has a key of a kind that cannot be used: take RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519", key.display())
-    })?;
+    let secret =
+        builder.crypto_provider().key_provider.load_private_key(private_key(key)?).map_err(|_| {
+            Explanation::new(format!("{} has a key of a kind that cannot be used", key.display()))
+                .help("take RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519")
+        })?;
     // rustls compares the keys only in certificates of version 3. `openssl x509 -req` long made version 1, which signers accept.
     if secret.public_key().is_some_and(|public| !chain[0].windows(public.len()).any(|part| part == &*public))
     {
-        return Err(format!(
-            "{} is not the key of {}: name the key that the first certificate in it was made for",
+        return Err(Explanation::new(format!(
+            "{} is not the key of {}",
             key.display(),
             certificate.display()
-        ));
+        ))
+        .help("name the key that the first certificate in it was made for"));
     }
     Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, secret)))))
 }
@@ -89,28 +95,24 @@ fn is_about_certificate(alert: AlertDescription) -> bool {
     )
 }
 
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Explanation> {
     let pem = read(path)?;
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     match all {
         Ok(all) if !all.is_empty() => Ok(all),
-        _ => Err(format!(
-            "{} has no certificate: it must have a block that begins with -----BEGIN CERTIFICATE-----",
-            path.display()
-        )),
+        _ => Err(Explanation::new(format!("{} has no certificate", path.display()))
+            .help("name a file with a block that begins with -----BEGIN CERTIFICATE-----")),
     }
 }
 
-fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Explanation> {
     let unusable = |_| {
-        format!(
-            "{} has no key that can be read: it must have a block that begins with -----BEGIN PRIVATE KEY-----, not encrypted",
-            path.display()
-        )
+        Explanation::new(format!("{} has no key that can be read", path.display()))
+            .help("name a file with a block that begins with -----BEGIN PRIVATE KEY-----, not encrypted")
     };
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(unusable)
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|cause| Error::Io { path: path.to_owned(), action: "read", cause }.to_string())
+fn read(path: &Path) -> Result<Vec<u8>, Explanation> {
+    fs::read(path).map_err(|cause| Error::Io { path: path.to_owned(), action: "read", cause }.explain())
 }

@@ -106,7 +106,10 @@ async fn ask(
 
 fn is_refused(result: Result<RemoteKeys, SignerError>, part: &str) {
     let error = result.expect_err("not accepted");
-    assert!(matches!(&error, SignerError::Certificate { why, .. } if why.contains(part)), "{error}");
+    assert!(
+        matches!(&error, SignerError::Certificate { why, .. } if why.to_string().contains(part)),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -213,7 +216,7 @@ fn files_that_cannot_be_used_are_named() {
         };
         let refused = RemoteSigner::new(config, &lock(1), spec());
         assert!(
-            matches!(&refused, Err(Error::RemoteSigner { why, .. }) if why.contains(part)),
+            matches!(&refused, Err(Error::RemoteSigner { why, .. }) if why.to_string().contains(part)),
             "{refused:?}"
         );
     }

@@ -54,6 +54,11 @@ fn an_approval_reaches_the_node_and_outlasts_it_but_a_copy_of_the_statements_is_
     early.sweep(1);
     early.refresh(NOW).expect("read");
     assert_eq!(early.board.actions(NOW), [Action::Release(id)], "a clock that was behind has cost nothing");
+    let own_decline = node.directory().join(format!("{}.decline-0.json", id.hex()));
+    fs::write(&own_decline, "{").expect("written");
+    assert_eq!(open(0).board.actions(NOW), [], "a damaged decline still withdraws the consent");
+    assert_eq!(open(0).board.entry(id).map(|entry| entry.approved().len()), Some(2), "and the approval");
+    fs::remove_file(own_decline).expect("removed");
     node.drop_held_signatures(id);
     assert_eq!(node.board.actions(NOW), []);
     fs::write(node.directory().join(format!("{}.decline-3.json", id.hex())), "{").expect("written");

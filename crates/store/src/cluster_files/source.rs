@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::{ClusterFile, Definition};
 use https::web;
+use remedy::Explanation;
 use url::Url;
 
 use crate::Error;
@@ -73,7 +74,8 @@ fn definition_of(file: ClusterFile, path: &Path) -> Result<Definition, Error> {
     match file {
         ClusterFile::Definition(definition) => Ok(*definition),
         ClusterFile::Lock(_) => {
-            let why = "it is a cluster lock, whose key ceremony is over. Use it with `phalanx run`";
+            let why = Explanation::new("it is a cluster lock, whose key ceremony is over")
+                .help("Use it with `phalanx run`");
             Err(super::invalid("cluster definition", path, why))
         }
     }

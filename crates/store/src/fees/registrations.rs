@@ -142,7 +142,7 @@ impl Registrations {
     /// The cluster lock is invalid, as in [`Membership::load`].
     pub fn require_valid(&self) -> Result<(), Error> {
         match self.verdict.peek() {
-            Some(Err(error)) => Err(invalid("cluster lock", &self.lock_file, error)),
+            Some(Err(error)) => Err(invalid("cluster lock", &self.lock_file, error.to_string())),
             _ => Ok(()),
         }
     }
@@ -166,7 +166,7 @@ impl Membership {
         if is_verified_or_skipped {
             return Ok(());
         }
-        check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error))
+        check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error.to_string()))
     }
 
     /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid

@@ -5,6 +5,7 @@ use std::path::Path;
 use custody::SqliteStore;
 use custody::ledger_page::{Detail, Page, PageRequest};
 use eth::Root;
+use remedy::Explanation;
 use slashing::{Handover, Interchange, Ledger};
 
 use super::codec::{self, PageReply};
@@ -32,7 +33,7 @@ pub struct LedgerContents {
 /// # Errors
 /// The file is missing or damaged. Also fails if another process has the file open but does not serve the contents.
 pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> {
-    let failed = |why: String| Error::LedgerRead { ledger: path.to_owned(), why };
+    let failed = |why: Explanation| Error::LedgerRead { ledger: path.to_owned(), why };
     let socket = socket_path(path);
     let mut histories = Vec::new();
     let mut request = PageRequest { after: None, detail };
@@ -42,19 +43,21 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
             Ok(Some(PageReply::Page { lock_hash, page })) => (lock_hash, page),
             // The node does not understand the request. So it runs an older release that cannot send pages of the ledger.
             Ok(Some(PageReply::Refused(reason))) if reason.starts_with(codec::UNREADABLE) => {
-                let why = "its node runs an earlier release, which does not hand out its ledger. Restart the node with this \
-                           release, or stop it for this command";
-                return Err(failed(why.to_owned()));
+                let why =
+                    Explanation::new("its node runs an earlier release, which does not hand out its ledger")
+                        .help("Restart the node with this release, or stop it for this command");
+                return Err(failed(why));
             }
             Ok(Some(PageReply::Refused(reason))) => {
-                return Err(failed(format!("its node refuses: {reason}")));
+                return Err(failed(format!("its node refuses: {reason}").into()));
             }
             // No node listens on the socket, so the file is read directly.
             Ok(None) => return read_file(path, detail),
             Err(cause) => {
-                return Err(failed(format!(
-                    "its node does not answer ({cause}). Run this command again as the node's user, or stop the node"
-                )));
+                return Err(failed(
+                    Explanation::new(format!("its node does not answer ({cause})"))
+                        .help("Run this command again as the node's user, or stop the node"),
+                ));
             }
         };
         let last_key = page.histories.last().map(|history| history.pubkey);
@@ -71,7 +74,7 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
         // Each page must end with a higher key than the previous page. Otherwise this loop would never end.
         let is_repeated = request.after.zip(last_key).is_some_and(|(previous, current)| current <= previous);
         if is_repeated {
-            return Err(failed("its node repeats itself. Stop it for this command".to_owned()));
+            return Err(failed(Explanation::new("its node repeats itself").help("Stop it for this command")));
         }
         request.after = last_key;
         histories.append(&mut page.histories);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use custody::Owner;
+use remedy::Explanation;
 use slashing::Interchange;
 
 use super::{check_import, exists, in_file, read_history};
@@ -118,8 +119,8 @@ pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     match error {
         Error::Write { path, cause } if is_read_only(&cause) => {
             let path = path.display();
-            let why =
-                format!("{path} cannot be written ({cause}): name a path where the ledger can be written");
+            let why = Explanation::new(format!("{path} cannot be written ({cause})"))
+                .help("name a path where the ledger can be written");
             Error::Setting { flag: "--slashing-ledger-file", why }
         }
         other => other,

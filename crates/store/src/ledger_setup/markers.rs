@@ -95,7 +95,7 @@ fn may_old_shares_still_sign(data: &DataDirectory, now: Option<Epoch>) -> Result
 }
 
 fn are_keys_split(data: &DataDirectory) -> bool {
-    data.path(names::KEYS_SPLIT).exists()
+    crate::prohibitions::is_set(&data.path(names::KEYS_SPLIT))
 }
 
 /// Requests the doppelganger check, by writing its marker file. The marker is deleted when the check is over.

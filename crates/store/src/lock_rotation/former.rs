@@ -14,8 +14,7 @@ use std::path::{Path, PathBuf};
 use eth::{Epoch, PublicKeyBytes, Root};
 
 use super::{
-    KeystoreIndex, former_directory, left_lock, make_directory, move_or_copy, remove_directory, remove_file,
-    sync_parent,
+    KeystoreIndex, former_directory, make_directory, move_or_copy, remove_directory, remove_file, sync_parent,
 };
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
@@ -41,7 +40,7 @@ impl FormerShares {
         if !ledger_setup::exists(&path)? {
             return Ok(all);
         }
-        let has_left_cluster = left_lock(data) == Some(present);
+        let has_left_cluster = data.node_state().has_left(present);
         let archive_of_present_lock = former_directory(data, present);
         let listing =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());

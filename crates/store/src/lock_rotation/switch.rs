@@ -8,6 +8,7 @@ use change::switch::{Operation, Plan, carries_exits};
 use change::{End, Ends, Id};
 use cluster::{Lock, NodeKey};
 use eth::{Epoch, PublicKeyBytes};
+use remedy::Explanation;
 
 use super::{
     FORMER_LOCK, KeystoreIndex, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, UnusedSharesMarker,
@@ -241,11 +242,10 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
     }
     let index = KeystoreIndex::read(to)?;
     if let Some(share) = index.missing(shares).first() {
-        let why = format!(
-            "the keystore of this node's new key share {share} is missing or damaged. Put it back there or into {}, and start the \
-             node again",
-            to.display()
-        );
+        let why = Explanation::new(format!(
+            "the keystore of this node's new key share {share} is missing or damaged"
+        ))
+        .help(format!("Put it back there or into {}, and start the node again", to.display()));
         return Err(Error::Invalid { what: "directory of new keystores", path: from.to_owned(), why });
     }
     crate::directory::sync_directory(to)?;

@@ -185,7 +185,7 @@ fn only_the_own_expired_keystores_are_put_away() {
     assert_eq!(changing.shares().len(), 4);
     leave(&changing.paths(), &changing.next, &changing.cluster.nodes[2].key.public_key()).expect("it leaves");
     assert_eq!(changing.shares(), [foreign.public_key().to_bytes()].into());
-    assert_eq!(left_lock(&changing.data()), Some(changing.next.lock_hash));
+    assert!(changing.data().node_state().has_left(changing.next.lock_hash));
     let kept = || FormerShares::all(&changing.data(), changing.next.lock_hash).expect("readable");
     assert_eq!(
         kept().iter().map(|shares| shares.last_epoch).collect::<BTreeSet<_>>(),

@@ -151,7 +151,7 @@ impl<'a> Situation<'a> {
             undecided.push(Subject::SharesEnd.into());
         }
 
-        let mut news = sources.earnings.map_or_else(Vec::new, |summary| paid_blocks(summary, &facts.blocks));
+        let mut news = sources.earnings.map_or_else(Vec::new, |summary| paid_blocks(summary, facts));
         news.extend(
             facts.blocks[..seen(&facts.blocks)].iter().filter_map(|block| seen_block(block, &sources)),
         );
@@ -303,6 +303,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (
             Subject::Risk(Risk::AlertUndelivered(_))
             | Subject::Deposit
+            | Subject::Settings
             | Subject::SyncCommittee
             | Subject::Unknown,
             _,
@@ -399,16 +400,20 @@ fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
     Some((fee.time, alert))
 }
 
-fn paid_blocks(summary: &Summary, seen: &[Tally]) -> Vec<(u64, Alert)> {
+fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
     let alert = |proposal: &Proposal| {
         let eth = |gwei| eth_cut(gwei, 4);
         let mut details = Vec::new();
         let loss =
             summary.losses.iter().find(|loss| loss.duty == PaidDuty::Block && loss.slot == proposal.slot);
-        let is_in_outage = seen.iter().any(|block| block.slot.0 == proposal.slot && block.is_in_outage);
+        let is_in_outage =
+            facts.blocks.iter().any(|block| block.slot.0 == proposal.slot && block.is_in_outage);
         let why =
             loss.map(|loss| if is_in_outage { TOO_FEW_NODES } else { earnings::reason_text(&loss.reason) });
-        details.extend(why.filter(|_| proposal.is_missed).map(sentence));
+        if proposal.is_missed {
+            let remedy = if is_in_outage { None } else { remedy_of_block(Slot(proposal.slot), facts) };
+            details.extend(remedy.or(why.map(sentence)));
+        }
         details.extend(
             proposal
                 .consensus_gwei

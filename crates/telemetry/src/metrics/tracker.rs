@@ -115,6 +115,10 @@ impl Tracker {
         if is_selection && partials.iter().all(|count| *count == 0) {
             return;
         }
+        // The cluster may well have done this duty, before this node could see it.
+        if missed.iter().eq([&Reason::StartedLate]) {
+            return;
+        }
         let name = duty.kind.name();
         let label = OfDuty { duty: name };
         self.expected.get_or_create(&label).inc();
@@ -145,6 +149,16 @@ mod tests {
     use eth::Slot;
 
     use super::*;
+
+    #[test]
+    fn a_duty_that_began_before_the_start_is_neither_expected_nor_missed() {
+        let tracker = Tracker::new(vec!["peer".to_owned()]);
+        let duty = Duty::new(Slot(5), DutyKind::Attester);
+        let missed = [Reason::StartedLate].into();
+        tracker.closed(&Tally { duty, expected: 1, done: 0, missed, partials: Vec::new() });
+        assert_eq!(tracker.failed.get_or_create(&OfDuty { duty: duty.kind.name() }).get(), 0);
+        assert_eq!(tracker.attestations_expected.get(), 0);
+    }
 
     #[test]
     fn a_peer_misses_only_what_it_had_the_time_to_sign() {

@@ -76,9 +76,9 @@ pub(super) fn log_after_restore(notice: &Notice) {
         ),
         Notice::DoppelgangerFound { epoch, validators, .. } => tracing::warn!(
             topic = "backup", %epoch, validators = validators.len(),
-            "the beacon node has seen messages of the validators, but this restored node sees too few peers that sign with its key shares, so it does not sign. \
-             Check the connections to the peers. If the cluster has got new key shares since the backup, stop this node: see \
-             docs/operate/machine-gone.md"
+            "the beacon node has seen messages of the validators, but this restored node has not yet seen enough peers that sign with its \
+             key shares, so it waits. That is usual just after a restore. If it lasts, check the connections to the peers. If the \
+             cluster has got new key shares since the backup, stop this node: see docs/operate/machine-gone.md"
         ),
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(

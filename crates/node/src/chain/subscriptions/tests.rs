@@ -138,3 +138,21 @@ fn exited_members_are_sent_apart_and_their_refusal_is_final() {
     assert_eq!(endpoint.answers(refusal(400)), [vec![1, 2], vec![3], vec![4]]);
     assert_eq!(endpoint.in_slot(10), [vec![1, 2], vec![3]]);
 }
+
+#[test]
+fn a_validator_counts_as_exited_before_its_status_is_fetched_again() {
+    let mut validator = Validator {
+        index: ValidatorIndex(4),
+        pubkey: eth::PublicKeyBytes([7; 48]),
+        status: ValidatorStatus::ActiveExiting,
+        balance: 0,
+        activation_epoch: None,
+        details: Default::default(),
+    };
+    validator.details.exit_epoch = Some(Epoch(10));
+    for (now, has_exited) in [(8, false), (9, true), (10, true)] {
+        let mut wanted = Wanted::default();
+        wanted.set_statuses(std::slice::from_ref(&validator), Epoch(now));
+        assert_eq!(wanted.exited.contains(&validator.index), has_exited, "epoch {now}");
+    }
+}

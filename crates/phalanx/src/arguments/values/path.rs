@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use clap::builder::{PathBufValueParser, TypedValueParser, ValueParser, ValueParserFactory};
+use remedy::Explanation;
 
 /// A file or a directory that a command makes.
 #[derive(Clone, Debug, Default)]
@@ -29,8 +30,8 @@ impl PathToWrite {
         );
         ensure!(
             path.symlink_metadata().is_err(),
-            "{} exists already and is not overwritten: name another file {place}",
-            path.display()
+            Explanation::new(format!("{} exists already and is not overwritten", path.display()))
+                .help(format!("name another file {place}"))
         );
         Ok(path)
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use change::{Board, Entry, Kind};
 use cluster::OperatorName;
+use remedy::Explanation;
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 
@@ -12,6 +13,7 @@ use super::consent::{self, CheckedChange, CheckedSuggestion, FlagAnswers};
 use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::arguments::{Approve, Approver, Decline};
+use crate::errors::Help;
 use crate::terminal;
 
 /// Shows a suggestion, asks, and approves it.
@@ -103,9 +105,9 @@ pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
     if chosen.id.as_deref().map_or(has_only_invitation, |id| id == "invitation") {
         let _claim = pending_changes.claim()?;
         let unused = PendingInvitation::unused(&pending_changes.stored);
-        unused.context(
-            "no invitation waits. If it was used, withdraw the suggestion that `phalanx changes` lists",
-        )?;
+        unused
+            .context("no invitation waits")
+            .help("If it was used, withdraw the suggestion that `phalanx changes` lists")?;
         PendingInvitation::remove(&pending_changes.stored)?;
         terminal::say("The invitation is withdrawn, and does not work any more.")?;
         return Ok(ExitCode::SUCCESS);
@@ -115,9 +117,8 @@ pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let entry = pending_changes.choose(chosen, fits, none)?;
     ensure!(
         entry.author == pending_changes.board().me(),
-        "only its author, {}, can withdraw it. You can decline it: `phalanx decline {}`",
-        OperatorName::at(entry.author.0),
-        entry.id
+        Explanation::new(format!("only its author, {}, can withdraw it", OperatorName::at(entry.author.0)))
+            .help(format!("You can decline it: `phalanx decline {}`", entry.id))
     );
     say_no(&mut pending_changes, &entry, arguments)
 }

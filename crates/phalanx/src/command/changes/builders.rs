@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use cluster::builders::{Builder, BuilderList};
-use cluster::words::eth;
+use setup::suggestion;
 use store::DataDirectory;
 use store::clock::unix_now;
 
@@ -22,12 +22,7 @@ pub(super) fn next_list(data: &DataDirectory, builders: Vec<Builder>) -> Builder
 /// Describes the change from the `present` list to the `new` one.
 pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result<Review> {
     require_one_trust_for_each_key(new)?;
-    let mut lines: Vec<String> = new.builders.iter().map(|builder| describe(builder, present)).collect();
-    for former in &present.builders {
-        if new.builders.iter().all(|builder| builder.data != former.data) {
-            lines.push(format!("{} is removed", former.name()));
-        }
-    }
+    let lines = suggestion::builders(present, new);
     let notes = if new.builders.is_empty() {
         vec![
             "From Gloas on, a node with --builder-api takes only bids from the chain's network and from its own --builder-urls.",
@@ -39,7 +34,7 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
         ]
     };
     let notes = notes.into_iter().map(str::to_owned).collect();
-    Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(cost_of_trust).collect() })
+    Ok(Review { lines, notes, warnings: new.builders.iter().filter_map(suggestion::cost_of_trust).collect() })
 }
 
 /// A bid shows only its key, so the highest trust in a key holds for every builder that has it. The screen would show less.
@@ -56,36 +51,6 @@ fn require_one_trust_for_each_key(list: &BuilderList) -> anyhow::Result<()> {
         }
     }
     Ok(())
-}
-
-fn describe(builder: &Builder, present: &BuilderList) -> String {
-    let change = match present.builders.iter().find(|former| former.data == builder.data) {
-        None => "is new",
-        Some(former) if former == builder => "stays as it is",
-        Some(_) => "changes",
-    };
-    let mut text = format!("{} {change}:\n  address  {}", builder.name(), builder.url);
-    for key in &builder.keys {
-        text.push_str(&format!("\n  key      {key}"));
-    }
-    let trust = match builder.trusted_gwei {
-        0 => "none: only what the chain enforces counts. A builder that pays inside the payload never wins"
-            .to_owned(),
-        gwei => format!("up to {} ETH in each block", eth(gwei)),
-    };
-    format!("{text}\n  trust    {trust}")
-}
-
-fn cost_of_trust(builder: &Builder) -> Option<String> {
-    if builder.trusted_gwei == 0 {
-        return None;
-    }
-    Some(format!(
-        "whoever holds a key of {} can win every block with a promise, and pay nothing. That can cost up to {} ETH in EACH BLOCK, until \
-         the cluster changes the list. Compare the key with the one that the builder publishes",
-        builder.name(),
-        eth(builder.trusted_gwei)
-    ))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use cluster::GroupKey;
 use cluster::words::count;
 use custody::{Consent, EnvelopeKey};
 use eth::{SignatureBytes, Spec, ValidatorRegistration};
+use remedy::Explanation;
 use signer::ShareSigner;
 use staking::burn::{self, Money};
 use staking::chain_view::ChainView;
@@ -27,6 +28,7 @@ use super::{builders, screen};
 use crate::arguments::Approver;
 use crate::command::fee_recipient::{Change, Fees, Review};
 use crate::command::{exit, partials};
+use crate::errors::Help;
 use crate::terminal;
 
 /// The number of leading hex digits that safely identify a suggestion. An attacker cannot compute a second suggestion whose hash starts
@@ -365,8 +367,8 @@ impl CheckedChange {
                 // The operator has answered no at the prompt. That does not close a stored suggestion, so explain how to close it.
                 let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
                 bail!(
-                    "you have not approved it, and it stays open. To end that: phalanx {verb} {}",
-                    entry.id
+                    Explanation::new("you have not approved it, and it stays open")
+                        .help(format!("To end that: phalanx {verb} {}", entry.id))
                 );
             }
             return Err(error);
@@ -464,7 +466,8 @@ impl CheckedChange {
         // can read the signatures.
         let Some(author_key) = content.recipient() else { return Ok(signatures) };
         EnvelopeKey::seal(author_key, &signatures)
-            .context("the suggestion's key for the signatures is not valid: decline it")
+            .context("the suggestion's key for the signatures is not valid")
+            .help("decline it")
     }
 }
 
@@ -504,7 +507,11 @@ fn ask_for_confirmation(
     match (expected_number, given.number) {
         (Some(expected), Some(typed)) if terminal::plain(expected) != terminal::plain(typed) => {
             bail!(
-                "--number is not the number of this suggestion. Somebody else may have used the invitation: do not approve"
+                Explanation::new(
+                    "--number is not the number of this suggestion. Somebody else may have used the \
+                     invitation"
+                )
+                .help("do not approve")
             )
         }
         // The operator passed `--number`, but this suggestion has no number. The operator probably means another suggestion.
@@ -512,7 +519,10 @@ fn ask_for_confirmation(
             bail!("--number: this suggestion has no newcomer and no number, so you may mean another one")
         }
         (Some(_), None) if given.yes => {
-            bail!("with a newcomer, --yes needs the number that all have compared: add it with --number")
+            bail!(
+                Explanation::new("with a newcomer, --yes needs the number that all have compared")
+                    .help("add it with --number")
+            )
         }
         _ => {}
     }
@@ -544,8 +554,11 @@ fn signer(
     ))?;
     ensure!(
         signer.index() == pending_changes.lock.share_index(&pending_changes.key.public_key())?,
-        "the key shares are those of {}, and not this node's: name its own with --validator-keys-dir",
-        cluster::OperatorName::of_share(signer.index().number())
+        Explanation::new(format!(
+            "the key shares are those of {}, and not this node's",
+            cluster::OperatorName::of_share(signer.index().number())
+        ))
+        .help("name its own with --validator-keys-dir")
     );
     Ok(signer)
 }

@@ -14,6 +14,8 @@ use signer::KeyTable;
 use staking::chain_view::ChainView;
 use store::cluster_files;
 
+use crate::errors::Help;
+
 /// The longest file of an exit that is read. An encrypted one has about a kilobyte.
 const MAX_BYTES: usize = 16 << 10;
 
@@ -78,12 +80,9 @@ fn look_at(path: &Path) -> anyhow::Result<Found> {
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Found::Nothing),
         Err(error) => {
-            return Err(error).with_context(|| {
-                format!(
-                    "cannot look for {}. Name a directory that this user can enter and write to",
-                    path.display()
-                )
-            });
+            return Err(error)
+                .with_context(|| format!("cannot look for {}", path.display()))
+                .help("Name a directory that this user can enter and write to");
         }
     }
     if !path.is_file() {

@@ -14,6 +14,7 @@ use cluster::{GroupKey, OperatorName};
 use custody::{EnvelopeKey, Passphrase};
 use duty::{Combine, Signed};
 use eth::{SignedVoluntaryExit, Spec};
+use remedy::Explanation;
 use signer::KeyTable;
 use staking::chain_view::ChainView;
 use store::chain_file::ChainFile;
@@ -25,6 +26,7 @@ use super::pending_changes::{PAUSE, PendingChanges};
 use super::{exit_directory, screen, suggest};
 use crate::arguments::ExitFiles;
 use crate::command::exit;
+use crate::errors::Help;
 use crate::terminal;
 
 /// Where the exit files of one cluster stand.
@@ -184,8 +186,13 @@ fn require_same_request(
     let id = earlier.id;
     ensure!(
         exits.iter().all(|(key, _)| wanted.contains(key)),
-        "your suggestion {id} waits, and is for other validators than you have named now. Repeat its command until it has written its \
-         files, or end it with `phalanx retract {id}`"
+        Explanation::new(format!(
+            "your suggestion {id} waits, and is for other validators than you have named now"
+        ))
+        .help(format!(
+            "Repeat its command until it has written its files, or end it with `phalanx retract \
+             {id}`"
+        ))
     );
     Ok(())
 }
@@ -199,7 +206,10 @@ fn combine(
     let me = pending_changes.board().me();
     let secret = own_key(pending_changes)?;
     if entry.content().recipient() != Some(&secret.recipient()) {
-        bail!("the key of suggestion {id} is lost. Run `phalanx retract {id}`, and then this command again");
+        bail!(
+            Explanation::new(format!("the key of suggestion {id} is lost"))
+                .help(format!("Run `phalanx retract {id}`, and then this command again"))
+        );
     }
     if entry.signatures().count() + 1 < entry.needed.count {
         return Ok(None);
@@ -271,13 +281,14 @@ fn own_key(pending_changes: &PendingChanges<'_>) -> anyhow::Result<EnvelopeKey> 
         directory::give_to_owner_of_parent(&path);
     }
     EnvelopeKey::parse(Passphrase::read(&path)?.expose())
-        .with_context(|| format!("{} is damaged: delete it", path.display()))
+        .with_context(|| format!("{} is damaged", path.display()))
+        .help("delete it")
 }
 
 fn spec(pending_changes: &PendingChanges<'_>) -> anyhow::Result<Spec> {
     let known =
         ChainFile::of(&pending_changes.node.data()).known(pending_changes.lock.definition.fork_version)?;
-    Ok(known.context("the node has not stored its chain yet: start it")?.spec)
+    Ok(known.context("the node has not stored its chain yet").help("start it")?.spec)
 }
 
 fn key_table(pending_changes: &PendingChanges<'_>) -> anyhow::Result<KeyTable> {

@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use change::Entry;
 use change::limits::LIFETIME_S;
 use cluster::{utc_time, words};
+use remedy::Explanation;
 use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
@@ -28,9 +29,9 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
         && pending.suggestion.is_none()
     {
         if let Some(gain) =
-            after.and_then(|after| screen::gained_safety(&pending_changes.lock.definition, &after))
+            after.and_then(|after| setup::suggestion::new_tolerance(&pending_changes.lock.definition, &after))
         {
-            terminal::say(&format!("Before you invite somebody: {gain}.\n"))?;
+            terminal::say(&format!("Before you invite somebody, know what that gives. {gain}\n"))?;
         }
         terminal::say(&invitation(line, pending.expires, flags.qr))?;
         if flags.no_wait {
@@ -66,7 +67,8 @@ impl<'a> Invited<'a> {
         let approver = &flags.common.approver;
         ensure!(
             !flags.common.yes,
-            "--yes cannot approve a newcomer that is not known yet. Use --no-wait, and later `phalanx approve` with --yes and --number"
+            Explanation::new("--yes cannot approve a newcomer that is not known yet")
+                .help("Use --no-wait, and later `phalanx approve` with --yes and --number")
         );
         ensure!(
             flags.invitation_validity.as_secs() <= LIFETIME_S,
@@ -92,7 +94,8 @@ impl<'a> Invited<'a> {
         }
         ensure!(
             pending_changes.is_node_running(),
-            "the newcomer joins through this operator's node, which does not run: start it"
+            Explanation::new("the newcomer joins through this operator's node, which does not run")
+                .help("start it")
         );
         // The operator learns now if this node cannot take part. The approval checks the real change.
         CheckedChange::of(&pending_changes, approver, &example)?;
@@ -131,7 +134,10 @@ fn waiting(
     let pending = PendingInvitation::load(&pending_changes.stored).ok().flatten().filter(is_of_use);
     ensure!(
         pending.as_ref().is_none_or(|pending| pending.replaces == replaces),
-        "you have invited a newcomer for another place, and the cluster takes one at a time: wait for it, or run `phalanx retract`"
+        Explanation::new(
+            "you have invited a newcomer for another place, and the cluster takes one at a time"
+        )
+        .help("wait for it, or run `phalanx retract`")
     );
     Ok(pending)
 }
@@ -181,15 +187,18 @@ fn joined(
             ensure!(screen::is_open(entry), "the suggestion waits no more: {}", entry.state_text(unix_now()));
             ensure!(
                 is_alike(entry.content(), example),
-                "the node names another change than the one that you have invited a newcomer for: {}. Do not approve it, and run \
-                 `phalanx retract`",
-                entry.content().title()
+                Explanation::new(format!(
+                    "the node names another change than the one that you have invited a newcomer \
+                     for: {}",
+                    entry.content().title()
+                ))
+                .help("Do not approve it, and run `phalanx retract`")
             );
             return Ok(entry.clone());
         }
         ensure!(
             unix_now() < u64::from(latest.expires),
-            "the invitation has expired: run the same command for a new one"
+            Explanation::new("the invitation has expired").help("run the same command for a new one")
         );
         std::thread::sleep(PAUSE);
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{bail, ensure};
 use change::{Board, Content, Entry, InEffect, State};
 use cluster::{Lock, NodeKey, OperatorName};
+use remedy::Explanation;
 use store::changes::{Claim, StoredBoard};
 use store::clock::unix_now;
 use store::cluster_files;
@@ -155,9 +156,8 @@ impl<'a> PendingChanges<'a> {
             |entry: &&Entry| entry.content().changes_lock() && entry.state(unix_now()) == State::Done;
         let Some(made) = self.board().entries().into_iter().find(is_made) else { return Ok(()) };
         bail!(
-            "suggestion {} has made a new lock, which ends all others. Suggest the change when the nodes run with that lock: \
-             `phalanx status` says when",
-            made.id
+            Explanation::new(format!("suggestion {} has made a new lock, which ends all others", made.id))
+                .help("Suggest the change when the nodes run with that lock: `phalanx status` says when")
         )
     }
 
@@ -201,11 +201,14 @@ impl<'a> PendingChanges<'a> {
                 ([], _) => {
                     let unknown = prefix.map(|prefix| format!("this node knows no suggestion {prefix}"));
                     let remedy = absence.as_deref().unwrap_or("`phalanx changes` lists all");
-                    bail!("{}. {remedy}", unknown.as_deref().unwrap_or(none));
+                    bail!(Explanation::new(unknown.as_deref().unwrap_or(none)).help(remedy));
                 }
                 (several, _) => {
                     terminal::say(&super::screen::table(self.board(), several))?;
-                    bail!("{} suggestions fit: name one of them by its digits", several.len());
+                    bail!(
+                        Explanation::new(format!("{} suggestions fit", several.len()))
+                            .help("name one of them by its digits")
+                    );
                 }
             }
             self.stored.refresh(unix_now())?;
@@ -237,8 +240,8 @@ fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result
         _ => "fits several operators",
     };
     bail!(
-        "the name {name:?} {why}. Write the operator's number: {}",
-        all().map(line).collect::<Vec<_>>().join("; ")
+        Explanation::new(format!("the name {name:?} {why}"))
+            .help(format!("Write the operator's number: {}", all().map(line).collect::<Vec<_>>().join("; ")))
     )
 }
 

@@ -1,14 +1,13 @@
 //! What an operator reads of a suggestion. All of it is made from numbers, keys and addresses. The only text of its author is the
 //! nickname, which follows the operator's number.
 
-use std::collections::BTreeSet;
-
 use change::{Board, Content, Entry, FeeGroup, Kind, NewValidators, State};
 use cluster::words::count;
-use cluster::{Definition, GroupKey, Lock, OperatorName, shown_address, utc_time};
+use cluster::{GroupKey, Lock, OperatorName, shown_address, utc_time};
 use eth::SignedVoluntaryExit;
 use qbft::PeerIndex;
-use setup::joining::{fingerprint, listed};
+use setup::joining::fingerprint;
+pub(in crate::command) use setup::suggestion::{lost_margin, names, operators, signers, whole_keys};
 use store::clock::unix_now;
 
 use crate::terminal;
@@ -142,109 +141,6 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
     entries.iter().map(lines).collect::<Vec<_>>().join("\n")
 }
 
-/// Who leaves and who joins, and what that does to the threshold. `after` is the definition of the new lock.
-pub(in crate::command) fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<String> {
-    let before = &lock.definition;
-    let mut lines = Vec::new();
-    let peer_names = net::peers::names(&before.nodes().unwrap_or_default(), &[]);
-    let mut next = 0_u8;
-    for (position, peer_name) in (0..=u8::MAX).zip(&peer_names) {
-        let name = OperatorName::at(position).peer_name(peer_name);
-        if content.removes(PeerIndex(position)) {
-            lines.push(format!("{name} leaves"));
-            next += u8::from(matches!(content, Content::ReplaceOperator { .. }));
-            continue;
-        }
-        if next != position {
-            lines.push(format!("{name} becomes {}", OperatorName::at(next)));
-        }
-        next = next.saturating_add(1);
-    }
-    for (position, newcomer) in content.newcomers(lock) {
-        let place = if newcomer.addresses.is_empty() {
-            "without an open port".to_owned()
-        } else {
-            format!("at {}", newcomer.addresses.join(", "))
-        };
-        lines.push(format!("a newcomer joins as {}, {place}", OperatorName::at(position.0)));
-    }
-    lines.extend(signers(before, after));
-    lines
-}
-
-/// What a change does to the threshold, and to the faults that the cluster survives.
-pub(super) fn signers(before: &Definition, after: &Definition) -> Vec<String> {
-    let [old, new] = [before, after].map(|terms| format!("{} of {}", terms.threshold, terms.operators.len()));
-    let threshold = if old == new {
-        format!("as before, {new} operators make a signature")
-    } else {
-        format!("operators that make a signature: {old} → {new}")
-    };
-    [threshold].into_iter().chain(gained_safety(before, after)).collect()
-}
-
-/// What more operators are worth; `None` unless there are more.
-pub(super) fn gained_safety(before: &Definition, after: &Definition) -> Option<String> {
-    let old = before.operators.len();
-    let new = after.operators.len();
-    let faults = qbft::faults(new);
-    let survived = count(qbft::faults(new), "faulty node");
-    if new <= old {
-        return None;
-    }
-    Some(if faults > qbft::faults(old) {
-        format!("{new} nodes survive {survived}, instead of {}", qbft::faults(old))
-    } else {
-        format!(
-            "{new} nodes survive {survived}, exactly as {old} can, and more machines can fail: it takes {} nodes to survive {}",
-            3 * (faults + 1) + 1,
-            faults + 1
-        )
-    })
-}
-
-/// A warning if the cluster survives fewer failed nodes afterwards.
-pub(super) fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
-    let spare = |terms: &Definition| (terms.operators.len() as u64).saturating_sub(terms.threshold);
-    let afterwards = match spare(after) {
-        0 => "afterwards any one failure stops it".to_owned(),
-        fewer => format!("afterwards only without {fewer}"),
-    };
-    if spare(after) >= spare(before) {
-        return None;
-    }
-    Some(format!("today the cluster works without {}, and {afterwards}", count(spare(before), "node")))
-}
-
-/// A warning for each party that holds the validators' whole keys after a change of the operators.
-pub(in crate::command) fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
-    let old = before.nodes().unwrap_or_default();
-    let new = after.nodes().unwrap_or_default();
-    let stays =
-        |peer: &PeerIndex| new.iter().any(|node| node.public_key == old[usize::from(peer.0)].public_key);
-    let (staying, leaving): (BTreeSet<_>, BTreeSet<_>) =
-        (0..=u8::MAX).map(PeerIndex).take(old.len()).partition(stays);
-    let mut warnings = Vec::new();
-    if after.threshold == 1 && before.threshold > 1 {
-        warnings.push(format!(
-            "afterwards {} alone holds the WHOLE KEYS of all validators, and can get them slashed or exit them",
-            names(&staying)
-        ));
-    }
-    let keepers = match before.threshold {
-        1 if after.threshold > 1 => &staying | &leaving,
-        _ => leaving,
-    };
-    if keepers.len() as u64 >= before.threshold {
-        warnings.push(format!(
-            "the old key shares and backups of {} make up the WHOLE KEYS of all validators, for ever. Nobody can check that they are \
-             destroyed, and only an exit ends that risk",
-            names(&keepers)
-        ));
-    }
-    warnings
-}
-
 /// The exits that this operator has signed, and whether its new key shares will sign them too.
 pub(super) fn pending_exits(
     mut exits: Vec<(GroupKey, SignedVoluntaryExit)>,
@@ -280,8 +176,4 @@ pub(in crate::command) fn comparison(number: &str) -> String {
         "This number stands for the cluster, the change and the newcomer's key. All operators and the newcomer compare it,\nby \
          phone or face to face and not the way that the invitation came:\n\n    {number}\n"
     )
-}
-
-pub(super) fn names(operators: &BTreeSet<PeerIndex>) -> String {
-    listed(&operators.iter().map(|operator| OperatorName::at(operator.0)).collect::<Vec<_>>())
 }

@@ -7,6 +7,7 @@ use change::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
 use cluster::builders::BuilderList;
 use cluster::{GroupKey, shown_address};
 use eth::Address;
+use remedy::Explanation;
 use staking::chain_view::ChainView;
 use staking::validator_status::Named;
 use store::clock::unix_now;
@@ -144,7 +145,7 @@ fn fee_recipient<'a>(
 ) -> anyhow::Result<Draft<'a>> {
     ensure!(
         address.is_some() || gas_limit.is_some(),
-        "there is nothing to change: add an address, --gas-limit or both"
+        Explanation::new("there is nothing to change").help("add an address, --gas-limit or both")
     );
     ensure!(address != Some(Address::ZERO), "no one controls the zero address, so the fees would be lost");
     let pending_changes = PendingChanges::open(&flags.approver.node)?;

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionCheck, NodeKey, WalletClaim, WalletSignature};
+use remedy::Explanation;
 use staking::burn;
 use store::{cluster_files, directory};
 
@@ -126,10 +127,12 @@ async fn put_in(
         let places = places_of(definition, verifier, &signature).await?;
         if places.is_empty() {
             bail!(
-                "the signature {}… matches nothing that a wallet of this definition has to sign. `phalanx cluster \
-                 typed-data` prints the documents to sign. For a smart-contract wallet, add \
-                 --execution-client-rpc-endpoint",
-                text.chars().take(12).collect::<String>()
+                Explanation::new(format!(
+                    "the signature {}… matches nothing that a wallet of this definition has to \
+                     sign. `phalanx cluster typed-data` prints the documents to sign",
+                    text.chars().take(12).collect::<String>()
+                ))
+                .help("For a smart-contract wallet, add --execution-client-rpc-endpoint")
             );
         }
         places.iter().for_each(|what| definition.put_signature(*what, signature.clone()));

@@ -54,6 +54,7 @@ fn head(kind: &str, definition: &Definition) -> Vec<String> {
         row("network", format!("{network} (fork version {})", definition.fork_version)),
         row("made", printable(&definition.timestamp)),
         row("threshold", format!("{} of {operators} operators make a signature", definition.threshold)),
+        row("tolerance", diagnosis::tolerance::tolerance_of(definition)),
         row("keys made by", printable(&definition.dkg_algorithm)),
     ];
     if let Ok(amounts) = definition.deposits_to_sign() {

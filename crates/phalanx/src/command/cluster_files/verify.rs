@@ -25,7 +25,7 @@ pub(crate) fn verify(arguments: &ClusterVerify) -> anyhow::Result<ExitCode> {
     ))) {
         Ok(file) => file,
         Err(error) => {
-            eprintln!("error: {}", terminal::one_line(&error.to_string()));
+            crate::errors::print(&error.into());
             return Ok(ExitCode::from(UNREADABLE));
         }
     };
@@ -100,14 +100,14 @@ async fn of_wallets(definition: &Definition, wallets: &Wallets) -> Vec<Finding> 
     }
     let verifier = match WalletVerifier::new(definition, wallets).await {
         Ok(verifier) => verifier,
-        Err(error) => return vec![("wallets' signatures".to_owned(), Err(terminal::in_full(&error)))],
+        Err(error) => return vec![("wallets' signatures".to_owned(), Err(crate::errors::in_full(&error)))],
     };
     let mut findings = Vec::with_capacity(claims.len());
     for claim in &claims {
         let found = match verifier.accepts(claim).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(verifier.remedy(claim)),
-            Err(error) => Err(terminal::in_full(&error)),
+            Err(error) => Err(crate::errors::in_full(&error)),
         };
         findings.push((claim.what.to_string(), found));
     }

@@ -9,9 +9,12 @@ use anyhow::{Context, bail};
 use cluster::NewCluster;
 use custody::{Keystore, LoadedKeystore};
 use eth::PublicKeyBytes;
+use remedy::Explanation;
 use slashing::Interchange;
 use store::clock::EpochClock;
 use store::{cluster_files, names};
+
+use crate::errors::Help;
 
 /// The instructions that are printed after a split.
 pub(super) const AFTERWARDS: &str = "A split does not change a validator's withdrawal address: the one on the chain holds, whatever \
@@ -134,17 +137,23 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     }
     // The keystores might hold key shares of this cluster lock. Only the lock can rule that out, so an unreadable lock is an error.
     let lock = cluster_files::load_lock(path)
-        .context("these keystores may be key shares of a cluster. If they are whole keys, move them away from this lock")?;
+        .context("these keystores may be key shares of a cluster")
+        .help("If they are whole keys, move them away from this lock")?;
     for validator in &lock.validators {
         // Skip a share that equals the whole key, as in a single-operator cluster. Such a key may be split.
         let mut shares = validator.shares.iter().filter(|share| share.0 != validator.group_key.0);
         if let Some(keystore) = shares.find_map(|share| keys.get(&share.0)) {
             bail!(
-                "{} is no whole key, but a key share of validator {} in {}. Keep it. `phalanx suggest` changes the operators of that \
-                 cluster, and `phalanx combine` ends it",
-                keystore.display(),
-                validator.group_key,
-                path.display()
+                Explanation::new(format!(
+                    "{} is no whole key, but a key share of validator {} in {}",
+                    keystore.display(),
+                    validator.group_key,
+                    path.display()
+                ))
+                .help(
+                    "Keep it. `phalanx suggest` changes the operators of that cluster, and `phalanx \
+                     combine` ends it"
+                )
             );
         }
     }

@@ -466,7 +466,7 @@ mod tests {
         let advice = Advice { unpaid: vec![lock.validators[0].group_key], ..Advice::default() };
         let refusal =
             advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect_err("it is refused");
-        assert!(terminal::in_full(&refusal).contains("the stake would be lost"), "{refusal:#}");
+        assert!(crate::errors::in_full(&refusal).contains("the stake would be lost"), "{refusal:#}");
     }
 
     #[test]

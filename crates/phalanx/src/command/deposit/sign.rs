@@ -7,6 +7,7 @@ use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
 use custody::Consent;
 use eth::{Address, DepositMessage};
+use remedy::Explanation;
 use staking::burn::{self, Money};
 
 use super::PartialDeposits;
@@ -15,6 +16,7 @@ use crate::arguments::values::PathToWrite;
 use crate::command::cluster_files::stakes;
 use crate::command::partials;
 use crate::environment::runtime;
+use crate::errors::Help;
 use crate::terminal;
 
 /// Signs deposits with this node's shares and writes the file for the other operators.
@@ -99,18 +101,21 @@ fn withdrawal_addresses(
     let address_in_lock = |(position, key): &(usize, GroupKey)| {
         let addresses = lock.definition.addresses_of(*position);
         let address = addresses.and_then(|addresses| addresses.withdrawal.address());
-        address.with_context(|| {
-            format!("the cluster lock has no withdrawal address for {key}: add --withdrawal-addresses")
-        })
+        address
+            .with_context(|| format!("the cluster lock has no withdrawal address for {key}"))
+            .help("add --withdrawal-addresses")
     };
     let given = match arguments.withdrawal_addresses.as_slice() {
         [] => return wanted.iter().map(address_in_lock).collect(),
         [address] => vec![*address; wanted.len()],
         addresses if addresses.len() == wanted.len() => addresses.to_vec(),
         addresses => bail!(
-            "--withdrawal-addresses: {} addresses for {}. Name one for all, or one for each",
-            addresses.len(),
-            count(wanted.len(), "validator")
+            Explanation::new(format!(
+                "--withdrawal-addresses: {} addresses for {}",
+                addresses.len(),
+                count(wanted.len(), "validator")
+            ))
+            .help("Name one for all, or one for each")
         ),
     };
     for (validator, address) in wanted.iter().zip(&given) {

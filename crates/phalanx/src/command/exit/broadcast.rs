@@ -10,6 +10,7 @@ use change::exit_record::Holder;
 use cluster::{GroupKey, Lock, OperatorName};
 use duty::{Combine, Signed, Verify};
 use eth::{SignedVoluntaryExit, VoluntaryExit};
+use remedy::Explanation;
 use signer::KeyTable;
 use staking::chain_view::ChainView;
 use store::cluster_files;
@@ -39,10 +40,13 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     if let Some((path, exit)) = kept.iter().find(|(_, exit)| !partials.is_empty() && !is_among_partials(exit))
     {
         bail!(
-            "nothing was published: {} is the complete exit of validator {}, among partial exits of others. Leave it out, or publish it \
-             in a command of its own",
-            path.display(),
-            exit.message.validator_index
+            Explanation::new(format!(
+                "nothing was published: {} is the complete exit of validator {}, among partial \
+                 exits of others",
+                path.display(),
+                exit.message.validator_index
+            ))
+            .help("Leave it out, or publish it in a command of its own")
         );
     }
     // A directory may still have the files of an exit that was dropped since. To name a file is to want its exit.
@@ -55,18 +59,29 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
         && !arguments.dry_run
     {
         bail!(
-            "nothing was published: {} is for validator {}, whose exit you have dropped. Take its files out of the directory, or name \
-             them with --from if you want this exit after all",
-            path.display(),
-            partial.signed_exit.message.validator_index
+            Explanation::new(format!(
+                "nothing was published: {} is for validator {}, whose exit you have dropped",
+                path.display(),
+                partial.signed_exit.message.validator_index
+            ))
+            .help(
+                "Take its files out of the directory, or name them with --from if you want this \
+                 exit after all"
+            )
         );
     }
     let runtime = runtime()?;
     runtime.block_on(async {
-        let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), &lock, &arguments.node.data())).await?;
+        let chain = terminal::asking_chain(ChainView::fetch(
+            arguments.beacon.endpoints(),
+            &lock,
+            &arguments.node.data(),
+        ))
+        .await?;
         // Combine all exits before publishing the first, so that a wrong file stops the command in time.
         let combined = by_validator(partials).into_iter();
-        let combined = combined.map(|(key, gathered)| Ok((key, combine(&chain, &lock, &keys, key, &gathered)?)));
+        let combined =
+            combined.map(|(key, gathered)| Ok((key, combine(&chain, &lock, &keys, key, &gathered)?)));
         let verified = kept.iter().map(|(path, exit)| verify(&chain, &keys, path, *exit));
         let complete = all_or_none(combined.chain(verified))?;
         let count = complete.len();
@@ -74,12 +89,15 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
         for (key, exit) in complete {
             // A validator that cannot exit yet does not affect the others.
             if let Err(error) = publish(&arguments, &chain, key, exit).await {
-                eprintln!("error: {}", terminal::in_full(&error));
+                crate::errors::print(&error);
                 refused += 1;
             }
         }
         if refused > 0 {
-            bail!("{refused} of {count} exits are not published. Solve the cause, then run the same command again");
+            bail!(
+                Explanation::new(format!("{refused} of {count} exits are not published"))
+                    .help("Solve the cause, then run the same command again")
+            );
         }
         Ok::<_, anyhow::Error>(())
     })?;
@@ -94,7 +112,7 @@ fn all_or_none(
     let mut has_failed = false;
     for exit in exits {
         has_failed |= exit.is_err();
-        good.extend(exit.inspect_err(|error| eprintln!("error: {}", terminal::in_full(error))));
+        good.extend(exit.inspect_err(crate::errors::print));
     }
     if !has_failed {
         return Ok(good);
@@ -106,7 +124,8 @@ fn all_or_none(
         );
     }
     bail!(
-        "nothing was published. Solve the causes above, or name only the files of complete exits with --from"
+        Explanation::new("nothing was published")
+            .help("Solve the causes above, or name only the files of complete exits with --from")
     )
 }
 
@@ -196,12 +215,15 @@ fn message(
     let Some((message, (path, _))) = messages.next() else { bail!("{key}: no partial exit") };
     if let Some((other, (other_path, _))) = messages.next() {
         bail!(
-            "{key}: the operators signed different exits, so they do not combine: epoch {} in {}, epoch {} in {}. \
-             Agree on one epoch and sign again",
-            message.epoch,
-            path.display(),
-            other.epoch,
-            other_path.display()
+            Explanation::new(format!(
+                "{key}: the operators signed different exits, so they do not combine: epoch {} in \
+                 {}, epoch {} in {}",
+                message.epoch,
+                path.display(),
+                other.epoch,
+                other_path.display()
+            ))
+            .help("Agree on one epoch and sign again")
         );
     }
     if message.validator_index != validator.index {

@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use eth::{PublicKeyBytes, SignedVoluntaryExit};
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::formats::Format;
 
 use crate::command::partials;
+use crate::errors::Help;
 
 /// Longest file that is read. It has room for a list with the exits of 65,536 validators.
 const MAX_BYTES: usize = 64 << 20;
@@ -36,12 +38,15 @@ impl PartialExit {
         if path.symlink_metadata().is_err() {
             return write(directory, &name, self);
         }
-        let older = self.message_of_same_share(&path).with_context(|| {
-            format!(
-                "{} exists, and is no partial exit of this key share that you can read. Move it away",
-                path.display()
-            )
-        })?;
+        let older = self
+            .message_of_same_share(&path)
+            .with_context(|| {
+                format!(
+                    "{} exists, and is no partial exit of this key share that you can read",
+                    path.display()
+                )
+            })
+            .help("Move it away")?;
         if older != self.signed_exit.message {
             eprintln!(
                 "warning: this replaces the file for validator {} and epoch {}, whose copies stay valid",
@@ -74,8 +79,11 @@ pub(super) fn write_complete(
         let is_of_validator = matches!(&present[..], [(_, only)] if only.message.validator_index == exit.message.validator_index);
         ensure!(
             is_of_validator,
-            "{} exists, and is no exit of this validator that you can read. Name another directory",
-            path.display()
+            Explanation::new(format!(
+                "{} exists, and is no exit of this validator that you can read",
+                path.display()
+            ))
+            .help("Name another directory")
         );
     }
     write(directory, &name, exit)
@@ -87,9 +95,9 @@ pub(in crate::command) fn write(
     name: &str,
     content: &impl Serialize,
 ) -> anyhow::Result<PathBuf> {
-    fs::create_dir_all(directory).with_context(|| {
-        format!("cannot make the directory {}: name one that you can write to", directory.display())
-    })?;
+    fs::create_dir_all(directory)
+        .with_context(|| format!("cannot make the directory {}", directory.display()))
+        .help("name one that you can write to")?;
     let path = directory.join(name);
     let json = serde_json::to_vec_pretty(content).context("cannot write JSON")?;
     store::directory::replace_file(&path, &json, 0o600)?;

@@ -139,6 +139,11 @@ fn approvals(SuggestedExit { id, epoch, shares }: &SuggestedExit) -> Vec<Approva
     shares.iter().map(|&share_index| Approval { share_index, epoch: *epoch, suggestion: id.hex() }).collect()
 }
 
+/// More operators than needed can sign.
+fn progress(signers: usize, threshold: u64) -> String {
+    if signers as u64 > threshold { "enough".to_owned() } else { format!("{signers} of {threshold}") }
+}
+
 fn table(rows: &[Row], threshold: u64) -> String {
     let mut lines =
         vec![format!("{:>10}  {:<10}  {:<18}  validator", "index", "stage", "signed by operator")];
@@ -160,7 +165,7 @@ fn table(rows: &[Row], threshold: u64) -> String {
             |shares| {
                 let operators: Vec<String> =
                     shares.iter().map(|share| share.saturating_sub(1).to_string()).collect();
-                format!("{} ({} of {threshold})", operators.join(","), shares.len())
+                format!("{} ({})", operators.join(","), progress(shares.len(), threshold))
             },
         );
         lines.push(format!("{index:>10}  {:<10}  {signed:<18}  {}", row.stage.name(), row.public_key.0));
@@ -183,4 +188,12 @@ fn table(rows: &[Row], threshold: u64) -> String {
         ));
     }
     [lines, remarks].concat().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn more_signers_than_needed_are_enough() {
+        assert_eq!([2, 3, 4].map(|signers| super::progress(signers, 3)), ["2 of 3", "3 of 3", "enough"]);
+    }
 }

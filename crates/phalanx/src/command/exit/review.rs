@@ -4,6 +4,7 @@ use anyhow::{bail, ensure};
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::{Epoch, ValidatorIndex, VoluntaryExit};
+use remedy::Explanation;
 use staking::chain_view::{ChainView, Validator, ValidatorStatus};
 
 use super::forecast::forecast;
@@ -57,8 +58,11 @@ pub(in crate::command) fn require_indices(
         require_begun(*epoch, chain)?;
         ensure!(
             chain.validators.get(key).is_some_and(|known| known.index == *validator_index),
-            "the suggestion says that {key} has the index {validator_index}, but your beacon node does not. If that is synced, \
-             decline the suggestion"
+            Explanation::new(format!(
+                "the suggestion says that {key} has the index {validator_index}, but your beacon \
+                 node does not"
+            ))
+            .help("If that is synced, decline the suggestion")
         );
     }
     Ok(())

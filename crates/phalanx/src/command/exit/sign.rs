@@ -8,6 +8,7 @@ use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use custody::Consent;
 use eth::{Epoch, SignedVoluntaryExit, Spec, VoluntaryExit};
+use remedy::Explanation;
 use signer::ShareSigner;
 use staking::chain_view::{ChainView, Endpoints, submit_exit_to_node};
 use store::chain_file::ChainFile;
@@ -20,6 +21,7 @@ use super::review::{able, consequences, require_begun};
 use crate::arguments::ExitSign;
 use crate::command::partials;
 use crate::environment::runtime;
+use crate::errors::Help;
 use crate::terminal;
 
 /// Signs voluntary exits, and submits them to this operator's node or writes them to files.
@@ -43,8 +45,9 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     };
     if api_url.is_none() && arguments.output_dir.is_none() {
         bail!(
-            "the node runs with --no-validator-api, so it takes no exit from this command. To exit now, run `phalanx suggest exit`. \
-               To keep the signature in a file, add --output-dir"
+            Explanation::new("the node runs with --no-validator-api, so it takes no exit from this command")
+                .help("To exit now, run `phalanx suggest exit`")
+                .help("To keep the signature in a file, add --output-dir")
         );
     }
     let is_offline = arguments.offline || arguments.beacon.endpoints().urls.is_empty();
@@ -146,9 +149,9 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
         "{key} is no validator of this cluster; `phalanx cluster show` lists them"
     );
     let known_chain = ChainFile::of(&arguments.node.data()).known(lock.definition.fork_version)?;
-    let chain = known_chain.context(
-        "this chain is not built in: copy chain.json here from a node that has run, or name a beacon node",
-    )?;
+    let chain = known_chain
+        .context("this chain is not built in")
+        .help("copy chain.json here from a node that has run, or name a beacon node")?;
     let spec = chain.spec;
     let now = EpochClock::of(&spec).current_epoch();
     if epoch > now.0 {
@@ -186,9 +189,9 @@ async fn deliver_exit(
     let beacon = arguments.beacon.endpoints();
     let node = Endpoints { urls, headers: Vec::new(), ..beacon };
     let submitted = submit_exit_to_node(node, lock, &partial.signed_exit).await;
-    submitted.context(
-        "this operator's node did not accept the exit. Start it, name it with --node, or write a file with --output-dir",
-    )?;
+    submitted
+        .context("this operator's node did not accept the exit")
+        .help("Start it, name it with --node, or write a file with --output-dir")?;
     // If `exit drop` has cancelled this exit earlier, the running node ignores the new submission as a duplicate. So this command stores
     // the exit on disk itself. The node may need a restart before it publishes the exit.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
 use eth::{PublicKeyBytes, Root, SignedValidatorRegistration, ValidatorRegistration};
+use remedy::Explanation;
 use signer::KeyTable;
 use store::{cluster_files, fees};
 
@@ -43,10 +44,16 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     let after = Holding::read(&lock, &keys, path.clone())?;
     if let Some(message) = messages.iter().find(|message| after.of(message) != Some(message)) {
         bail!(
-            "{}: the change of {} does not take effect, because the file has a later entry for that validator. Remove the \
-             entry if `phalanx fee-recipient list` warns of it, and apply the change again",
-            path.display(),
-            message.pubkey
+            Explanation::new(format!(
+                "{}: the change of {} does not take effect, because the file has a later entry for \
+                 that validator",
+                path.display(),
+                message.pubkey
+            ))
+            .help(
+                "Remove the entry if `phalanx fee-recipient list` warns of it, and apply the change \
+                 again"
+            )
         );
     }
     for SignedValidatorRegistration { message, .. } in &registrations {
@@ -96,10 +103,12 @@ fn complete(
     for (message, partials) in &gathered {
         if let Some(missing) = partials::missing(partials, lock.definition.threshold as usize) {
             bail!(
-                "nothing was changed: {} pays {}: {missing}. The others sign the same with one of these files: \
-                 `phalanx fee-recipient sign FILE`",
-                message.pubkey,
-                message.fee_recipient
+                Explanation::new(format!(
+                    "nothing was changed: {} pays {}: {missing}. The others sign the same with one \
+                     of these files",
+                    message.pubkey, message.fee_recipient
+                ))
+                .help("`phalanx fee-recipient sign FILE`")
             );
         }
     }

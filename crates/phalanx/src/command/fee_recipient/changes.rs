@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::bail;
 use cluster::{GroupKey, Lock, shown_address};
 use eth::{PublicKeyBytes, ValidatorRegistration};
+use remedy::Explanation;
 use store::fees::{self, CLOCK_TOLERANCE_S, LastPaid, too_early};
 
 use super::holding::Holding;
@@ -23,7 +24,10 @@ pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> any
     for message in messages {
         let key = message.pubkey;
         if !seen.insert(key) {
-            bail!("{key} is named twice, but only one registration can hold: name each validator once");
+            bail!(
+                Explanation::new(format!("{key} is named twice, but only one registration can hold"))
+                    .help("name each validator once")
+            );
         }
         if message.fee_recipient.is_zero() {
             bail!(
@@ -33,9 +37,14 @@ pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> any
         }
         if message.timestamp > now.saturating_add(CLOCK_TOLERANCE_S) {
             bail!(
-                "{}. Builders refuse it, and it would outrank every correction. Check this clock and that of the operator \
-                 who began the change, and begin again",
-                too_early(message, now)
+                Explanation::new(format!(
+                    "{}. Builders refuse it, and it would outrank every correction",
+                    too_early(message, now)
+                ))
+                .help(
+                    "Check this clock and that of the operator who began the change, and begin \
+                     again"
+                )
             );
         }
     }
@@ -91,10 +100,13 @@ pub(super) fn require_kept_recipients(
         }
         if let Some(paid) = missing.get(&GroupKey(key)).filter(|paid| **paid != message.fee_recipient) {
             bail!(
-                "this node pays the fees of {key} to {paid}, but {} lacks that change, so the fees would go back to {}. Name \
-                 the node's file with --overrides-file, or name the fee recipient too",
-                holding.file.display(),
-                message.fee_recipient
+                Explanation::new(format!(
+                    "this node pays the fees of {key} to {paid}, but {} lacks that change, so the \
+                     fees would go back to {}",
+                    holding.file.display(),
+                    message.fee_recipient
+                ))
+                .help("Name the node's file with --overrides-file, or name the fee recipient too")
             );
         }
     }

@@ -8,6 +8,7 @@ use anyhow::bail;
 use cluster::{GroupKey, Lock, OperatorName};
 use custody::Consent;
 use eth::SignedValidatorRegistration;
+use remedy::Explanation;
 
 use super::PartialRegistrations;
 use super::review::{Change, Fees, Review};
@@ -72,7 +73,9 @@ fn change_from_file(path: &Path, lock: &Lock) -> anyhow::Result<Change> {
 
 fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::Result<Change> {
     if arguments.fee_recipient.is_none() && arguments.gas_limit.is_none() {
-        bail!("there is nothing to change: add --fee-recipient, --gas-limit or both");
+        bail!(
+            Explanation::new("there is nothing to change").help("add --fee-recipient, --gas-limit or both")
+        );
     }
     if arguments.fee_recipient.is_some_and(|address| address.is_zero()) {
         bail!("--fee-recipient: no one controls the zero address, so the fees would be lost");

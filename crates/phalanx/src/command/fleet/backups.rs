@@ -8,6 +8,7 @@ use std::process::{ExitCode, Output};
 use anyhow::{Context, ensure};
 use cluster::utc_time;
 use custody::Passphrase;
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use setup::backup::{self, Sealed};
 use store::clock::unix_now;
@@ -17,6 +18,7 @@ use super::fronts::{self, failure, said};
 use super::membership;
 use super::rows::{self, Level, Row};
 use crate::arguments::FleetFlags;
+use crate::errors::Help;
 use crate::fleet::{self, Fleet, Member, Ports};
 use crate::settings::fleet::merge;
 use crate::{passphrase, terminal};
@@ -50,8 +52,11 @@ pub(super) fn backup(
         .with_context(|| format!("no backup was made: there is no directory {}", directory.display()))?;
     ensure!(
         !place.starts_with(flags.choice.fleet_dir.canonicalize()?),
-        "no backup was made: {} is in the fleet's directory, and would be lost with it. Name a directory elsewhere",
-        directory.display()
+        Explanation::new(format!(
+            "no backup was made: {} is in the fleet's directory, and would be lost with it",
+            directory.display()
+        ))
+        .help("Name a directory elsewhere")
     );
     let passphrase = match password_file {
         Some(file) => passphrase::accept_new(Passphrase::read(file)?)?,
@@ -98,7 +103,11 @@ fn write_fleet_file(fleet: &Fleet, place: &Path, passphrase: &Passphrase) -> any
     let path = place.join(format!("phalanx-fleet-{time}.json.age"));
     crate::command::backup::write_new(&path, &sealed)?;
     let read_back = parse_fleet_file(&Sealed::read(&path)?.open_bytes(passphrase)?)?;
-    ensure!(read_back == content, "{} was not read back as it was written: check the disk", path.display());
+    ensure!(
+        read_back == content,
+        Explanation::new(format!("{} was not read back as it was written", path.display()))
+            .help("check the disk")
+    );
     Ok(path)
 }
 
@@ -111,7 +120,10 @@ fn read_settings(path: &Path) -> anyhow::Result<String> {
 fn parse_fleet_file(json: &[u8]) -> anyhow::Result<FleetFile> {
     let file: FleetFile =
         serde_json::from_slice(json).ok().context("it is no backup of a fleet's settings")?;
-    ensure!(file.format == FORMAT, "it has the format {}: install a newer release", file.format);
+    ensure!(
+        file.format == FORMAT,
+        Explanation::new(format!("it has the format {}", file.format)).help("install a newer release")
+    );
     Ok(file)
 }
 
@@ -122,12 +134,11 @@ pub(super) fn restore(
 ) -> anyhow::Result<ExitCode> {
     let of_nodes = latest_of_nodes(directory)?;
     let of_fleet = latest(directory, ".json.age");
-    let any = of_fleet.as_ref().or(of_nodes.values().next()).with_context(|| {
-        format!(
-            "{} has no backup of a fleet. Name the directory that `phalanx fleet backup` has written",
-            directory.display()
-        )
-    })?;
+    let any = of_fleet
+        .as_ref()
+        .or(of_nodes.values().next())
+        .with_context(|| format!("{} has no backup of a fleet", directory.display()))
+        .help("Name the directory that `phalanx fleet backup` has written")?;
     let cannot_restore = || format!("nothing was restored from {}", any.display());
     let (passphrase, plain) = unlock(any, password_file).with_context(cannot_restore)?;
     let backed_up = if of_fleet.is_some() {
@@ -166,7 +177,7 @@ pub(super) fn restore(
         let restored = restore_node(&fleet, &fleet.member(name), (of_nodes.get(name), &passphrase), former);
         rows.push((
             name.clone(),
-            restored.unwrap_or_else(|error| Row::failed("Not restored", terminal::in_full(&error))),
+            restored.unwrap_or_else(|error| Row::failed("Not restored", crate::errors::in_full(&error))),
         ));
         rows::show_progress(rows.len(), chosen.len());
     }
@@ -230,8 +241,11 @@ fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> 
     if path.symlink_metadata().is_err() {
         ensure!(
             !fleet_dir.join(names::LOCK).exists(),
-            "nothing was restored: {} is the directory of a node. Name the fleet's with --fleet-dir",
-            fleet_dir.display()
+            Explanation::new(format!(
+                "nothing was restored: {} is the directory of a node",
+                fleet_dir.display()
+            ))
+            .help("Name the fleet's with --fleet-dir")
         );
         fs::create_dir_all(fleet_dir)
             .with_context(|| format!("cannot make the directory {}", fleet_dir.display()))?;
@@ -239,12 +253,9 @@ fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> 
         return Fleet::open(fleet_dir);
     }
     let fleet = Fleet::open(fleet_dir)?;
-    let merged = merge(&read_settings(&path)?, backed_up).with_context(|| {
-        format!(
-            "nothing was restored: {} or its backup is not valid TOML. Move that file away",
-            path.display()
-        )
-    })?;
+    let merged = merge(&read_settings(&path)?, backed_up)
+        .with_context(|| format!("nothing was restored: {} or its backup is not valid TOML", path.display()))
+        .help("Move that file away")?;
     let file = fleet::SETTINGS;
     if !merged.differing.is_empty() {
         terminal::warn([format!(

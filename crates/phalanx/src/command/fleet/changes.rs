@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use change::{Content, Id};
 use cluster::words::count;
+use remedy::Explanation;
 
 use super::{newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
@@ -188,8 +189,10 @@ fn require_one_person(number: usize, clusters: &BTreeMap<String, Nicknames>) -> 
             _ => continue,
         };
         bail!(
-            "nothing was done: operator {number} is {person} in {first}, and {other} in {name}. Name the operator by its nickname, or \
-             choose the clusters with --clusters"
+            Explanation::new(format!(
+                "nothing was done: operator {number} is {person} in {first}, and {other} in {name}"
+            ))
+            .help("Name the operator by its nickname, or choose the clusters with --clusters")
         );
     }
     Ok(())
@@ -218,7 +221,7 @@ fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) 
                 Invited::open(invite, Some(leaving))
             }
             Ok(_) => bail!("this is no invitation"),
-            Err(error) => Err(anyhow::Error::msg(terminal::in_full(error))),
+            Err(error) => Err(anyhow::Error::msg(crate::errors::in_full(error))),
         };
         invited.extend(
             opened.inspect_err(|error| outcome.fail(name, error)).map(|opened| (name.as_str(), opened)),
@@ -317,7 +320,7 @@ struct Outcome {
 impl Outcome {
     fn fail(&mut self, name: &str, error: &anyhow::Error) {
         self.has_failed = true;
-        eprintln!("error: {} is left out: {}", terminal::one_line(name), terminal::in_full(error));
+        eprintln!("error: {} is left out: {}", terminal::one_line(name), crate::errors::in_full(error));
     }
 
     fn code(&self) -> ExitCode {
@@ -338,13 +341,15 @@ fn examine<'a>(
     mut find: impl FnMut(&'a str, &'a Command) -> anyhow::Result<Vec<CheckedSuggestion<'a>>>,
 ) -> (Vec<Examined<'a>>, Outcome) {
     let mut examine_one = |(cluster, command): &'a Resolved| -> anyhow::Result<Option<Examined<'a>>> {
-        let command = command.as_ref().map_err(|error| anyhow::Error::msg(terminal::in_full(error)))?;
+        let command = command.as_ref().map_err(|error| anyhow::Error::msg(crate::errors::in_full(error)))?;
         let mut found = find(cluster, command)?;
         // The screen sorts consequences by cluster, and could not tell two suggestions of one cluster apart.
         ensure!(
             found.len() <= 1,
-            "{} suggestions wait in it. Answer one at a time: name its digits, or run `phalanx approve` with that cluster's --data-dir",
-            found.len()
+            Explanation::new(format!("{} suggestions wait in it", found.len())).help(
+                "Answer one at a time: name its digits, or run `phalanx approve` with that \
+                 cluster's --data-dir"
+            )
         );
         let Some(proposal) = found.pop() else { return Ok(None) };
         Ok(Some(Examined { cluster, summary: proposal.summary()?, proposal }))
@@ -387,7 +392,10 @@ fn decide(
     match (given, &number) {
         (Some(given), _) => newcomers::require_same(given, number.as_deref())?,
         (None, Some(_)) if yes => {
-            bail!("with a newcomer, --yes needs the number that all have compared: add it with --number")
+            bail!(
+                Explanation::new("with a newcomer, --yes needs the number that all have compared")
+                    .help("add it with --number")
+            )
         }
         _ => {}
     }

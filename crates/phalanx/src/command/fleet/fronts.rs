@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::Context;
 use cluster::words::{count, eth_cut};
 use earnings::Date;
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -19,7 +20,6 @@ use crate::arguments::FleetFlags;
 use crate::command::changes::nicknames::Nicknames;
 use crate::fleet::{Fleet, Member};
 use crate::settings::fleet::OF_ONE_NODE;
-use crate::terminal;
 
 /// How many nodes are examined at once. A check mostly waits for answers.
 const CHECKS_AT_ONCE: usize = 8;
@@ -38,7 +38,7 @@ pub(super) fn each(
     let refusals = rows::refusals(&fleet.members(&[])?);
     let row = |member: &Member| match refusals.get(&member.name) {
         Some(refusal) => refusal.row(),
-        None => work(member).unwrap_or_else(|error| Row::failed("Failed", terminal::in_full(&error))),
+        None => work(member).unwrap_or_else(|error| Row::failed("Failed", crate::errors::in_full(&error))),
     };
     Ok(at_once(&members, threads, row).into_iter().map(|(member, row)| (member.name.clone(), row)).collect())
 }
@@ -123,15 +123,10 @@ pub(super) fn said(output: &Output, word: &str) -> Vec<String> {
 }
 
 pub(super) fn failure(output: &Output) -> anyhow::Error {
-    let Some(mut error) = said(output, "error: ").pop() else {
+    let Some(cause) = said(output, "error: ").pop() else {
         return anyhow::anyhow!("the command has ended with {}", output.status);
     };
-    // A cluster has one line on a fleet's screen, so the remedies join their cause again.
-    for remedy in said(output, "help: ") {
-        error.push_str(if remedy.starts_with(char::is_uppercase) { ". " } else { ": " });
-        error.push_str(&remedy);
-    }
-    anyhow::Error::msg(error)
+    said(output, "help: ").into_iter().fold(Explanation::new(cause), Explanation::help).into()
 }
 
 /// What the command prints with `--json`, and its warnings.

@@ -6,6 +6,7 @@ use std::process::{ExitCode, Output};
 
 use anyhow::ensure;
 use cluster::words::count;
+use remedy::Explanation;
 use store::names;
 
 use super::rows::{self, Level, Row};
@@ -58,15 +59,19 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
     for (name, met) in fronts::at_once(&joining, NUMBERS_AT_ONCE, |name| up(name, Until::Number, None)) {
         match met.and_then(|output| terms_and_number(name, &output)) {
             Ok(number) => _ = numbers.insert(name.as_str(), number),
-            Err(error) => rows.push(((*name).clone(), Row::failed("Not joined", terminal::in_full(&error)))),
+            Err(error) => {
+                rows.push(((*name).clone(), Row::failed("Not joined", crate::errors::in_full(&error))))
+            }
         }
     }
     if let Some(number) = newcomers::number(numbers.values().flatten().cloned()) {
         terminal::say(&newcomers::comparison(&number, numbers.values().flatten().count()))?;
         ensure!(
             given.is_some() || crate::passphrase::can_ask(),
-            "you have not confirmed yet. If all operators have this number, run the same command with --number {}",
-            number.replace(' ', "-")
+            Explanation::new("you have not confirmed yet").help(format!(
+                "If all operators have this number, run the same command with --number {}",
+                number.replace(' ', "-")
+            ))
         );
         match given {
             Some(given) => newcomers::require_same(given, Some(&number))?,
@@ -98,7 +103,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
         };
         let row = match made.and_then(has_keys) {
             Ok(()) => Row::new(Level::Good, "Has its key shares", Vec::new()),
-            Err(error) => Row::failed("Not joined", terminal::in_full(&error)),
+            Err(error) => Row::failed("Not joined", crate::errors::in_full(&error)),
         };
         if row.level == Level::Good {
             services.push(format!("phalanx@{name}"));

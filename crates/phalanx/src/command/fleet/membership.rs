@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use remedy::Explanation;
 use store::ledger_control::LedgerControl;
 use store::{DataDirectory, cluster_files, names};
 
@@ -70,7 +71,8 @@ pub(super) fn remove(fleet_dir: &Path, name: &str, yes: bool) -> anyhow::Result<
     let disable = format!("`sudo systemctl disable --now phalanx@{name}`");
     ensure!(
         !may_run(&fleet, &member)?,
-        "nothing was removed: the node of {name} runs. Stop it first. With the package: {disable}"
+        Explanation::new(format!("nothing was removed: the node of {name} runs"))
+            .help(format!("Stop it first. With the package: {disable}"))
     );
     if !yes && is_still_operator(&member) {
         eprintln!(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::ensure;
+use remedy::Explanation;
 use setup::joining::{Invitation, fingerprint};
 
 use crate::{fleet, terminal};
@@ -117,8 +118,12 @@ pub(super) fn comparison(number: &str, clusters: usize) -> String {
 pub(super) fn require_same(given: &str, number: Option<&str>) -> anyhow::Result<()> {
     ensure!(
         number.is_some_and(|number| terminal::plain(number) == terminal::plain(given)),
-        "--number is not the number of these clusters. If you have approved some of them already, take the others one by one \
-         with --clusters, and compare the number of each. If all have the same clusters, somebody else may have used an invitation: do not go on"
+        Explanation::new("--number is not the number of these clusters")
+            .help(
+                "If you have approved some of them already, take the others one by one with --clusters, \
+                 and compare the number of each"
+            )
+            .help("If all have the same clusters, somebody else may have used an invitation: do not go on")
     );
     Ok(())
 }

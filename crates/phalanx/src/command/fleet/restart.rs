@@ -6,6 +6,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use remedy::Explanation;
 use tokio::runtime::Runtime;
 
 use super::fronts;
@@ -14,7 +15,6 @@ use super::status::Node;
 use crate::arguments::FleetFlags;
 use crate::environment::runtime;
 use crate::fleet::Member;
-use crate::terminal;
 
 /// How long a restarted node has to work again. Without its peers' word it waits two epochs.
 const PATIENCE: Duration = Duration::from_secs(20 * 60);
@@ -43,7 +43,7 @@ pub(super) fn restart(flags: &FleetFlags, checks_start: bool) -> anyhow::Result<
             Ok(Ok(())) => Row::new(Level::Good, "Restarted", Vec::new()),
             Ok(Err(error)) => {
                 has_failed = true;
-                Row::failed("Failed", terminal::in_full(&error))
+                Row::failed("Failed", crate::errors::in_full(&error))
             }
         };
         rows.push((member.name, row));
@@ -68,7 +68,7 @@ fn may_stop(
     let node = node.map_err(unreachable)?;
     runtime.block_on(node.ask()).map_err(unreachable)?;
     if checks_start && let Err(error) = try_start(member) {
-        let error = terminal::in_full(&error);
+        let error = crate::errors::in_full(&error);
         return Err(left_alone(format!(
             "`phalanx config check` fails: {error}. If the node starts nonetheless, add --no-check"
         )));
@@ -125,7 +125,7 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
         }
         ensure!(
             began.elapsed() < PATIENCE && answered.elapsed() < SILENCE,
-            "the node does not work again. Read `journalctl -u {unit}`"
+            Explanation::new("the node does not work again").help(format!("Read `journalctl -u {unit}`"))
         );
         std::thread::sleep(PAUSE);
     }

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use anyhow::{bail, ensure};
 use change::lifecycle::{SharesFacts, SharesState};
 use cluster::Lock;
+use remedy::Explanation;
 use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
 use store::{backups, cluster_files, names};
 
@@ -43,7 +44,8 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     if is_member {
         ensure!(
             backups::due(&data, lock_hash, None).is_none(),
-            "nothing was deleted: this node has no backup with its present lock. Run `phalanx backup` first"
+            Explanation::new("nothing was deleted: this node has no backup with its present lock")
+                .help("Run `phalanx backup` first")
         );
         if !backups::has_shares(&data, lock_hash) {
             // Only key shares that are kept elsewhere, such as in a remote signer, cannot be in a backup.
@@ -51,8 +53,11 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
                 !custody::has_keystores(
                     &NodePaths::new(&data, arguments.validator_keys_dir.as_deref()).keystores
                 ),
-                "nothing was deleted: the latest backup is not known to have the present key shares. Run `phalanx backup` again, and \
-                 mend what it warns of"
+                Explanation::new(
+                    "nothing was deleted: the latest backup is not known to have the present key \
+                     shares"
+                )
+                .help("Run `phalanx backup` again, and mend what it warns of")
             );
             eprintln!(
                 "warning: the latest backup is not known to have the present key shares. Make sure that you have another copy"
@@ -85,7 +90,7 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
 /// A node that was off during a change still has its ended shares in the place of current ones. Its operator must not think them deleted.
 fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::Result<()> {
     let data = arguments.node.data();
-    if !data.path(names::ENDS).exists() {
+    if !store::ledger_setup::exists(&data.path(names::ENDS))? {
         return Ok(());
     }
     let key = cluster_files::load_key(&arguments.node.private_key_file)?;
@@ -101,13 +106,24 @@ fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::R
     let keystores = keystores.display();
     match state {
         SharesState::Removed(last) => bail!(
-            "nothing was deleted: this operator was removed, and its key shares are still in {keystores}. Run the node, which puts them \
-             away after epoch {last}. Then run this command again"
+            Explanation::new(format!(
+                "nothing was deleted: this operator was removed, and its key shares are still in \
+                 {keystores}"
+            ))
+            .help(format!(
+                "Run the node, which puts them away after epoch {last}. Then run this command again"
+            ))
         ),
         SharesState::Behind(last) | SharesState::LacksLock(last) => bail!(
-            "nothing was deleted: the key shares in {keystores} end with epoch {last}, and this node lacks the new ones. If you are still \
-             an operator, `phalanx status` says how to get them. If you were removed, delete that directory and former-locks by hand, \
-             as soon as the others confirm that their new shares are safe"
+            Explanation::new(format!(
+                "nothing was deleted: the key shares in {keystores} end with epoch {last}, and this \
+                 node lacks the new ones"
+            ))
+            .help("If you are still an operator, `phalanx status` says how to get them")
+            .help(
+                "If you were removed, delete that directory and former-locks by hand, as soon as \
+                 the others confirm that their new shares are safe"
+            )
         ),
         _ => Ok(()),
     }

@@ -4,8 +4,10 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, bail, ensure};
 use diagnosis::validator_status::Stage;
+use remedy::Explanation;
 
 use super::relays;
+use crate::errors::Help;
 
 /// The commands that make keys or start a service. Keys would be deleted with the rehearsal, and services take real ports.
 const OUTSIDE: [&[&str]; 9] = [
@@ -85,7 +87,8 @@ impl Line {
             }
             [word @ ("start" | "stop")] => bail!("name the operator, as in `{word} 2`. You are operator 0"),
             _ => bail!(
-                "this is no shell: type a command that begins with `phalanx`, or `help` for the other words"
+                Explanation::new("this is no shell")
+                    .help("type a command that begins with `phalanx`, or `help` for the other words")
             ),
         })
     }
@@ -94,17 +97,15 @@ impl Line {
 fn number(word: &str) -> anyhow::Result<u8> {
     word.parse()
         .ok()
-        .with_context(|| format!("{word:?} is no operator's number: `phalanx status` lists them"))
+        .with_context(|| format!("{word:?} is no operator's number"))
+        .help("`phalanx status` lists them")
 }
 
 fn stage(name: &str) -> anyhow::Result<Stage> {
     let found = AWAITED.into_iter().find(|stage| stage.name() == name);
-    found.with_context(|| {
-        format!(
-            "cannot wait for {name:?}: name up to 255 epochs, or one of {}",
-            AWAITED.map(Stage::name).join(", ")
-        )
-    })
+    found
+        .with_context(|| format!("cannot wait for {name:?}"))
+        .help(format!("name up to 255 epochs, or one of {}", AWAITED.map(Stage::name).join(", ")))
 }
 
 fn command(operator: u8, words: &[&str], chain: &[SocketAddr]) -> anyhow::Result<Line> {
@@ -150,8 +151,10 @@ fn arguments(words: &[&str], chain: &[SocketAddr]) -> anyhow::Result<Vec<String>
 fn require_inside(word: &str, chain: &[SocketAddr]) -> anyhow::Result<()> {
     ensure!(
         word.split(['=', ',']).all(|part| stays_inside(part, chain)),
-        "{word} is not taken here. To keep real nodes out of reach, a rehearsal takes only plain words, and no path or address \
-         outside of it"
+        Explanation::new(format!("{word} is not taken here")).help(
+            "To keep real nodes out of reach, a rehearsal takes only plain words, and no path or \
+             address outside of it"
+        )
     );
     Ok(())
 }

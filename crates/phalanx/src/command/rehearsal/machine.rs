@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use cluster::network::REHEARSAL;
+use remedy::Explanation;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::{cluster_files, names};
@@ -88,7 +89,8 @@ impl Machine {
             // Somebody may have copied a real backup here. Its node would call its real peers.
             ensure!(
                 lock.definition.fork_version == REHEARSAL.genesis_fork_version,
-                "this node is not of a rehearsal, and must not run here. Type `lose` to delete it"
+                Explanation::new("this node is not of a rehearsal, and must not run here")
+                    .help("Type `lose` to delete it")
             );
         }
         let mut command = self.command(&["up"])?;

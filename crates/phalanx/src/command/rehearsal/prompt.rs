@@ -12,6 +12,7 @@ use anyhow::{Context, bail, ensure};
 use diagnosis::NodeStatus;
 use diagnosis::validator_status::Stage;
 use mockchain::Verdict;
+use remedy::Explanation;
 
 use super::line::Line;
 use super::others::{self, Others};
@@ -19,6 +20,7 @@ use super::process::Process;
 use super::scene::{OPERATORS, Scene};
 use super::{keyboard, machine, relays, slots, text};
 use crate::arguments::RehearsalPace;
+use crate::errors::Help;
 use crate::terminal;
 
 const PROMPT: &str = "rehearsal> ";
@@ -89,10 +91,7 @@ impl Prompt {
                 Ok(Line::Quit) => break,
                 line => {
                     if let Err(error) = line.and_then(|line| self.carry_out(line)) {
-                        terminal::say(&crate::help_lines::split_remedies(&format!(
-                            "error: {}",
-                            terminal::in_full(&error)
-                        )))?;
+                        terminal::say(&crate::errors::lines(&crate::errors::explain(&error)))?;
                     }
                 }
             }
@@ -145,7 +144,8 @@ impl Prompt {
                 let reader = &mut self.scene.machines[0];
                 ensure!(
                     reader.data().exists(),
-                    "your node is lost already: `phalanx restore FILE` brings it back"
+                    Explanation::new("your node is lost already")
+                        .help("`phalanx restore FILE` brings it back")
                 );
                 reader.node = None;
                 fs::remove_dir_all(reader.data()).context("cannot delete your node's directory")?;
@@ -194,8 +194,10 @@ impl Prompt {
     fn wait_for(&mut self, stage: Stage) -> anyhow::Result<()> {
         let has_come = |verdict: &Verdict| {
             let stages = text::stages(verdict);
-            let (least, _) =
-                stages.first().context("no validator is paid: `phalanx deposit check` says what to pay")?;
+            let (least, _) = stages
+                .first()
+                .context("no validator is paid")
+                .help("`phalanx deposit check` says what to pay")?;
             Ok(*least >= stage)
         };
         self.wait(has_come).map(drop)
@@ -209,7 +211,8 @@ impl Prompt {
         let left_ns = spec.slot_start_ns(spec.first_slot(epoch)) - chain.now_ns();
         ensure!(
             left_ns > 0,
-            "Gloas has begun in epoch {epoch}. To cross it again, `quit` and start another rehearsal"
+            Explanation::new(format!("Gloas has begun in epoch {epoch}"))
+                .help("To cross it again, `quit` and start another rehearsal")
         );
         terminal::say(&text::fork_is_near(epoch, Duration::from_nanos(left_ns.unsigned_abs())))?;
         if self.wait(|verdict| Ok(verdict.epoch >= epoch.0))? {

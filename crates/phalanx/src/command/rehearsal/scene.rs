@@ -7,11 +7,13 @@ use std::process::Stdio;
 
 use anyhow::{Context, anyhow, ensure};
 use mockchain::{BeaconNode, Chain, ChainConfig, Clients};
+use remedy::Explanation;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use super::machine::{self, Machine};
 use crate::environment::runtime;
+use crate::errors::Help;
 
 /// The operators at the beginning.
 pub(super) const OPERATORS: usize = 4;
@@ -45,7 +47,10 @@ impl Scene {
             .permissions(Permissions::from_mode(0o700))
             .tempdir()
             .map_err(|why| {
-                anyhow!("cannot make a temporary directory: {why}. Name another place in the variable TMPDIR")
+                anyhow!(
+                    Explanation::new(format!("cannot make a temporary directory: {why}"))
+                        .help("Name another place in the variable TMPDIR")
+                )
             })?;
         let runtime = runtime()?;
         let chain = runtime.block_on(Chain::start(config))?;
@@ -112,6 +117,7 @@ impl Scene {
             return Ok(0);
         }
         found
-            .with_context(|| format!("there is no operator {operator}: `phalanx status` lists the operators"))
+            .with_context(|| format!("there is no operator {operator}"))
+            .help("`phalanx status` lists the operators")
     }
 }

@@ -22,6 +22,9 @@ pub(super) struct Greeting {
     pub(super) secrets: Vec<OsString>,
     pub(super) wallets_verified: bool,
     pub(super) trusts_ledger: bool,
+    /// A keeper of release 0.6.0 may start a newer program, and tells none.
+    #[serde(default)]
+    pub(super) ignored_settings: Vec<String>,
     /// Whether the log goes to a terminal.
     pub(super) is_at_terminal: bool,
 }
@@ -39,6 +42,7 @@ impl Greeting {
             secrets: passphrase.into_iter().map(Into::into).collect(),
             wallets_verified: config.wallets_verified,
             trusts_ledger: config.trusts_ledger,
+            ignored_settings: config.ignored_settings.clone(),
             is_at_terminal: std::io::stderr().is_terminal(),
         };
         let log: Option<PathBuf> = arguments.log.log_output_path.as_deref().map(Path::to_owned);

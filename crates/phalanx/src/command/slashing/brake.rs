@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use cluster::words::count;
 use eth::ValidatorIndex;
+use remedy::Explanation;
 
 use crate::arguments::SlashingResume;
 use crate::arguments::values::IndexOrAll;
@@ -20,9 +21,11 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     let open: BTreeSet<ValidatorIndex> = record.open().collect();
     if record.slashed.is_empty() {
         bail!(
-            "{} names no slashed validator, so there is no brake to release. If `phalanx status` shows one, the node cannot write that \
-                 file: see its log",
-            data.path(store::names::BRAKE).display()
+            Explanation::new(format!(
+                "{} names no slashed validator, so there is no brake to release",
+                data.path(store::names::BRAKE).display()
+            ))
+            .help("If `phalanx status` shows one, the node cannot write that file: see its log")
         );
     }
     if open.is_empty() && arguments.slashed == [IndexOrAll(None)] {

@@ -8,6 +8,7 @@ use change::lifecycle::CONFIRMATION_S;
 use change::{Board, Ends, Id, State};
 use cluster::words::duration;
 use custody::ledger_page::Detail;
+use remedy::Explanation;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::lock_rotation::LockRotation;
@@ -15,7 +16,7 @@ use store::{backups, cluster_files, names};
 
 use super::{exists, open, read};
 use crate::arguments::{NodeFiles, SlashingResume};
-use crate::settings::wrong_usage;
+use crate::errors::wrong_usage;
 use crate::terminal;
 
 /// Cancels the expiry of this ledger's key shares, or confirms those of a restored node.
@@ -158,10 +159,10 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let now = unix_now();
     let Some(id) = lock_rotation.suggestion() else { return Ok(false) };
     if lock_rotation.next_lock()?.is_some() {
-        bail!(
-            "this node has the new lock, so the change is made. Start the node, and send {} to the operators that lack it",
+        bail!(Explanation::new("this node has the new lock, so the change is made").help(format!(
+            "Start the node, and send {} to the operators that lack it",
             lock_rotation.output().join(names::LOCK).display()
-        );
+        )));
     }
     let key = cluster_files::load_key(&node.private_key_file)?;
     let mut stored = StoredBoard::open(&node.data(), Arc::new(node.lock()?), key, now)?;
@@ -170,8 +171,8 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
         || reports.as_ref().is_some_and(|(state, _)| *state == State::Done)
     {
         bail!(
-            "other operators have the new lock: copy it to {}, and start the node",
-            lock_rotation.finished_lock().display()
+            Explanation::new("other operators have the new lock")
+                .help(format!("copy it to {}, and start the node", lock_rotation.finished_lock().display()))
         );
     }
     require_no_end(node)?;

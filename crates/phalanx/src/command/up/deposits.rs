@@ -40,7 +40,7 @@ pub(super) fn announce(place: &Place, run: &Run) {
         {
             tracing::warn!(
                 topic = "cmd",
-                error = terminal::in_full(&error),
+                error = crate::errors::in_full(&error),
                 "cannot tell which deposits are missing"
             );
         }

@@ -12,8 +12,8 @@ use anyhow::Context;
 use setup::joining::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 
 use crate::arguments::{Secret, Up};
+use crate::errors::Help;
 use crate::settings::remedy::RESTORE;
-use crate::terminal;
 
 /// The silence after which a pipe counts as ended. A supervisor may keep it open and never write.
 const PIPE_SILENCE: Duration = Duration::from_secs(2);
@@ -28,9 +28,9 @@ const PASTE_SILENCE: Duration = Duration::from_millis(300);
 pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
     let given = named(arguments)
         .or_else(|| if stdin().is_terminal() { pasted() } else { piped_at_last() }.transpose());
-    given.context(format!(
-        "there is no invitation: give it as an argument, or add --new to begin a new cluster. {RESTORE}"
-    ))?
+    given
+        .context("there is no invitation")
+        .help(format!("give it as an argument, or add --new to begin a new cluster. {RESTORE}"))?
 }
 
 /// The invitation that is given to a node that has a role already. Nobody is asked.
@@ -41,7 +41,7 @@ pub(super) fn offered(arguments: &Up) -> anyhow::Result<Option<Invitation>> {
         Err(error)
             if error.downcast_ref::<InvitationError>().is_none_or(|why| *why == InvitationError::Prefix) =>
         {
-            eprintln!("WARNING: {}", terminal::in_full(&error));
+            eprintln!("WARNING: {}", crate::errors::in_full(&error));
             Ok(None)
         }
         given => given,

@@ -8,6 +8,7 @@ use change::{Entry, State};
 use cluster::words::count;
 use cluster::{Definition, Lock, OperatorName, shown_address};
 use dkg::Compatibility;
+use remedy::Explanation;
 use setup::ceremony::{self, FeeFiles, InSubprotocol, Options};
 use setup::joining::{Admission, Newcomer, fingerprint};
 use staking::chain_view::ChainView;
@@ -23,6 +24,7 @@ use crate::command::ceremony::ProgressDisplay;
 use crate::command::changes::{comparison, operators, whole_keys};
 use crate::command::cluster_files::withdrawal_addresses;
 use crate::environment::runtime;
+use crate::errors::Help;
 use crate::signals::StopSignals;
 use crate::terminal;
 
@@ -141,9 +143,8 @@ async fn meet(
     let chain =
         terminal::asking_chain(ChainView::fetch(run.beacon.endpoints(), &lock, &run.node.data())).await;
     let spec = chain
-        .context(
-            "the ceremony needs the chain's constants. Run the same command when the beacon node answers",
-        )?
+        .context("the ceremony needs the chain's constants")
+        .help("Run the same command when the beacon node answers")?
         .spec;
     Ok((admission, spec))
 }
@@ -237,10 +238,12 @@ async fn take_part(
             Err(ended.unwrap_or(failure).into())
         }
         Err(setup::Error::CeremonyUnsettled { why, .. }) => anyhow::bail!(
-            "{why}. This node has signed the new lock. If another operator has it, copy it to {} and run the same command again. If \
-             no operator has it, remove {}",
-            place.setup().join(names::FINISHED_LOCK).display(),
-            place.setup().display()
+            Explanation::new(format!("{why}. This node has signed the new lock"))
+                .help(format!(
+                    "If another operator has it, copy it to {} and run the same command again",
+                    place.setup().join(names::FINISHED_LOCK).display()
+                ))
+                .help(format!("If no operator has it, remove {}", place.setup().display()))
         ),
         Err(error) => Err(error.into()),
     }

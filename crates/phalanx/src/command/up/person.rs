@@ -65,7 +65,11 @@ pub(super) struct Person {
 impl Person {
     pub(super) fn new(arguments: &Up, place: &Place, role: &Role, machine: Machine) -> Person {
         let (terms, me, summary) = match role {
-            Role::First(first) => (first.terms().hash(), 0, text::summary(first.terms())),
+            Role::First(first) => (
+                first.terms().hash(),
+                0,
+                format!("{}.\n{}", text::summary(first.terms()), text::tolerance(first.terms())),
+            ),
             Role::Other(other) => (other.invitation().terms, other.invitation().operator.0, String::new()),
         };
         if let Role::First(first) = role
@@ -133,7 +137,7 @@ impl Operator for Person {
             }
         };
         if let Err(error) = said {
-            eprintln!("WARNING: {}", terminal::in_full(&error));
+            eprintln!("WARNING: {}", crate::errors::in_full(&error));
         }
     }
 
@@ -156,7 +160,7 @@ impl Operator for Person {
             let decided = match shown {
                 Ok(()) => decide(&consent, &[&terms, &definition.definition_hash.to_string(), &number]),
                 Err(error) => {
-                    eprintln!("error: {}", terminal::in_full(&error));
+                    crate::errors::print(&error);
                     None
                 }
             };

@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use cluster::Definition;
+use remedy::Explanation;
 use store::{cluster_files, directory, names};
+
+use crate::errors::Help;
 
 /// In the directory of the set-up: what the ceremony writes, and the same while it is moved into the node's directory.
 const OUTPUT: &str = "node";
@@ -72,8 +75,8 @@ impl Place {
         // Some file systems have no locks.
         if let Err(TryLockError::WouldBlock) = directory.try_lock() {
             bail!(
-                "another `phalanx up` sets up a node in {}: stop it, or name another directory with --data-dir",
-                self.data.display()
+                Explanation::new(format!("another `phalanx up` sets up a node in {}", self.data.display()))
+                    .help("stop it, or name another directory with --data-dir")
             );
         }
         Ok(Some(directory))
@@ -106,15 +109,22 @@ impl Place {
         match entries.flatten().map(|entry| entry.path()).filter(is_in_the_way).min() {
             Some(_) if self.data.join(names::KEYSTORES).exists() && !self.data.join(names::LOCK).exists() => {
                 bail!(
-                    "--data-dir: {data} is not empty: it has key shares, but no {}. To run their node, put a copy of the lock there. \
-                 For a new cluster, name another directory",
-                    names::LOCK
+                    Explanation::new(format!(
+                        "--data-dir: {data} is not empty: it has key shares, but no {}",
+                        names::LOCK
+                    ))
+                    .help("To run their node, put a copy of the lock there")
+                    .help("For a new cluster, name another directory")
                 )
             }
             Some(found) => bail!(
-                "--data-dir: {data} is not empty, and nothing in it is ever overwritten. Name another directory, or move away {} and \
-                 whatever else is there",
-                found.display()
+                Explanation::new(format!(
+                    "--data-dir: {data} is not empty, and nothing in it is ever overwritten"
+                ))
+                .help(format!(
+                    "Name another directory, or move away {} and whatever else is there",
+                    found.display()
+                ))
             ),
             None => Ok(()),
         }
@@ -142,9 +152,12 @@ impl Place {
             return Ok(true);
         }
         bail!(
-            "{} has another cluster than the one that {} sets up: name another directory with --data-dir",
-            self.data.display(),
-            self.setup.display()
+            Explanation::new(format!(
+                "{} has another cluster than the one that {} sets up",
+                self.data.display(),
+                self.setup.display()
+            ))
+            .help("name another directory with --data-dir")
         )
     }
 
@@ -155,12 +168,9 @@ impl Place {
     /// Moves the result into the node's directory, and removes what only the set-up needed. After a crash it is called again.
     pub(super) fn finish(&self) -> anyhow::Result<()> {
         if self.output() != self.data {
-            self.move_result().with_context(|| {
-                format!(
-                    "cannot move the node's files out of {}. Mend that, and run the same command again",
-                    self.setup.display()
-                )
-            })?;
+            self.move_result()
+                .with_context(|| format!("cannot move the node's files out of {}", self.setup.display()))
+                .help("Mend that, and run the same command again")?;
         }
         self.complete_configuration().context("cannot write the node's configuration")?;
         // A half removed directory would be neither set up nor finished.

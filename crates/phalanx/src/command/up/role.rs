@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::bail;
+use remedy::Explanation;
 use setup::joining::{First, Invitation, Newcomer, Other, Terms};
 use store::cluster_files;
 
@@ -64,8 +65,8 @@ impl Part {
             }
             if other.is_member() {
                 bail!(
-                    "this node is joining the cluster of an invitation. To begin a new one instead, {}",
-                    start_over(place)
+                    Explanation::new("this node is joining the cluster of an invitation")
+                        .help(format!("To begin a new one instead, {}", start_over(place)))
                 );
             }
             let first = begin(arguments, place, machine)?;
@@ -104,7 +105,10 @@ fn join(place: &Place, invitation: Invitation) -> anyhow::Result<Part> {
 
 fn resume_newcomer(newcomer: Newcomer, arguments: &Up, place: &Place) -> anyhow::Result<Part> {
     if arguments.new {
-        bail!("this node is joining a running cluster. To begin a new one instead, {}", start_over(place));
+        bail!(
+            Explanation::new("this node is joining a running cluster")
+                .help(format!("To begin a new one instead, {}", start_over(place)))
+        );
     }
     let Some(newer) = invitation::offered(arguments)?.filter(|given| given != newcomer.invitation()) else {
         say_going_on(place);
@@ -112,8 +116,9 @@ fn resume_newcomer(newcomer: Newcomer, arguments: &Up, place: &Place) -> anyhow:
     };
     if place.journal().exists() {
         bail!(
-            "this node has begun the ceremony of an earlier invitation. To go on with it, leave this one out. To use this one, {}",
-            start_over(place)
+            Explanation::new("this node has begun the ceremony of an earlier invitation")
+                .help("To go on with it, leave this one out")
+                .help(format!("To use this one, {}", start_over(place)))
         );
     }
     newcomer.forget()?;
@@ -147,7 +152,10 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
     let setup = place.setup().display();
     let saved = first.terms();
     if arguments.invitation.is_some() || arguments.seat.is_some() {
-        bail!("this node has begun a cluster of its own. To join another one instead, {}", start_over(place));
+        bail!(
+            Explanation::new("this node has begun a cluster of its own")
+                .help(format!("To join another one instead, {}", start_over(place)))
+        );
     }
     // Without a withdrawal address the flags state no terms: a service is started that way.
     let states_terms = !arguments.terms.withdrawal_addresses.is_empty();
@@ -159,9 +167,9 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
     }
     if first.has_members() || !arguments.new {
         bail!(
-            "operators were invited with other terms ({changed}). To go on, give the earlier flags. To start over, {}, and send \
-             new invitations",
-            start_over(place)
+            Explanation::new(format!("operators were invited with other terms ({changed})"))
+                .help("To go on, give the earlier flags")
+                .help(format!("To start over, {}, and send new invitations", start_over(place)))
         );
     }
     let first = begin(arguments, place, machine)?;
@@ -179,8 +187,8 @@ fn resume_other(
         Some(newer) if newer.is_to_running_cluster() => {
             if other.is_member() || place.journal().exists() {
                 bail!(
-                    "this node is joining a new cluster. To join a running one instead, {}",
-                    start_over(place)
+                    Explanation::new("this node is joining a new cluster")
+                        .help(format!("To join a running one instead, {}", start_over(place)))
                 );
             }
             other.forget()?;
@@ -253,7 +261,9 @@ fn terms(arguments: &Up) -> anyhow::Result<Terms> {
     let testnet = &arguments.run.wallets.testnet;
     let TermsFlags { name, withdrawal_addresses, fee_recipient_addresses, .. } = flags;
     if withdrawal_addresses.is_empty() {
-        bail!("--withdrawal-addresses: say who shall receive the stakes after an exit");
+        bail!(
+            Explanation::new("--withdrawal-addresses").help("say who shall receive the stakes after an exit")
+        );
     }
     testnet.require_genesis()?;
     let network = network(&flags.network, testnet)?;

@@ -82,7 +82,12 @@ pub(super) fn write_seats(invitations: &BTreeMap<PeerIndex, Invitation>, place: 
 
 /// What the first operator proposes.
 pub(super) fn terms(terms: &Terms) -> String {
-    format!("You are invited to run {}.", summary(terms))
+    format!("You are invited to run {}.\n{}.", summary(terms), tolerance(terms))
+}
+
+/// What a cluster with these terms tolerates.
+pub(super) fn tolerance(terms: &Terms) -> String {
+    diagnosis::tolerance::tolerance(terms.nodes.into(), terms.threshold.into())
 }
 
 /// The README's warning, for terms on mainnet.
@@ -130,6 +135,7 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
             "nodes",
             format!("{}, of which {} make a signature", definition.operators.len(), definition.threshold),
         ),
+        row("tolerance", diagnosis::tolerance::tolerance_of(definition)),
         row("operators", operators.collect::<Vec<_>>().join(&format!("\n{}", row("", String::new())))),
         row("validators", format!("{}{kind}", definition.validator_count)),
         row("deposit", format!("{} for each validator\n", payments(definition))),

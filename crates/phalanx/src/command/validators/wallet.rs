@@ -11,6 +11,7 @@ use staking::validator_status::{Action, Checked, Request, fee_to_offer};
 
 use crate::arguments::{ForWallet, Secret};
 use crate::environment::runtime;
+use crate::errors::Help;
 use crate::terminal;
 
 /// The most transactions of one command. So many validators of 32 ETH fill a compounding one.
@@ -96,7 +97,9 @@ async fn fee(arguments: &ForWallet, checked: &mut Checked) -> anyhow::Result<u12
         ),
     };
     checked.notes.push(note);
-    fee_to_offer(fee, count).with_context(|| {
-        format!("the contract's fee is {fee} Wei, because many requests wait. It falls by itself: try again later, or with fewer validators")
-    })
+    fee_to_offer(fee, count)
+        .with_context(|| {
+            format!("the contract's fee is {fee} Wei, because many requests wait. It falls by itself")
+        })
+        .help("try again later, or with fewer validators")
 }

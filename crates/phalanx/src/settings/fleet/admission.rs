@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use anyhow::Context;
 
 use super::own_addresses;
+use crate::errors::Help;
 use crate::fleet::{Fleet, MOST_CLUSTERS, Member, Ports, require_name, same_key};
 
 impl Member {
@@ -56,13 +57,14 @@ impl Fleet {
                 .filter_map(Ports::numbered)
                 .find(|ports| !taken.contains(ports) && ports.are_free())
         };
-        let ports = preferred.or_else(first_free).with_context(|| {
-            format!("no ports are free. A fleet has at most {MOST_CLUSTERS} clusters: end former ones with `phalanx fleet remove`")
-        })?;
+        let ports = preferred
+            .or_else(first_free)
+            .with_context(|| format!("no ports are free. A fleet has at most {MOST_CLUSTERS} clusters"))
+            .help("end former ones with `phalanx fleet remove`")?;
         all.insert(name.to_owned(), ports);
-        self.write_ports(&all).with_context(|| {
-            format!("the cluster has no ports yet. Run `phalanx fleet add {name}` as the fleet's user")
-        })?;
+        self.write_ports(&all)
+            .context("the cluster has no ports yet")
+            .help(format!("Run `phalanx fleet add {name}` as the fleet's user"))?;
         Ok(ports)
     }
 }

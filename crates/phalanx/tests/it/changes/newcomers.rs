@@ -10,7 +10,7 @@ use super::{OLD, Scene, assert_has};
 use crate::beacon_node::{HOODI, nowhere, start};
 use crate::program::{Running, finish, phalanx, run_in};
 
-const NO_GAIN: &str = "5 nodes survive 1 faulty node, exactly as 4 can, and more machines can fail: it takes 7 nodes to survive 2";
+const NO_GAIN: &str = "Of 5 nodes, 1 may fail, and 1 may lie without causing a slashing. 4 nodes tolerate as many that lie. It takes 7 nodes";
 
 fn free_address() -> String {
     nowhere().replace("http://", "").replace('/', "")

@@ -8,6 +8,7 @@ use dkg::Plan;
 use net::joining::{Host, Question as Incoming};
 use net::{PeerId, peers};
 use qbft::PeerIndex;
+use remedy::Explanation;
 use store::clock::unix_now;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -230,12 +231,17 @@ impl Gathering<'_> {
             let missing = self.first.invitees().filter(|(_, invitee)| invitee.member.is_none());
             let missing: Vec<PeerIndex> = missing.map(|(operator, _)| operator).collect();
             if left == 0 {
-                return Err(failed(format!(
-                    "{} did not join before the invitations expired at {}. Run the same command again: it makes new ones, and \
-                     those who have joined keep their places",
-                    listed(&self.names(&missing)),
-                    utc_time(expires.into())
-                )));
+                return Err(failed(
+                    Explanation::new(format!(
+                        "{} did not join before the invitations expired at {}",
+                        listed(&self.names(&missing)),
+                        utc_time(expires.into())
+                    ))
+                    .help(
+                        "Run the same command again: it makes new ones, and those who have joined \
+                         keep their places",
+                    ),
+                ));
             }
             self.show_waiting(operator, false, missing);
             return Ok(None);

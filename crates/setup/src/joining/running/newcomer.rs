@@ -13,6 +13,7 @@ use eth::ValidatorRegistration;
 use net::joining::{Host, Unanswered};
 use net::{HostConfig, PeerAddress, PeerConfig, RelaySource, Subprotocol, peers};
 use qbft::PeerIndex;
+use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::{cluster_files, directory, exit_record, fees, names};
@@ -397,7 +398,9 @@ impl Admission {
                 Ok(true) => saved.statements.push(statement),
                 Ok(false) => {}
                 Err(change::Refusal::Time) => {
-                    return Err(failed("the suggestion is dated ahead: check this machine's clock"));
+                    return Err(failed(
+                        Explanation::new("the suggestion is dated ahead").help("check this machine's clock"),
+                    ));
                 }
                 Err(why) => {
                     return Err(

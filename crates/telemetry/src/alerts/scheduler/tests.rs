@@ -369,8 +369,7 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
         is_closed: false,
         waits_for_me: true,
         approved: Vec::new(),
-        missing: Vec::new(),
-        expires_s: 0,
+        ..Change::default()
     });
     assert_eq!(node.run(600), ["A change waits for your approval: exit ＠here"]);
     assert!(node.last_text().contains("`phalanx approve "));

@@ -39,8 +39,13 @@ export function showWaiting() {
     it.approved.length > 0 && ` Approved: ${it.approved.join(", ")}.`,
     it.missing.length > 0 && ` No answer yet: ${it.missing.join(", ")}.`,
   ];
+  const details = (it) => (it.details ?? []).map((text) => make("p.detail", text));
+  // This page only reads. The answer goes through the package's settings, which the node's network code cannot write.
+  const withoutShell = (it) => it.hash && faint(
+    "On DAppNode, compare this hash with the author, and write this into the Config tab. To refuse, write decline in place of approve.",
+    make("code.hash", `approve ${it.hash}`));
   const change = (it) => task(it.waits_for_me ? "poor" : "open", capital(it.title),
-    [faint(`Suggested by ${it.author}: `, sentence(it.state), "."), faint(answers(it))],
+    [faint(`Suggested by ${it.author}: `, sentence(it.state), "."), details(it), faint(answers(it)), it.waits_for_me && withoutShell(it)],
     it.waits_for_me && "phalanx approve");
   const mine = status.changes.filter((it) => it.waits_for_me).map(change);
   if (status.backup_due) mine.push(task("poor", "A backup is due", faint(sentence(status.backup_due)), "phalanx backup"));

@@ -1,0 +1,266 @@
+//! What a suggestion changes, in words. `phalanx approve` and the dashboard show the same ones.
+
+use std::collections::BTreeSet;
+
+use change::{Content, Exiting};
+use cluster::builders::{Builder, BuilderList};
+use cluster::words::{count, eth};
+use cluster::{Definition, Lock, OperatorName, shown_address};
+use diagnosis::tolerance::tolerance_of;
+use qbft::PeerIndex;
+
+use crate::joining::listed;
+
+/// All that a suggestion changes, as far as the lock and the cluster's `present` builders tell. An item may have several lines.
+pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut warnings = Vec::new();
+    match content {
+        Content::Fees { groups, .. } => {
+            for group in groups {
+                let keys: Vec<String> =
+                    group.validators.iter().map(|position| short_key(lock, *position)).collect();
+                let recipient = shown_address(group.fee_recipient);
+                lines.push(format!(
+                    "fee recipient {recipient} and gas limit {} for {}",
+                    group.gas_limit,
+                    keys.join(", ")
+                ));
+            }
+        }
+        Content::Exit { epoch, validators } => {
+            lines.push(format!("these validators exit from epoch {epoch} on: {}", exiting(lock, validators)));
+            warnings.push("an exit cannot be undone".to_owned());
+        }
+        Content::ExitFiles { epoch, validators, .. } => {
+            lines.push(format!(
+                "its author gets exit files for epoch {epoch} of these validators: {}",
+                exiting(lock, validators)
+            ));
+            warnings.push(
+                "whoever has such a file can exit its validator at any time, and that cannot be undone"
+                    .to_owned(),
+            );
+        }
+        Content::Builders(new) => {
+            lines = builders(present, new);
+            warnings.extend(new.builders.iter().filter_map(cost_of_trust));
+        }
+        Content::Validators(groups) => {
+            for group in groups {
+                lines.push(format!(
+                    "{} with withdrawal address {} and fee recipient {}",
+                    count(group.count, "new validator"),
+                    shown_address(group.withdrawal),
+                    shown_address(group.fee_recipient)
+                ));
+            }
+        }
+        Content::NewShares
+        | Content::ReplaceOperator { .. }
+        | Content::AddOperators(_)
+        | Content::RemoveOperators { .. } => {
+            lines.push("all nodes get new key shares".to_owned());
+            if let Ok(Some(after)) = content.new_definition(lock) {
+                lines.extend(operators(lock, content, &after));
+                warnings.extend(whole_keys(&lock.definition, &after));
+                warnings.extend(lost_margin(&lock.definition, &after));
+            }
+        }
+    }
+
+    lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
+    lines
+}
+
+fn exiting(lock: &Lock, validators: &[Exiting]) -> String {
+    let name = |validator: &Exiting| format!("{} ({})", validator.index, short_key(lock, validator.position));
+    validators.iter().map(name).collect::<Vec<_>>().join(", ")
+}
+
+/// The beginning of the public key of the validator at this position in the lock.
+fn short_key(lock: &Lock, position: u32) -> String {
+    let key = lock.validators.get(position as usize).map(|validator| validator.group_key.to_string());
+    format!("{:.10}…", key.unwrap_or_default())
+}
+
+/// Each builder of the `new` list with what happens to it, and then those that are removed.
+pub fn builders(present: &BuilderList, new: &BuilderList) -> Vec<String> {
+    let mut lines: Vec<String> = new.builders.iter().map(|builder| describe(builder, present)).collect();
+    for former in &present.builders {
+        if new.builders.iter().all(|builder| builder.data != former.data) {
+            lines.push(format!("{} is removed", former.name()));
+        }
+    }
+    lines
+}
+
+fn describe(builder: &Builder, present: &BuilderList) -> String {
+    let change = match present.builders.iter().find(|former| former.data == builder.data) {
+        None => "is new",
+        Some(former) if former == builder => "stays as it is",
+        Some(_) => "changes",
+    };
+    let mut text = format!("{} {change}:\n  address  {}", builder.name(), builder.url);
+    for key in &builder.keys {
+        text.push_str(&format!("\n  key      {key}"));
+    }
+    let trust = match builder.trusted_gwei {
+        0 => "none: only what the chain enforces counts. A builder that pays inside the payload never wins"
+            .to_owned(),
+        gwei => format!("up to {} ETH in each block", eth(gwei)),
+    };
+    format!("{text}\n  trust    {trust}")
+}
+
+/// A warning if the builder is trusted to pay.
+pub fn cost_of_trust(builder: &Builder) -> Option<String> {
+    if builder.trusted_gwei == 0 {
+        return None;
+    }
+    Some(format!(
+        "whoever holds a key of {} can win every block with a promise, and pay nothing. That can cost up to {} ETH in EACH BLOCK, until \
+         the cluster changes the list. Compare the key with the one that the builder publishes",
+        builder.name(),
+        eth(builder.trusted_gwei)
+    ))
+}
+
+/// Who leaves and who joins, and what that does to the threshold. `after` is the definition of the new lock.
+pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<String> {
+    let before = &lock.definition;
+    let mut lines = Vec::new();
+    let peer_names = net::peers::names(&before.nodes().unwrap_or_default(), &[]);
+    let mut next = 0_u8;
+    for (position, peer_name) in (0..=u8::MAX).zip(&peer_names) {
+        let name = OperatorName::at(position).peer_name(peer_name);
+        if content.removes(PeerIndex(position)) {
+            lines.push(format!("{name} leaves"));
+            next += u8::from(matches!(content, Content::ReplaceOperator { .. }));
+            continue;
+        }
+        if next != position {
+            lines.push(format!("{name} becomes {}", OperatorName::at(next)));
+        }
+        next = next.saturating_add(1);
+    }
+    for (position, newcomer) in content.newcomers(lock) {
+        let place = if newcomer.addresses.is_empty() {
+            "without an open port".to_owned()
+        } else {
+            format!("at {}", newcomer.addresses.join(", "))
+        };
+        lines.push(format!("a newcomer joins as {}, {place}", OperatorName::at(position.0)));
+    }
+    lines.extend(signers(before, after));
+    lines
+}
+
+/// What a change does to the threshold, and to the faults that the cluster survives.
+pub fn signers(before: &Definition, after: &Definition) -> Vec<String> {
+    let [old, new] = [before, after].map(|terms| format!("{} of {}", terms.threshold, terms.operators.len()));
+    let threshold = if old == new {
+        format!("as before, {new} operators make a signature")
+    } else {
+        format!("operators that make a signature: {old} → {new}")
+    };
+    [threshold].into_iter().chain(new_tolerance(before, after)).collect()
+}
+
+/// What the cluster tolerates after a change of its size or threshold; `None` if both stay.
+pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> {
+    let old = before.operators.len();
+    let new = after.operators.len();
+    if (old, before.threshold) == (new, after.threshold) {
+        return None;
+    }
+
+    let mut text = format!("{}.", tolerance_of(after));
+    let liars = qbft::faults(new);
+    if new > old && liars > 0 && liars == qbft::faults(old) {
+        text.push_str(&format!(
+            " {old} nodes tolerate as many that lie. It takes {} nodes to tolerate {}.",
+            3 * (liars + 1) + 1,
+            liars + 1
+        ));
+    }
+    Some(text)
+}
+
+/// A warning if the cluster survives fewer failed nodes afterwards.
+pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
+    let spare = |terms: &Definition| (terms.operators.len() as u64).saturating_sub(terms.threshold);
+    let afterwards = match spare(after) {
+        0 => "afterwards any one failure stops it".to_owned(),
+        fewer => format!("afterwards only without {fewer}"),
+    };
+    if spare(after) >= spare(before) {
+        return None;
+    }
+    Some(format!("today the cluster works without {}, and {afterwards}", count(spare(before), "node")))
+}
+
+/// A warning for each party that holds the validators' whole keys after a change of the operators.
+pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
+    let old = before.nodes().unwrap_or_default();
+    let new = after.nodes().unwrap_or_default();
+    let stays =
+        |peer: &PeerIndex| new.iter().any(|node| node.public_key == old[usize::from(peer.0)].public_key);
+    let (staying, leaving): (BTreeSet<_>, BTreeSet<_>) =
+        (0..=u8::MAX).map(PeerIndex).take(old.len()).partition(stays);
+    let mut warnings = Vec::new();
+    if after.threshold == 1 && before.threshold > 1 {
+        warnings.push(format!(
+            "afterwards {} alone holds the WHOLE KEYS of all validators, and can get them slashed or exit them",
+            names(&staying)
+        ));
+    }
+    let keepers = match before.threshold {
+        1 if after.threshold > 1 => &staying | &leaving,
+        _ => leaving,
+    };
+    if keepers.len() as u64 >= before.threshold {
+        warnings.push(format!(
+            "the old key shares and backups of {} make up the WHOLE KEYS of all validators, for ever. Nobody can check that they are \
+             destroyed, and only an exit ends that risk",
+            names(&keepers)
+        ));
+    }
+    warnings
+}
+
+/// The operators, as a list in a sentence.
+pub fn names(operators: &BTreeSet<PeerIndex>) -> String {
+    listed(&operators.iter().map(|operator| OperatorName::at(operator.0)).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use eth::{Epoch, ValidatorIndex};
+
+    use super::*;
+
+    #[test]
+    fn the_details_name_the_validators_and_what_is_at_stake() {
+        let lock = &fixtures::cluster().lock;
+        let shown = |content| details(lock, &BuilderList::default(), &content).join("\n");
+
+        let validators = vec![Exiting { position: 0, index: ValidatorIndex(5) }];
+        let key = lock.validators[0].group_key.to_string();
+        assert_eq!(
+            shown(Content::Exit { epoch: Epoch(7), validators }),
+            format!(
+                "these validators exit from epoch 7 on: 5 ({}…)\nwarning: an exit cannot be undone",
+                &key[..10]
+            )
+        );
+
+        let removal =
+            shown(Content::RemoveOperators { leaving: vec![3], helping: Vec::new(), threshold: None });
+        assert!(
+            removal.contains("3 of 4 → 2 of 3") && removal.contains("a single dishonest operator"),
+            "{removal}"
+        );
+        assert!(!shown(Content::NewShares).contains("dishonest"));
+    }
+}

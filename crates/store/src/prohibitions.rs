@@ -1,0 +1,83 @@
+//! Files that can forbid something never fail open. If one is there and is not understood, nothing that it might forbid happens.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use eth::Root;
+use remedy::Explanation;
+
+use crate::{DataDirectory, Error, cluster_files, names};
+
+/// The size limit of the marker of a node that has left. It holds one hash.
+const MAX_MARKER_BYTES: usize = 1 << 10;
+
+/// Whether a marker that forbids something counts. Only its certain absence lifts it, and a broken link or a failing disk does not.
+pub(crate) fn is_set(marker: &Path) -> bool {
+    match marker.symlink_metadata() {
+        Ok(_) => true,
+        Err(error) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
+    }
+}
+
+/// If this node has left a cluster, returns the hash of that cluster's lock.
+///
+/// # Errors
+/// The marker is there, and is not understood.
+pub fn left_lock(data: &DataDirectory) -> Result<Option<Root>, Error> {
+    const WHAT: &str = "the marker";
+    const REMEDY: &str =
+        "If this operator has left the cluster, disable the node's service. Otherwise delete the file";
+
+    let path = data.path(names::LEFT);
+    if !is_set(&path) {
+        return Ok(None);
+    }
+
+    let bytes = cluster_files::read(WHAT, &path, REMEDY, MAX_MARKER_BYTES)?;
+    match String::from_utf8_lossy(&bytes).trim().parse() {
+        Ok(lock_hash) => Ok(Some(lock_hash)),
+        Err(_) => {
+            let why = Explanation::new("line 1 is not the hash of a cluster lock").help(REMEDY);
+            Err(Error::Invalid { what: WHAT, path, why })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use change::node_state::History;
+
+    use super::*;
+
+    #[test]
+    fn a_broken_link_in_place_of_a_marker_still_forbids() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        assert_eq!(data.node_state().history, History::Own);
+
+        for name in [names::RESTORED, names::KEYS_WATCHED, names::LEFT] {
+            std::os::unix::fs::symlink("not-mounted", data.path(name)).expect("linked");
+        }
+        assert!(data.node_state().waits_after_restore());
+        assert!(left_lock(&data).is_err());
+    }
+
+    #[test]
+    fn the_marker_of_a_node_that_has_left_is_understood_or_refused() {
+        let place = tempfile::tempdir().expect("a directory");
+        let data = DataDirectory::at(place.path());
+        assert_eq!(left_lock(&data).expect("no marker"), None);
+
+        let hash = Root([7; 32]);
+        fs::write(data.path(names::LEFT), format!("{hash}\r\n")).expect("written");
+        assert_eq!(left_lock(&data).expect("an editor has only added a line end"), Some(hash));
+
+        for damaged in ["", "0x0707"] {
+            fs::write(data.path(names::LEFT), damaged).expect("written");
+            let said = left_lock(&data).expect_err("it is refused").to_string();
+            assert!(said.contains(names::LEFT) && said.contains("line 1"), "{said}");
+        }
+    }
+}
