@@ -147,7 +147,8 @@ impl fmt::Display for Step {
             }
             Step::StartSigner => "check that it runs and has all key shares of this node",
             Step::ReadSignerLog => {
-                "Find the error in its log or in this node's. If there is none, check whether the machine or its network has stalled."
+                "Find the error in its log or in this node's, and update it if it is old. Without an error, the machine or its \
+                 network may have stalled."
             }
             Step::CheckOwnNetwork => "Check this node's network first, and then call the other operators.",
             Step::CallOperators => {

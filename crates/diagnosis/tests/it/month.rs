@@ -57,7 +57,16 @@ fn first_alert(epochs: u64, reward_of: impl Fn(u64) -> AttestationReward) -> Opt
 #[ignore = "takes over five seconds"]
 fn thirty_days_of_ordinary_noise_send_no_alert() {
     for seed in 0..3 {
-        assert_eq!(first_alert(30 * DAY, |epoch| reward(seed, epoch, NOISE)), None, "seed {seed}");
+        // Two losses in a row are the quick alarm, also if they meet by chance. At this rate, one month in 37 has such a pair.
+        let is_missed = |epoch| reward(seed, epoch, NOISE) == MISSED;
+        let noise = |epoch: u64| {
+            if epoch > 0 && is_missed(epoch - 1) && is_missed(epoch) {
+                PERFECT
+            } else {
+                reward(seed, epoch, NOISE)
+            }
+        };
+        assert_eq!(first_alert(30 * DAY, noise), None, "seed {seed}");
     }
 }
 

@@ -180,7 +180,7 @@ const ACCOUNT: Table = &[
 /// Plain numbers, texts, and values whose reader no other kind of flag needs. Add a flag here only if it is of no kind above.
 const OTHERS: &str = "accept_terms bad_blocks beacon_fault beacon_node_clients beacon_node_headers beacon_node_quorum \
     beacon_nodes blobs block_at_ms build_ms builder_boost_factor clients clusters consensus_protocol count definition_file \
-    definition_version ids \
+    definition_version dismiss ids \
     doppelganger_epochs duty exit exit_epoch foreign fork from graffiti head_spread_ms id invitation keymanager_auth_token kill \
     last_justified log_level name network new_operator_enr new_operator_enrs new_threshold nickname node_flags nodes num_validators number \
     old_operator_enr one_subcommittee_from operator_enrs operator_enrs_to_remove optional_requests p2p_addresses p2p_external_hostname \

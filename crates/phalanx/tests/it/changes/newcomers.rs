@@ -10,7 +10,7 @@ use super::{OLD, Scene, assert_has};
 use crate::beacon_node::{HOODI, nowhere, start};
 use crate::program::{Running, finish, phalanx, run_in};
 
-const NO_GAIN: &str = "Of 5 nodes, 1 may fail, and 1 may lie without causing a slashing. 4 nodes tolerate as many that lie. It takes 7 nodes";
+const NO_GAIN: &str = "Of 5 nodes, 1 may fail, and 1 may lie without causing a slashing. 4 nodes tolerate as many that lie. It takes 7 nodes to tolerate 2";
 
 fn free_address() -> String {
     nowhere().replace("http://", "").replace('/', "")
@@ -86,7 +86,9 @@ fn an_invitation_serves_one_node_and_can_be_withdrawn() {
     let (_node, beacon) = inviter(&scene, true);
     let said = scene.at(0, "suggest add-operator --no-wait").well().stdout;
     assert!(
-        said.starts_with(&format!("Before you invite somebody: {NO_GAIN}.\n\nThe invitation:\n")),
+        said.starts_with(&format!(
+            "Before you invite somebody, know what that gives. {NO_GAIN}.\n\nThe invitation:\n"
+        )),
         "{said}"
     );
     assert_has(&scene.at(0, "suggest add-operator --no-wait --qr").well().stdout, &["█"]);
