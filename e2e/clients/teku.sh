@@ -4,7 +4,7 @@
 #   life     (default) across the fork to Gloas, with Teku's validator client, a node down, a restore, new shares and an exit
 #   signer   at Fulu, with Web3Signer and its slashing database, which are restarted, stalled and reloaded
 #
-#   FAILING      the node that fails in the plan `life` (default: 3). With 1 or 2, the duties of that time need Teku's client
+#   FAILING      the node that fails in the plan `life` (default: 1). With 1 or 2, the duties of that time need Teku's client
 #   TEKU         the program `bin/teku` of a release
 #   WEB3SIGNER   the program `bin/web3signer` of a release, for the plan `signer`
 plan=${1:-life}

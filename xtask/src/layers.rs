@@ -11,10 +11,10 @@ const ALLOWED: &[(&str, &str)] = &[
     ("qbft", ""),
     ("repetition", ""),
     ("remedy", ""),
-    ("cluster", "eth bls qbft"),
-    ("slashing", "eth bls cluster"),
-    ("dkg", "eth bls qbft cluster"),
-    ("change", "eth bls qbft cluster dkg"),
+    ("cluster", "remedy eth bls qbft"),
+    ("slashing", "remedy eth bls cluster"),
+    ("dkg", "remedy eth bls qbft cluster"),
+    ("change", "remedy eth bls qbft cluster dkg"),
     ("duty", "eth bls qbft repetition cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
     ("diagnosis", "eth qbft cluster slashing change duty wire"),
@@ -22,7 +22,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("key-derivation", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
     ("custody", "remedy eth bls cluster dkg slashing key-derivation"),
-    ("https", "repetition"),
+    ("https", "remedy repetition"),
     ("beacon", "remedy eth bls repetition cluster https"),
     ("signer", "remedy eth bls repetition cluster duty custody https"),
     ("net", "remedy eth bls qbft cluster dkg duty wire https"),
@@ -32,7 +32,7 @@ const ALLOWED: &[(&str, &str)] = &[
     // Without `custody`, monitoring cannot order a signature.
     ("telemetry", "remedy eth bls qbft cluster slashing duty wire https beacon net store earnings diagnosis"),
     ("recording", "eth bls qbft cluster slashing duty wire store diagnosis"),
-    ("staking", "eth qbft cluster change https beacon store diagnosis"),
+    ("staking", "remedy eth qbft cluster change https beacon store diagnosis"),
     (
         "setup",
         "remedy eth bls qbft cluster dkg slashing change wire custody https beacon signer net store diagnosis staking",

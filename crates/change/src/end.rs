@@ -208,12 +208,21 @@ impl Ends {
         ends
     }
 
-    /// Checks that [`Ends::open`] understands this JSON.
+    /// Checks that [`Ends::open`] skips nothing of this JSON that could end a lock.
     ///
     /// # Errors
-    /// The JSON is damaged.
-    pub fn check_form(json: &[u8]) -> Result<(), serde_json::Error> {
-        serde_json::from_slice::<Vec<StoredLock>>(json).map(drop)
+    /// The JSON or one of its reports is damaged.
+    pub fn check_form(json: &[u8]) -> Result<(), String> {
+        let stored: Vec<StoredLock> = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+        for StoredLock { lock, reports, .. } in &stored {
+            for report in reports {
+                let signer = lock.nodes.get(usize::from(report.operator));
+                if report.lock != lock.hash || !signer.is_some_and(|node| report.is_signed_by(node)) {
+                    return Err(format!("a report of operator {} lacks its signature", report.operator));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Adds the report if it is valid. Reports are added one at a time, so that an invalid one does not discard the rest.

@@ -11,6 +11,7 @@
 
 use std::borrow::Cow;
 
+use remedy::{Explain, Explanation};
 use serde::de::DeserializeOwned;
 
 /// The most characters of foreign text that a message repeats.
@@ -18,19 +19,32 @@ const SHOWN: usize = 200;
 
 /// A file's text encoding is unknown. The program never guesses it, because a wrong guess would give another password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum NotText {
     /// Neither UTF-8 nor marked as UTF-16, for example a Windows code page.
-    #[error("line {line} is neither UTF-8 nor marked as UTF-16: save the file as UTF-8")]
     Encoding {
         /// The first such line, from 1.
         line: usize,
     },
     /// Marked as UTF-16, but not valid UTF-16.
-    #[error("it is marked as UTF-16, but that is damaged: copy the file again, or save it as UTF-8")]
     Utf16,
     /// Probably UTF-16, but without a byte order mark.
-    #[error("it looks like UTF-16 without a byte order mark: save the file as UTF-8")]
     Unmarked,
+}
+
+impl Explain for NotText {
+    fn explain(&self) -> Explanation {
+        match self {
+            NotText::Encoding { line } => {
+                Explanation::new(format!("line {line} is neither UTF-8 nor marked as UTF-16"))
+                    .help("save the file as UTF-8")
+            }
+            NotText::Utf16 => Explanation::new("it is marked as UTF-16, but that is damaged")
+                .help("copy the file again, or save it as UTF-8"),
+            NotText::Unmarked => Explanation::new("it looks like UTF-16 without a byte order mark")
+                .help("save the file as UTF-8"),
+        }
+    }
 }
 
 /// A file is not JSON of the expected shape.

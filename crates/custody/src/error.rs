@@ -351,8 +351,7 @@ impl Explain for Error {
                     .about_file(keystore)
             }
             Error::Password { path, why } => {
-                Explanation::new(format!("cannot read the password {}: {why}", path.display()))
-                    .about_file(path)
+                why.explain().within(format!("cannot read the password {}", path.display())).about_file(path)
             }
             Error::LongPassword { path, max_bytes } => {
                 Explanation::new(format!("{} has more than {max_bytes} bytes", path.display()))

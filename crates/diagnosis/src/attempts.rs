@@ -83,6 +83,8 @@ pub enum Miss {
     LeftOut,
     /// The block was published only so many milliseconds into its slot.
     Late(i64),
+    /// Too few nodes were connected in its slot.
+    TooFewNodes,
     /// Only the accounts show the loss.
     Unseen,
 }

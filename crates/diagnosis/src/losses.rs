@@ -9,7 +9,7 @@ use crate::facts::{Facts, Tally};
 use crate::history::Stall;
 use crate::risk::Lapse;
 use crate::status::Subject;
-use crate::step::{Step, cause_and_step};
+use crate::step::Step;
 use crate::words::{Advice, seconds};
 
 /// The cause of every duty that was missed in an outage, at whichever step it stopped.
@@ -164,6 +164,10 @@ pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
             format!("it was published late, {} into its slot, and the chain has skipped it", seconds(*ms)),
             "run `phalanx replay --missed`, which shows the step that took the time",
         ),
+        Miss::TooFewNodes => Advice::new(
+            "too few nodes were connected",
+            "find out with the other operators why their nodes were away at that time",
+        ),
         Miss::Unseen => Advice::new(
             "this node has not seen the duty: it was not running, or its beacon node did not name the proposer",
             "compare with the other operators' `phalanx report`",
@@ -172,7 +176,7 @@ pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
 }
 
 fn of_reason(reason: Reason, kind: DutyKind) -> Advice {
-    Advice::new(cause_and_step(reason, kind).0, Step::EndReason(reason, kind))
+    Advice::new(reason.cause_for(kind), Step::EndReason(reason, kind))
 }
 
 fn of_stall(stall: Stall) -> Advice {

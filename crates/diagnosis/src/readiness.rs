@@ -44,6 +44,22 @@ pub enum Readiness {
     Brake = 19,
 }
 
+struct Words {
+    cause: &'static str,
+    /// The cause with a short hint.
+    text: &'static str,
+}
+
+/// A macro, because only literals can be joined into a constant.
+macro_rules! words {
+    ($cause:literal) => {
+        Words { cause: $cause, text: $cause }
+    };
+    ($cause:literal, $hint:literal) => {
+        Words { cause: $cause, text: concat!($cause, ": ", $hint) }
+    };
+}
+
 impl Readiness {
     /// Whether the node can do its duties now.
     pub fn is_ready(self) -> bool {
@@ -60,7 +76,7 @@ impl Readiness {
 
     /// The reason alone. In [`Readiness::text`], a hint may follow it after a colon.
     pub(crate) fn cause(self) -> &'static str {
-        self.text().split_once(": ").map_or(self.text(), |(cause, _hint)| cause)
+        self.words().cause
     }
 
     /// What the operator does next.
@@ -97,54 +113,69 @@ impl Readiness {
 
     /// The reason in words, with what to do.
     pub fn text(self) -> &'static str {
+        self.words().text
+    }
+
+    fn words(self) -> Words {
         match self {
-            Readiness::Ready => "ok",
-            Readiness::BeaconNodeDown => "no beacon node answers: check --beacon-node-endpoints",
-            Readiness::BeaconNodeSyncing => "the beacon node or its execution client is syncing or offline",
-            Readiness::TooFewPeers => "too few peers of the cluster are connected",
-            Readiness::ValidatorClientSilent => "no validator client has sent a request for two epochs",
-            Readiness::KeysMissing => {
-                "the validator client signs for only some of the validators: import all key shares of this node into \
-                 it"
+            Readiness::Ready => words!("ok"),
+            Readiness::BeaconNodeDown => words!("no beacon node answers", "check --beacon-node-endpoints"),
+            Readiness::BeaconNodeSyncing => {
+                words!("the beacon node or its execution client is syncing or offline")
             }
-            Readiness::BeaconNodeAlone => "the beacon node has no peers",
-            Readiness::BeaconNodeFarBehind => "the beacon node is more than 320 slots behind",
-            Readiness::RunsTwice => {
-                "another node runs with this node's key and was started earlier: stop one of the two"
+            Readiness::TooFewPeers => words!("too few peers of the cluster are connected"),
+            Readiness::ValidatorClientSilent => {
+                words!("no validator client has sent a request for two epochs")
             }
-            Readiness::LedgerUnwitnessed => {
+            Readiness::KeysMissing => words!(
+                "the validator client signs for only some of the validators",
+                "import all key shares of this node into it"
+            ),
+            Readiness::BeaconNodeAlone => words!("the beacon node has no peers"),
+            Readiness::BeaconNodeFarBehind => words!("the beacon node is more than 320 slots behind"),
+            Readiness::RunsTwice => words!(
+                "another node runs with this node's key and was started earlier",
+                "stop one of the two"
+            ),
+            Readiness::LedgerUnwitnessed => words!(
                 "too few peers have reported yet which signatures they have seen of this node, so nothing slashable is signed"
-            }
-            Readiness::LedgerClosed => {
-                "the slashing ledger cannot be written, so nothing slashable is signed: see the log, and check its \
-                 disk"
-            }
-            Readiness::ForkUnknown => {
-                "the chain is in a fork whose blocks this release cannot sign: install a newer release"
-            }
-            Readiness::ClockWrong => {
-                "the clocks of most peers differ from this machine's by more than a second: check its time sync"
-            }
-            Readiness::ForkAhead => {
-                "ok, but this release cannot sign the blocks of the next fork: install a newer release before it \
-                 begins; the log names the epoch"
-            }
-            Readiness::DutiesUnknown => {
-                "the beacon node does not return all duties of the current epoch, so some are missed: see the log"
-            }
-            Readiness::DoppelgangerCheck => {
-                "the keys were split, so the node watches whether another client still votes with them \
-                 before it signs: see the log"
-            }
-            Readiness::SharesPending => {
-                "the key shares of this node have not begun yet, and it starts by itself when they do: the log names the time"
-            }
-            Readiness::Brake => {
-                "a validator of the cluster is slashed, so this node signs no attestation and no block: run `phalanx status`"
-            }
-            Readiness::SharesExpired => {
-                "the key shares of this node have expired, or its peers have other ones: `phalanx status` says what to do"
-            }
+            ),
+            Readiness::LedgerClosed => words!(
+                "the slashing ledger cannot be written, so nothing slashable is signed",
+                "see the log, and check its disk"
+            ),
+            Readiness::ForkUnknown => words!(
+                "the chain is in a fork whose blocks this release cannot sign",
+                "install a newer release"
+            ),
+            Readiness::ClockWrong => words!(
+                "the clocks of most peers differ from this machine's by more than a second",
+                "check its time sync"
+            ),
+            Readiness::ForkAhead => words!(
+                "ok, but this release cannot sign the blocks of the next fork",
+                "install a newer release before it begins; the log names the epoch"
+            ),
+            Readiness::DutiesUnknown => words!(
+                "the beacon node does not return all duties of the current epoch, so some are missed",
+                "see the log"
+            ),
+            Readiness::DoppelgangerCheck => words!(
+                "the keys were split, so the node watches whether another client still votes with them before it signs",
+                "see the log"
+            ),
+            Readiness::SharesPending => words!(
+                "the key shares of this node have not begun yet, and it starts by itself when they do",
+                "the log names the time"
+            ),
+            Readiness::Brake => words!(
+                "a validator of the cluster is slashed, so this node signs no attestation and no block",
+                "run `phalanx status`"
+            ),
+            Readiness::SharesExpired => words!(
+                "the key shares of this node have expired, or its peers have other ones",
+                "`phalanx status` says what to do"
+            ),
         }
     }
 }

@@ -208,9 +208,14 @@ impl Review<'_> {
         let is_explained = attempts
             .latest(&Party::Cluster, &BLOCK)
             .is_some_and(|latest| latest.slot == block.slot && latest.fault.is_some());
-        if block.miss.is_none() || !is_explained {
-            attempts.note(Party::Cluster, BLOCK, block.slot, block.miss.map(Fault::Missed));
+        if block.miss.is_some() && is_explained {
+            return;
         }
+
+        // In an outage, the step at which the block has stopped is not the cause.
+        let is_in_outage = self.observed.outages.covers(block.slot, self.spec);
+        let miss = block.miss.map(|miss| if is_in_outage { Miss::TooFewNodes } else { miss });
+        attempts.note(Party::Cluster, BLOCK, block.slot, miss.map(Fault::Missed));
     }
 
     fn dismiss_removed_parties(&mut self) {

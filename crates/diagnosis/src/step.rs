@@ -180,18 +180,14 @@ impl fmt::Display for Step {
             ),
             Step::ReadReport => "Run `phalanx report`, which names the cause of each loss.",
             Step::BecomeReady(readiness) => readiness.step(),
-            Step::EndReason(reason, kind) => cause_and_step(*reason, *kind).1,
+            Step::EndReason(reason, kind) => {
+                reason.step_for(*kind).unwrap_or("`phalanx replay --missed` shows each step")
+            }
             Step::Suggest(_, words) | Step::Described(words) => words,
             Step::Untold => "",
         };
         f.write_str(words)
     }
-}
-
-/// The first sentence of a reason's text is its cause.
-pub(crate) fn cause_and_step(reason: Reason, kind: DutyKind) -> (&'static str, &'static str) {
-    let text = reason.text_for(kind);
-    text.split_once(". ").unwrap_or((text, "`phalanx replay --missed` shows each step"))
 }
 
 impl From<&str> for Step {

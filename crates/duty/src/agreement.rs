@@ -15,7 +15,7 @@ use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};
 use crate::window::Window;
-use crate::{BlockPosition, BlockStatus, Content, Duty, HeadPayload, Reason, Value};
+use crate::{BlockPosition, BlockStatus, Content, Duty, Fetch, HeadPayload, Reason, Value};
 
 pub(crate) use self::inquiry::Inquiry;
 use self::requests::ValueRequests;
@@ -100,6 +100,8 @@ pub(crate) struct OwnView {
     pub(crate) overdue_at: Option<Time>,
     /// Whether a request is running, or an inquiry is open.
     pub(crate) fetching: bool,
+    /// What the latest request for aggregates or contributions has named.
+    pub(crate) requested: Option<Fetch>,
     /// The requests to several beacon nodes.
     pub(crate) inquiry: Inquiry,
     /// When to repeat the request.

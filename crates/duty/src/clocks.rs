@@ -1,12 +1,13 @@
 //! What the node knows of the time besides its own clock: the machine's wall time, the peers' clocks, and the head of the chain.
 //!
 //! The node's clock is monotonic and follows wall time only in small steps. The two part after the machine has slept, or when someone
-//! sets wall time wrong. One table of the peers' clocks answers four questions:
+//! sets wall time wrong. One table of the peers' clocks answers five questions:
 //!
 //! | question | rule |
 //! |---|---|
 //! | May the rollback check rely on the time? | f + 1 peers are within a quarter of a slot, and the head is recent |
 //! | Is the operator to be warned? | most peers are more than a second away from wall time or from the node's clock |
+//! | When may a block be requested? | when the slot is about to begin for a quorum of nodes |
 //! | May the node's clock catch up at once? | it is behind by less than a slot, and f + 1 peers have this machine's wall time |
 //! | Must the node restart to take up wall time? | wall time has been a slot or more away for long, and the peers do not contradict it |
 
@@ -195,6 +196,19 @@ impl Clocks {
         measured >= needed.max(1) && 2 * against > measured
     }
 
+    /// By how much the node's clock is surely ahead of the slowest clock that a quorum needs. A peer that has not been measured counts
+    /// as being on time.
+    pub(crate) fn lead_over_quorum_ns(&self, nodes: usize) -> i64 {
+        let samples = self.peers.values().filter_map(|clock| clock.sample);
+        let mut leads_ns: Vec<i64> =
+            samples.map(|sample| sample.ahead_ns.saturating_add(sample.doubt_ns).saturating_neg()).collect();
+        leads_ns.sort_unstable();
+
+        let spare_nodes = nodes - qbft::quorum(nodes);
+        let lead_ns = leads_ns.into_iter().nth_back(spare_nodes);
+        lead_ns.unwrap_or(0).max(0)
+    }
+
     /// Takes how far wall time is ahead of the node's clock, once a second.
     ///
     /// The peers show which of the two is right. After the machine has slept, the node's clock is behind theirs. After a wrong setting only
@@ -342,6 +356,23 @@ mod tests {
         assert!(!clocks.is_contradicted(2), "one of two");
         clocks.forget(PeerIndex(2));
         assert!(!clocks.is_contradicted(2), "a single peer may be faulty");
+    }
+
+    #[test]
+    fn a_lead_counts_only_if_no_quorum_is_on_time() {
+        let lead_ms = |nodes, offsets_s: &[i64]| {
+            let mut clocks = Clocks::default();
+            (0..).zip(offsets_s).for_each(|(peer, offset)| measure(&mut clocks, peer, offset * S, S / 50));
+            clocks.lead_over_quorum_ns(nodes) / 1_000_000
+        };
+        assert_eq!(lead_ms(4, &[-1, -1, -1]), 990, "less what the network may have added");
+        assert_eq!(lead_ms(4, &[-1, -1]), 990, "one peer is down");
+        assert_eq!(lead_ms(4, &[-1, -3_600, 0]), 990, "a liar cannot lengthen it");
+        assert_eq!(lead_ms(4, &[0, 0, -9]), 0, "only that peer is slow");
+        assert_eq!(lead_ms(4, &[-9]), 0);
+        assert_eq!(lead_ms(3, &[0, -9]), 0);
+        assert_eq!(lead_ms(4, &[2, 2, 2]), 0, "this node is slow");
+        assert_eq!(lead_ms(1, &[]), 0);
     }
 
     #[test]

@@ -221,7 +221,7 @@ pub enum To {
 }
 
 /// The parameters of a request to the beacon node for a value.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetch {
     /// Attestation data for these validators; `pubkey` is the group key.
     Attestation(Vec<AttesterDuty>),

@@ -259,7 +259,7 @@ impl Reason {
 
     /// The code, stable across versions.
     pub const fn code(self) -> &'static str {
-        self.entry().0
+        self.entry().code
     }
 
     /// The reason with this code, if this release knows it.
@@ -365,18 +365,22 @@ impl Reason {
 
     /// What the reason means and what to do about it.
     pub const fn text(self) -> &'static str {
-        self.entry().1
+        self.entry().text
     }
 
     /// The text for a duty of that kind that stopped for this reason.
     pub const fn text_for(self, kind: DutyKind) -> &'static str {
-        match (self, kind) {
-            (
-                Reason::ValidatorClientSilent,
-                DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution,
-            ) => Reason::NO_SELECTION_ASKED,
-            _ => self.text(),
-        }
+        self.entry_for(kind).text
+    }
+
+    /// What has happened to a duty of that kind, without what to do.
+    pub const fn cause_for(self, kind: DutyKind) -> &'static str {
+        self.entry_for(kind).cause
+    }
+
+    /// What the operator does about it, if the reason says so.
+    pub const fn step_for(self, kind: DutyKind) -> Option<&'static str> {
+        self.entry_for(kind).step
     }
 }
 

@@ -1,5 +1,6 @@
 //! JSON-RPC calls to an execution node.
 
+use remedy::{Explain, Explanation};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -26,11 +27,18 @@ pub struct Rpc(pub Url);
 
 /// An execution node cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[error("the execution node {url} cannot be used: {why}. Check --execution-client-rpc-endpoint")]
+#[error("{}", self.explain())]
 pub struct Error {
     /// The address, without secrets.
     url: String,
     why: String,
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        Explanation::new(format!("the execution node {} cannot be used: {}", self.url, self.why))
+            .help("Check --execution-client-rpc-endpoint")
+    }
 }
 
 #[derive(Deserialize)]

@@ -53,6 +53,8 @@ pub(crate) enum Habit {
     TracksNoLiveness,
     /// It answers a builder's block with an empty 202.
     LeavesBlocksToRelays,
+    /// After one request for a block that came too early, it builds no block for that slot.
+    SpoilsEarlySlots,
 }
 
 impl Habit {
@@ -66,7 +68,7 @@ impl Habit {
             Habit::LacksAttestationRewards | Habit::LoadsOldBlocks => &["grandine"],
             Habit::RegistersExited => &["prysm"],
             Habit::TracksNoLiveness => &["teku", "grandine"],
-            Habit::LeavesBlocksToRelays => &["teku"],
+            Habit::LeavesBlocksToRelays | Habit::SpoilsEarlySlots => &["teku"],
         }
     }
 }

@@ -11,6 +11,7 @@ use url::Url;
 
 use crate::beacon_node::BeaconNode;
 use crate::clock::Clock;
+use crate::constants::CLOCK_DISPARITY_NS;
 use crate::fault::Fault;
 
 /// Faults begin and end with a slot, and flapping goes in eighths of a slot.
@@ -34,6 +35,8 @@ struct Inner {
     refused: Mutex<BTreeMap<String, Slot>>,
     /// The routes that have had their lapse.
     lapsed: Mutex<BTreeSet<String>>,
+    /// The latest slot whose block was requested too early.
+    spoiled: Mutex<Option<Slot>>,
     /// Until when it answers nothing, in nanoseconds since genesis.
     busy_until_ns: AtomicI64,
 }
@@ -50,6 +53,7 @@ impl Endpoint {
             requests,
             refused: Mutex::default(),
             lapsed: Mutex::default(),
+            spoiled: Mutex::default(),
             busy_until_ns: i64::MIN.into(),
         }))
     }
@@ -102,6 +106,16 @@ impl Endpoint {
     /// Notes that the route has its lapse now. Returns false if it has had one before.
     pub(crate) fn take_lapse(&self, route: &str) -> bool {
         self.0.lapsed.lock().expect("nothing panics while it holds the routes").insert(route.to_owned())
+    }
+
+    /// Whether this request for the slot's block comes too early, or an earlier one did.
+    pub(crate) fn is_spoiled(&self, slot: Slot) -> bool {
+        let mut spoiled = self.0.spoiled.lock().expect("nothing panics while it holds the slot");
+        let begins_ns = i64::try_from(slot.0).unwrap_or(i64::MAX).saturating_mul(self.0.slot_ns);
+        if self.0.clock.now_ns().saturating_add(CLOCK_DISPARITY_NS) < begins_ns {
+            *spoiled = Some(slot);
+        }
+        *spoiled == Some(slot)
     }
 
     pub(crate) fn count(&self, route: String) {

@@ -54,6 +54,13 @@ fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
     }
 
     of::<node::Error>(error)
+        .or_else(|| of::<cluster::Error>(error))
+        .or_else(|| of::<cluster::text::NotText>(error))
+        .or_else(|| of::<dkg::ChangeError>(error))
+        .or_else(|| of::<change::Refusal>(error))
+        .or_else(|| of::<slashing::Error>(error))
+        .or_else(|| of::<https::execution::Error>(error))
+        .or_else(|| of::<staking::burn::Burned>(error))
         .or_else(|| of::<store::Error>(error))
         .or_else(|| of::<custody::Error>(error))
         .or_else(|| of::<custody::SignerError>(error))

@@ -1,31 +1,26 @@
 //! Errors of a ledger other than refusals.
 
 use eth::Root;
+use remedy::{Explain, Explanation};
 
 use crate::Refusal;
 
 /// Opening, importing or maintaining a ledger failed.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum Error {
     /// The store could not be read or written.
-    #[error(transparent)]
     Store(#[from] StoreError),
     /// The ledger refused to work at all (see [`Refusal::LedgerClosed`]).
-    #[error(transparent)]
     Refused(#[from] Refusal),
     /// The interchange file is not valid EIP-3076 JSON.
-    #[error("not a slashing protection interchange file (EIP-3076): {0}")]
     Malformed(String),
     /// The interchange file has another format version.
-    #[error("interchange format version {found:?} is not supported: export the history in version 5")]
     UnsupportedVersion {
         /// The version the file declares.
         found: String,
     },
     /// Histories of different networks cannot be joined.
-    #[error(
-        "the signing histories are of different networks: one has the genesis_validators_root {one}, another {other}"
-    )]
     SeveralNetworks {
         /// The genesis validators root of the earlier histories.
         one: Root,
@@ -33,15 +28,34 @@ pub enum Error {
         other: Root,
     },
     /// The interchange file is of another network.
-    #[error(
-        "the interchange file is of another network: its genesis_validators_root is {found}, the cluster's is {expected}"
-    )]
     WrongNetwork {
         /// This ledger's genesis validators root.
         expected: Root,
         /// The file's genesis validators root.
         found: Root,
     },
+}
+
+impl Explain for Error {
+    fn explain(&self) -> Explanation {
+        match self {
+            Error::Store(error) => Explanation::new(error.to_string()),
+            Error::Refused(error) => Explanation::new(error.to_string()),
+            Error::Malformed(why) => {
+                Explanation::new(format!("not a slashing protection interchange file (EIP-3076): {why}"))
+            }
+            Error::UnsupportedVersion { found } => {
+                Explanation::new(format!("interchange format version {found:?} is not supported"))
+                    .help("export the history in version 5")
+            }
+            Error::SeveralNetworks { one, other } => Explanation::new(format!(
+                "the signing histories are of different networks: one has the genesis_validators_root {one}, another {other}"
+            )),
+            Error::WrongNetwork { expected, found } => Explanation::new(format!(
+                "the interchange file is of another network: its genesis_validators_root is {found}, the cluster's is {expected}"
+            )),
+        }
+    }
 }
 
 /// The ledger's store could not be read or written.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster::{Addresses, Definition, Network, ValidatorAddresses, shown_address};
 use eth::{Address, Version};
+use remedy::{Explain, Explanation};
 
 use crate::contracts::{CONSOLIDATION_CONTRACT, DEPOSIT_CONTRACT, WITHDRAWAL_CONTRACT};
 
@@ -18,8 +19,14 @@ pub enum Money {
 
 /// Real money would be lost, for this reason.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}. Use an address that you or the validators' owner control")]
+#[error("{}", self.explain())]
 pub struct Burned(pub String);
+
+impl Explain for Burned {
+    fn explain(&self) -> Explanation {
+        Explanation::new(&self.0).help("Use an address that you or the validators' owner control")
+    }
+}
 
 /// Returns a warning for each of these addresses that burns money on the chain with this genesis fork version.
 ///

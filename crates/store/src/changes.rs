@@ -13,6 +13,7 @@ use change::limits::{AFTER_EXPIRY_S, LIFETIME_S, STATEMENT_BYTES};
 use change::{Board, Body, Id, Kind, Refusal, Statement};
 use cluster::{Lock, NodeKey};
 use eth::{Root, SignatureBytes};
+use remedy::Explain;
 
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
@@ -50,10 +51,8 @@ impl StoredBoard {
     /// The key belongs to no operator of the lock, or the directory cannot be read.
     pub fn open(data: &DataDirectory, lock: Arc<Lock>, key: NodeKey, now: u64) -> Result<StoredBoard, Error> {
         let directory = data.path(names::CHANGES).join(Id(lock.lock_hash).hex());
-        let invalid = |error: cluster::Error| Error::Setting {
-            flag: "--private-key-file",
-            why: error.to_string().into(),
-        };
+        let invalid =
+            |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.explain() };
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
         let lock_history = ends::read(data, &lock, &key)?;
         let mut board = Board::new(lock, key).map_err(invalid)?;

@@ -15,7 +15,7 @@ use cluster::{BatchContext, Check, GroupKey, Lock, NodeKey, ShareKey, Workers};
 use duty::ValidatorConfig;
 use eth::Address;
 use qbft::PeerIndex;
-use remedy::Explanation;
+use remedy::{Explain, Explanation};
 use signer::{KeyTable, ValidatorKeys, batch_seed};
 use zeroize::Zeroizing;
 
@@ -142,7 +142,7 @@ pub(crate) fn verify_ahead(
         }
         let verified =
             next.verify_batched(&checks, &BatchContext { workers: &cluster::Sequential, seed: batch_seed() });
-        verified.map_err(|error| invalid("next cluster lock", path, error.to_string()))?;
+        verified.map_err(|error| invalid("next cluster lock", path, error.explain()))?;
         if !config.no_verify {
             marker.write();
         }
@@ -220,7 +220,7 @@ pub fn key_table(lock: &Lock, path: &Path) -> Result<KeyTable, Error> {
 /// Runs the given checks on the lock, and decodes the public keys of its validators.
 fn check_and_decode_keys(lock: &Lock, checks: &[Check], path: &Path) -> Result<KeyTable, Error> {
     let keys = lock.verify_batched(checks, &BatchContext { workers: &Cores, seed: batch_seed() });
-    let keys = keys.map_err(|error| invalid("cluster lock", path, error.to_string()))?;
+    let keys = keys.map_err(|error| invalid("cluster lock", path, error.explain()))?;
     let parsed = lock.validators.iter().zip(keys);
     let table = parsed.map(|(validator, keys)| {
         (validator.group_key, ValidatorKeys { group: keys.group, shares: keys.shares })
@@ -268,9 +268,9 @@ pub fn load_secret_key(
     advice_if_missing: &'static str,
 ) -> Result<NodeKey, Error> {
     let bytes = Zeroizing::new(read(what, path, advice_if_missing, MAX_KEY_BYTES)?);
-    let text = cluster::text::decode(&bytes).map_err(|error| invalid(what, path, error.to_string()))?;
+    let text = cluster::text::decode(&bytes).map_err(|error| invalid(what, path, error.explain()))?;
     let text = Zeroizing::new(text.into_owned());
-    NodeKey::from_text(&text).map_err(|error| invalid(what, path, error.to_string()))
+    NodeKey::from_text(&text).map_err(|error| invalid(what, path, error.explain()))
 }
 
 /// Reads a file of at most `max_bytes`. `what` names the file in errors, and `missing` is the advice to give if the file does not exist.

@@ -28,10 +28,10 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
         // The path exists, so "not found" can only mean a broken symbolic link.
         let advice_if_not_found = "Delete the link";
         json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
-        Ends::check_form(&json).map_err(|error| Error::Invalid {
+        Ends::check_form(&json).map_err(|why| Error::Invalid {
             what: "list of ended cluster locks",
             path,
-            why: Explanation::new(error.to_string())
+            why: Explanation::new(why)
                 .help("Put a copy back")
                 .help("Without a copy, delete the file, once the other operators confirm that this node has the cluster's newest lock"),
         })?;
@@ -127,6 +127,23 @@ mod tests {
             let said = error.to_string();
             assert!(said.contains(names::ENDS) && said.contains("line 1"), "{said}");
         }
+    }
+
+    #[test]
+    fn a_report_that_no_longer_fits_its_signature_is_refused() {
+        let place = tempfile::tempdir().expect("a directory");
+        let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
+        let known = || read(&data, &cluster.lock, &cluster.nodes[0].key);
+        let mut ends = known().expect("no file is no error");
+        assert!(ends.report(change::End { last_epoch: Some(eth::Epoch(1_234_567)), id: Id(Root([7; 32])) }));
+        let json = String::from_utf8(ends.to_json()).expect("JSON is text");
+
+        fs::write(data.path(names::ENDS), &json).expect("written");
+        assert_eq!(known().expect("it is intact").to_json(), json.as_bytes());
+
+        fs::write(data.path(names::ENDS), json.replace("1234567", "1234568")).expect("written");
+        let said = known().expect_err("it is refused").to_string();
+        assert!(said.contains(names::ENDS) && said.contains("operator 0 lacks its signature"), "{said}");
     }
 
     #[test]

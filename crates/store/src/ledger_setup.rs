@@ -24,6 +24,7 @@ use std::path::{Path, PathBuf};
 use cluster::{GroupKey, Lock};
 use custody::{Owner, SqliteStore};
 use eth::Root;
+use remedy::Explain;
 use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
@@ -496,5 +497,5 @@ fn rules_error(path: &Path, cause: slashing::Error) -> Error {
 }
 
 fn in_file(path: &Path, error: slashing::Error) -> Error {
-    Error::Invalid { what: "signing history", path: path.to_owned(), why: error.to_string().into() }
+    Error::Invalid { what: "signing history", path: path.to_owned(), why: error.explain() }
 }

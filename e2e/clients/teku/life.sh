@@ -46,7 +46,7 @@ client_has_attested_in() { # EPOCH
 }
 
 course() {
-  local failing=${FAILING:-3} comparison switch i code=0
+  local failing=${FAILING:-1} comparison switch i code=0
   at_slot 1 "the operators agree on new key shares"
   agree new-shares >> "$dir/logs/commands.log" 2>&1
   wait_until 40 "the key ceremony" has_new_shares

@@ -75,7 +75,13 @@ impl<B: Backend> App<B> {
     ) -> Answer {
         media_type(headers, &[MediaType::Json])?;
         let body = whole(body, LIST_BODY_MAX, self.config.body_timeout).await?;
-        let indices: Vec<ValidatorIndex> = json(&body)?;
+        let mut indices: Vec<ValidatorIndex> = json(&body)?;
+
+        // A client that has old and new key shares names each validator twice. Teku would answer with each duty twice, and the client
+        // would report the second as slashable.
+        let mut seen = BTreeSet::new();
+        indices.retain(|index| seen.insert(*index));
+
         self.duties(name, path, epoch, Some(json_body(&indices))).await
     }
 

@@ -74,3 +74,18 @@ async fn each_client_sees_only_its_own_validators() {
     assert_eq!((second, second_duties), (keys(&[3, 4]), keys(&[3, 4])));
     assert_eq!((both, both_duties), (keys(&[2, 3]), keys(&[2, 3])), "a third one, with keys of both");
 }
+
+#[tokio::test]
+async fn a_validator_that_is_named_twice_gets_its_duty_once() {
+    let node = chain().await;
+    let shares: Shares = (1..=2).map(|index| (GroupKey(group(index)), ShareKey(share(index)))).collect();
+    let api = Api::start_for(client([node.url()]), ServerConfig::default(), shares, spec()).await;
+
+    let request = api.post("/eth/v1/validator/duties/attester/2", "application/json");
+    let response = request.body(r#"["2", "1", "2"]"#).send().await.expect("an answer");
+    let duties: Value = response.json().await.expect("JSON");
+
+    let indices: Vec<&Value> =
+        duties["data"].as_array().expect("a list").iter().map(|duty| &duty["validator_index"]).collect();
+    assert_eq!(indices, ["2", "1"]);
+}

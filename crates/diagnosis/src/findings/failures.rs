@@ -1,7 +1,7 @@
 //! Failures that the node remembers until the party succeeds or the operator dismisses them.
 
 use cluster::utc_time;
-use duty::DutyKind;
+use duty::{DutyKind, Reason};
 use eth::Slot;
 
 use super::income::{LATER_FEES, WITHOUT_BUILDERS, broken_promise, of_loss};
@@ -51,7 +51,31 @@ pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
         Subject::Bids => facts.nodes.iter().all(|node| !node.blocks_builders),
         _ => true,
     });
+    join_lost_block_with_its_cause(&mut findings);
     findings
+}
+
+/// If the block was lost because an own beacon node did not build it, the operator gets one step and not two.
+fn join_lost_block_with_its_cause(findings: &mut [Finding]) {
+    // The lost block comes first.
+    let Some((block, others)) = findings.split_first_mut() else { return };
+    let is_of_building = matches!(
+        block.action,
+        Step::EndReason(
+            Reason::BeaconNodeSilent | Reason::BlockLate | Reason::WrongFeeRecipient,
+            DutyKind::Proposer
+        )
+    );
+    if !is_of_building {
+        return;
+    }
+
+    for other in others {
+        if matches!(other.key, Subject::Building(_)) && other.failed_slot == block.failed_slot {
+            other.consequence.clone_from(&block.consequence);
+            block.is_symptom = true;
+        }
+    }
 }
 
 fn finding(failure: &Failure, facts: &Facts) -> Option<Finding> {

@@ -52,8 +52,17 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
     let EndpointReport { role, clients, condition, .. } = detail.report;
     let role = role.name().to_owned();
     let clients = words::clients(clients);
-    let text = words::condition(condition).to_owned();
-    let remedy = words::remedy(condition).map(|step| step.to_string());
+    let build = attempts.latest(&Party::BeaconNode(name.to_owned()), &Work::Duty(DutyKind::Proposer));
+
+    let mut text = words::condition(condition).to_owned();
+    let mut remedy = words::remedy(condition).map(|step| step.to_string());
+    if let Some(failed) = build.filter(|attempt| attempt.is_failure())
+        && remedy.is_none()
+    {
+        text = "answering, but has failed at its latest block".to_owned();
+        remedy = Some(format!("That was in slot {}.", failed.slot));
+    }
+
     // Nobody asks an idle spare, so its last head says nothing.
     let is_head_known = detail.head_slot.is_some() && condition != Condition::Idle;
     let slots_behind = if is_head_known { Some(detail.slots_behind) } else { None };
@@ -65,7 +74,6 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
     ];
     let line = format!("{role}, {clients}, {text}{}", notes.into_iter().flatten().collect::<String>());
 
-    let build = attempts.latest(&Party::BeaconNode(name.to_owned()), &Work::Duty(DutyKind::Proposer));
     OwnBeaconNode {
         name: name.to_owned(),
         built_slot: build.filter(|attempt| attempt.fault.is_none()).map(|attempt| attempt.slot),
@@ -85,7 +93,26 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::attempts::{BuildFault, Fault};
     use crate::samples::{in_trouble, name};
+
+    #[test]
+    fn a_beacon_node_that_has_built_no_block_is_not_called_healthy() {
+        let mut detail = in_trouble().local[0];
+        detail.report.condition = Condition::Healthy;
+        let mut attempts = Attempts::default();
+        let (party, work) = (Party::BeaconNode("one".to_owned()), Work::Duty(DutyKind::Proposer));
+        attempts.note(party, work, eth::Slot(7), Some(Fault::Building(BuildFault::NoBlock)));
+
+        let row = own("one", &detail, &attempts);
+        assert_eq!(
+            (&*row.condition, &*row.text),
+            ("healthy", "answering, but has failed at its latest block")
+        );
+
+        attempts.dismiss(|_| true);
+        assert_eq!(own("one", &detail, &attempts).text, "healthy");
+    }
 
     #[test]
     fn the_state_has_the_beacon_nodes_once_they_were_reviewed() {

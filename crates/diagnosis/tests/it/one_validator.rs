@@ -125,6 +125,14 @@ fn a_party_that_was_down_at_the_block_leaves_no_finding_when_it_is_back() -> Res
 fn the_accounts_explain_a_lost_block_and_outlast_the_file_of_attempts() -> Result<(), String> {
     let (mut trial, _) = after_a_block(home_staker(), BUILDS_NOTHING, ALL)?;
     trial.run(4 * trial.epoch())?;
+    let verdict = trial.cluster.verdict(0);
+    let steps: Vec<_> = verdict.to_do().filter(|finding| finding.failed_slot.is_some()).collect();
+    assert!(
+        matches!(steps[..], [step] if step.key == Subject::Building(0)),
+        "one fault has one step: {steps:?}"
+    );
+    assert!(steps[0].consequence.starts_with("That has cost the block of slot"), "{steps:?}");
+
     trial.cluster.change_observations(0, |observed| observed.attempts = Default::default());
     trial.run(1)?;
     assert!(trial.cluster.verdict(0).has(LOST_BLOCK));
@@ -135,6 +143,24 @@ fn the_accounts_explain_a_lost_block_and_outlast_the_file_of_attempts() -> Resul
         text.starts_with("It was requested at 0.") && text.contains("and not built. The beacon node did not"),
         "{text}"
     );
+    Ok(())
+}
+
+#[test]
+fn a_block_that_is_lost_in_an_outage_names_the_outage() -> Result<(), String> {
+    let mut trial = Trial::settled(home_staker())?;
+    let slot = Slot(trial.cluster.world.slot().0 + 2 * trial.epoch() + 9);
+    trial.cluster.world.chain.given_blocks.insert(slot);
+    trial.run(2 * trial.epoch() + 5)?;
+
+    [2, 3].into_iter().for_each(|node| trial.cluster.world.crash(node));
+    trial.run(8)?;
+    [2, 3].into_iter().for_each(|node| trial.cluster.world.start(node));
+    trial.run(5 * trial.epoch())?;
+
+    let troubles = trial.cluster.verdict(0).troubles;
+    let lost = troubles.iter().find(|finding| finding.key == LOST_BLOCK).ok_or("the block is forgotten")?;
+    assert_eq!(lost.cause, "Too few nodes were connected.");
     Ok(())
 }
 

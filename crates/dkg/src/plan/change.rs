@@ -19,6 +19,7 @@ use cluster::{
     ValidatorAddresses, ValidatorKeys,
 };
 use qbft::{PeerIndex, minimum_threshold};
+use remedy::{Explain, Explanation};
 
 use super::{OldCluster, Plan, Purpose, nodes_by_index};
 
@@ -73,26 +74,19 @@ pub enum Compatibility {
 
 /// Why a change is impossible.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.explain())]
 pub enum ChangeError {
     /// The current lock or the new one is invalid.
-    #[error(transparent)]
     Cluster(#[from] Error),
     /// An operator that the lock does not list.
-    #[error("the cluster has no operator {}; the first is 0", .0.0)]
     NoSuchOperator(PeerIndex),
     /// A share is missing, or is another operator's.
-    #[error("the keystores do not contain this node's shares of the lock's {0} validators: restore them")]
     Shares(usize),
     /// A node that joins must not have shares.
-    #[error("this node is to join the cluster, but has key shares of it already")]
     HasShares,
     /// The change names no operator or validator.
-    #[error("nothing would change: name at least one operator or validator")]
     Nothing,
     /// The participants hold fewer old shares than the old threshold.
-    #[error(
-        "{present} operators with old shares take part, but {needed} are needed: let leaving operators help"
-    )]
     TooFewShares {
         /// The number of old operators that take part.
         present: usize,
@@ -100,9 +94,6 @@ pub enum ChangeError {
         needed: u8,
     },
     /// The threshold is too low to be safe, or so high that every operator would have to sign.
-    #[error(
-        "a threshold of {threshold} does not fit {operators} operators: choose at least {minimum} and fewer than all"
-    )]
     Threshold {
         /// The requested threshold.
         threshold: u8,
@@ -112,10 +103,6 @@ pub enum ChangeError {
         minimum: usize,
     },
     /// With the added operators the cluster needs a higher threshold, but Charon cannot raise it.
-    #[error(
-        "{operators} operators need a threshold of {minimum}, which Charon nodes do not raise when operators are added; \
-         run the change among Phalanx nodes"
-    )]
     KeptThreshold {
         /// The number of operators after the change.
         operators: usize,
@@ -123,17 +110,60 @@ pub enum ChangeError {
         minimum: usize,
     },
     /// A removal names every operator.
-    #[error("no operator would remain. To end the cluster, exit its validators or use `phalanx combine`")]
     NoOperator,
     /// The cluster has a single operator. That operator's share is the whole key, so resharing cannot invalidate the share.
-    #[error(
-        "this cluster has a single operator, whose key shares are the validators' whole keys and cannot be renewed. Add a second \
-         operator first"
-    )]
     SingleOperator,
     /// Definitions up to v1.4 have one pair of addresses for all validators.
-    #[error("clusters of version 1.4 and older cannot get more validators")]
     Version,
+}
+
+impl Explain for ChangeError {
+    fn explain(&self) -> Explanation {
+        match self {
+            ChangeError::Cluster(error) => error.explain(),
+            ChangeError::NoSuchOperator(operator) => {
+                Explanation::new(format!("the cluster has no operator {}; the first is 0", operator.0))
+            }
+            ChangeError::Shares(validators) => {
+                Explanation::new(format!("the keystores do not contain this node's shares of the lock's {validators} validators"))
+                    .help("restore them")
+            }
+            ChangeError::HasShares => {
+                Explanation::new("this node is to join the cluster, but has key shares of it already")
+            }
+            ChangeError::Nothing => {
+                Explanation::new("nothing would change")
+                    .help("name at least one operator or validator")
+            }
+            ChangeError::TooFewShares { present, needed } => {
+                Explanation::new(format!("{present} operators with old shares take part, but {needed} are needed"))
+                    .help("let leaving operators help")
+            }
+            ChangeError::Threshold { threshold, operators, minimum } => {
+                Explanation::new(format!("a threshold of {threshold} does not fit {operators} operators"))
+                    .help(format!("choose at least {minimum} and fewer than all"))
+            }
+            ChangeError::KeptThreshold { operators, minimum } => {
+                Explanation::new(format!(
+                    "{operators} operators need a threshold of {minimum}, which Charon nodes do not raise when operators are added"
+                ))
+                    .help("run the change among Phalanx nodes")
+            }
+            ChangeError::NoOperator => {
+                Explanation::new("no operator would remain")
+                    .help("To end the cluster, exit its validators or use `phalanx combine`")
+            }
+            ChangeError::SingleOperator => {
+                Explanation::new(
+                    "this cluster has a single operator, whose key shares are the validators' whole keys and cannot be renewed",
+                )
+                    .help("Add a second operator first")
+            }
+            ChangeError::Version => {
+                Explanation::new("clusters of version 1.4 and older cannot get more validators")
+            }
+        }
+    }
 }
 
 impl Change {

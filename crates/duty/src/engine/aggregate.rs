@@ -3,10 +3,14 @@
 use eth::Slot;
 
 use super::Engine;
-use crate::kinds;
+use crate::kinds::{self, steps};
 use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
 use crate::{Content, Duty, DutyKind, Output, Seat};
+
+/// How long after the start of aggregating a response is still exchanged for a more complete one. A second request to a slower beacon
+/// node would outlast the first round, and so delay the validators that the response has.
+const COMPLETING_MS: i64 = 400;
 
 impl Engine {
     /// Begins to aggregate, or waits until a validator is known to be selected.
@@ -55,6 +59,26 @@ impl Engine {
             self.fetch_own_value(duty, out);
             self.judge_open_values(duty, out);
         }
+    }
+
+    /// Remembers for which aggregators the beacon node is being asked.
+    pub(super) fn note_aggregation_request(&mut self, duty: Duty) {
+        if matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution) {
+            self.agreement(duty).own.requested = steps(duty.kind).fetch(self.view(), duty.slot);
+        }
+    }
+
+    /// Whether more aggregators have become known during the request that has just ended, and there is time to ask again. The selection
+    /// proofs that Teku's client sends at the last moment are completed in several batches.
+    pub(super) fn has_missed_aggregators(&self, duty: Duty) -> bool {
+        let Some(agreement) = self.duties.agreement(&duty) else { return false };
+        let (Some(requested), Some(started)) = (&agreement.own.requested, agreement.started) else {
+            return false;
+        };
+        if self.now >= started.plus_ms(COMPLETING_MS) {
+            return false;
+        }
+        steps(duty.kind).fetch(self.view(), duty.slot).is_some_and(|wanted| wanted != *requested)
     }
 
     /// Subscribes the beacon nodes to the attestations that these seats aggregate in these slots. Some validator clients subscribe before

@@ -1,6 +1,7 @@
 //! Begins duties, and handles what the beacon node reports: duties, heads, values to propose, and checked blocks.
 
 use eth::{AttestationData, Root, Slot};
+use qbft::Time;
 
 use super::Engine;
 use crate::chain;
@@ -15,6 +16,10 @@ use crate::{
 
 /// How long the exchange of priorities waits for late peers, as in Charon. In short slots it waits half of the slot.
 const PRIORITIES_PATIENCE_NS: i64 = 6_000_000_000;
+
+/// How long before the slot of its peers a node with a fast clock may request a block. Lodestar and Nimbus refuse a request that is half
+/// a second early, and Teku then refuses all later requests for that slot too.
+const EARLY_REQUEST_NS: i64 = 250_000_000;
 
 impl Engine {
     pub(super) fn handle_epoch_duties(&mut self, mut duties: EpochDuties, out: &mut Vec<Output>) {
@@ -160,6 +165,12 @@ impl Engine {
         }
         let now = self.now;
         let is_decided = agreement.decided.is_some();
+        if let Some(at) = self.postponed_request(duty) {
+            self.agreement(duty).own.ask_at = Some(at);
+            return;
+        }
+
+        let agreement = self.agreement(duty);
         agreement.own.fetching = true;
         agreement.own.ask_at = None;
         self.duties.state(duty).planned = None;
@@ -173,7 +184,18 @@ impl Engine {
             self.beacon.local.note_request(only, duty.slot, now);
         }
         self.watch_request(duty);
+        self.note_aggregation_request(duty);
         out.push(request);
+    }
+
+    /// When to request a block, if the slot has begun only by this node's fast clock. No quorum could decide before that time anyway.
+    fn postponed_request(&self, duty: Duty) -> Option<Time> {
+        if duty.kind != DutyKind::Proposer {
+            return None;
+        }
+        let delay_ns = self.clocks.lead_over_quorum_ns(self.config.peers) - EARLY_REQUEST_NS;
+        let at = Time(self.window.due(duty).0.saturating_add(delay_ns));
+        if self.now < at { Some(at) } else { None }
     }
 
     fn only_beacon_node(&self) -> Option<BeaconNodeId> {
@@ -187,6 +209,11 @@ impl Engine {
         info: FetchInfo,
         out: &mut Vec<Output>,
     ) {
+        if self.has_missed_aggregators(duty) {
+            self.agreement(duty).own.fetching = false;
+            return self.fetch_own_value(duty, out);
+        }
+
         let source = Some(info.source);
         // An optimistic block may be invalid. As leader, this node must not propose to attest to it or to build on it.
         if let Some(block) = value.content.basis()

@@ -9,7 +9,7 @@ use super::{Engine, Job, MAX_JOBS, SubmittedItem};
 use crate::kinds::{self, Submitted};
 use crate::partial::SigningRoots;
 use crate::partials::SignatureStatus;
-use crate::{Answer, Duty, Output, Partial, Reason, RequestId, Seat, Signed, Submission, Verify};
+use crate::{Answer, Duty, DutyKind, Output, Partial, Reason, RequestId, Seat, Signed, Submission, Verify};
 
 impl Engine {
     pub(super) fn handle_submission(
@@ -92,6 +92,10 @@ impl Engine {
             return Err(Reason::TooEarly);
         }
         if !self.window.admits(duty, self.now) {
+            // After a restart of the node, Teku's client sends the preferences of the whole epoch, and repeats those that are refused.
+            if duty.kind == DutyKind::ProposerPreferences {
+                return Ok(SubmittedItem::Known);
+            }
             return Err(Reason::Expired);
         }
         let signing_root = roots.of(&signed);

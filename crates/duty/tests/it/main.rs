@@ -23,6 +23,7 @@ mod duplicates;
 mod exits;
 mod fast_bad_input;
 mod fast_blocks;
+mod fast_clocks;
 mod fast_heads;
 mod fast_mixed;
 mod fast_times;

@@ -84,3 +84,11 @@ fn a_proposer_without_preferences_is_reported() {
         assert_eq!(over.reported(ASKING), [(key, missed)].into());
     }
 }
+
+#[test]
+fn preferences_of_a_past_slot_are_dropped_without_an_error() {
+    let (mut node, key, preferences) = before(Fork::Gloas);
+    node.wake_through(node.time(14, 0));
+    let late = hand_in(&mut node, &key, preferences);
+    assert_eq!((late.received(), late.sent().len()), (vec![Ok(())], 0));
+}

@@ -9,6 +9,7 @@ use eth::{
     SyncAggregatorSelectionData,
 };
 
+use sim::world::beacon::Beacon;
 use sim::world::chain::{block_root, validator_index};
 use sim::world::{Settings, attesting, of_kind};
 
@@ -117,6 +118,37 @@ fn contributions_are_fetched_for_the_block_that_the_members_signed() {
         (duty, &wanted[..]),
         (contributing, &[WantedContribution { key: key(1), subcommittee, block }][..])
     );
+}
+
+#[test]
+fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
+    let key = sim::world::fake::key;
+    let contributing = of_kind(10, DutyKind::SyncContribution);
+    let proving = of_kind(10, DutyKind::PrepareSyncContribution);
+    // Each case has the time of the response, and the members in the request that follows.
+    for (answered_ms, requested_again) in [(8_020, vec![2]), (9_000, vec![])] {
+        let mut node = Node::before(10);
+        node.at(10, 5_000);
+        for validator in [0, 1] {
+            node.completed(of_kind(10, DutyKind::SyncMessage), key(validator), &message(10, validator));
+        }
+        node.at(10, 8_000);
+
+        let first = node.completed(proving, key(0), &sync_selection(10, 0, 0));
+        let [(_, request)] = first.fetched()[..] else { panic!("{first:?}") };
+        let second = node.completed(proving, key(1), &sync_selection(10, 1, 1));
+        assert!(second.fetched().is_empty(), "one request runs at a time");
+
+        node.at(10, answered_ms);
+        let value = node.chain.value(contributing, request, &Beacon::default()).expect("it is up");
+        let answered = node.fetched(contributing, &value);
+        let members = |(_, request): (Duty, &Fetch)| match request {
+            Fetch::Contributions(wanted) => Some(wanted.len()),
+            _ => None,
+        };
+        let requests: Vec<usize> = answered.fetched().into_iter().filter_map(members).collect();
+        assert_eq!(requests, requested_again, "answered at {answered_ms} ms");
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use eth::Slot;
 
 use super::blocks::find;
 use super::reply::Refusal;
@@ -28,6 +29,14 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     if node.has(Habit::TracksNoLiveness) && path.contains("/liveness/") {
         return Ok((StatusCode::INTERNAL_SERVER_ERROR, "liveness is not tracked").into_response());
     }
+    if node.has(Habit::SpoilsEarlySlots)
+        && let Some(slot) = slot_to_build(path)
+        && chain.endpoint.is_spoiled(slot)
+    {
+        return Ok(
+            (StatusCode::INTERNAL_SERVER_ERROR, "this slot's block was requested too early").into_response()
+        );
+    }
     let is_left_to_relay = node.has(Habit::LeavesBlocksToRelays) && path.ends_with("/blinded_blocks");
     let response = next.run(request).await;
     Ok(if is_left_to_relay && response.status().is_success() {
@@ -35,6 +44,12 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     } else {
         response
     })
+}
+
+/// The slot of a request for a new block.
+fn slot_to_build(path: &str) -> Option<Slot> {
+    let (_, slot) = path.split_once("/validator/blocks/")?;
+    slot.parse().ok().map(Slot)
 }
 
 /// `rewards` is the end of the path, as in `attestations/7`.

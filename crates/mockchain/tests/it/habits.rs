@@ -65,3 +65,20 @@ async fn nimbus_answers_nothing_while_it_computes_rewards() {
     assert_eq!(rewards.0, 200);
     assert_eq!(status.1["data"]["sync_distance"], "2", "it was asked in slot 1");
 }
+
+#[tokio::test]
+async fn an_early_request_for_a_block_spoils_that_slot_on_teku() {
+    let mut driver = Driver::minimal().await;
+    for (slot, client, expected) in [(2, "teku", 500), (4, "lodestar", 200)] {
+        ask(&mut driver, client).await;
+        let randao = driver.randao(driver.proposer(slot), slot);
+        let path = format!("eth/v3/validator/blocks/{slot}?randao_reveal={randao}");
+
+        driver.at(slot - 1, 0);
+        assert_ne!(driver.get(&path).await.0, 200, "{client}");
+        driver.at(slot, 0);
+        assert_eq!(driver.get(&path).await.0, expected, "{client}");
+
+        driver.slot(slot + 1).await;
+    }
+}

@@ -7,7 +7,7 @@ use store::names;
 
 use super::beacon_nodes::{ENDPOINTS, FALLBACKS, SPARES};
 use super::file;
-use super::value::{is, switch};
+use super::value::{CLIENT_CA_FILE, is, switch};
 use super::{Origin, Setting, Settings};
 use crate::arguments::P2P_PORT;
 
@@ -141,12 +141,14 @@ impl Settings {
         };
         let kept: Vec<String> =
             self.taken.iter().filter(is_kept).map(|setting| format!("--{}", setting.name)).collect();
-        let example = kept.last()?;
-        Some(format!(
-            "the node keeps {} from its last start. To drop a flag, give it once without a value, such as {example}=, or delete its \
-             line in {}",
-            kept.join(", "),
-            path.display()
-        ))
+        if kept.is_empty() {
+            return None;
+        }
+
+        let mut remedy = format!("delete its line in {}", path.display());
+        if let Some(example) = kept.iter().rfind(|flag| !flag.ends_with(CLIENT_CA_FILE)) {
+            remedy = format!("give it once without a value, such as {example}=, or {remedy}");
+        }
+        Some(format!("the node keeps {} from its last start. To drop a flag, {remedy}", kept.join(", ")))
     }
 }

@@ -147,7 +147,11 @@ fn no_empty_value_passes_in_silence() {
         let (settings, error) = resolved(&command, &[&format!("--{name}=")]);
         let is_named = warns(&settings, &format!("--{name} has no value"))
             || error.contains(&format!("--{name} has no value"));
-        assert!(is_named || settings.text(&name) == Some(""), "{command} {name}");
+        if name == "validator-keys-dir" && error.is_empty() {
+            assert!(!is_named, "the manual tells {command} so that another program signs");
+        } else {
+            assert!(is_named || settings.text(&name) == Some(""), "{command} {name}");
+        }
         let (settings, _) = with_file(&command, &format!("{name} = \"null\""));
         assert!(settings.given(&name).is_none() && warns(&settings, "has no value"), "{command} {name}");
     }

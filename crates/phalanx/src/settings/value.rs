@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use net::RelaySource;
 use remedy::Explanation;
+use store::names;
 use telemetry::alerts::Receiver;
 use url::Url;
 
@@ -22,6 +23,9 @@ use crate::errors::wrong_usage;
 
 /// Flags that the first release of `phalanx run` ignored, with any value or none.
 pub(super) const ONCE_IGNORED: [&str; 3] = ["p2p-relays", "p2p-udp-address", "overrides-file"];
+
+/// The one flag of a node that an empty value does not switch off.
+pub(super) const CLIENT_CA_FILE: &str = "vc-tls-client-ca-file";
 
 /// Earlier releases took any address here, and most commands never ask it.
 const EXECUTION_NODE: &str = "execution-client-rpc-endpoint";
@@ -114,13 +118,23 @@ impl Settings {
         let name = setting.name.as_str();
         if setting.origin == Origin::Flag {
             let has_harmless_default = self.is_of_run(name) || name == "consensus-protocol";
-            if !has_harmless_default || ["data-dir", "vc-tls-client-ca-file"].contains(&name) {
-                return Err(wrong_usage(
-                    Explanation::new(format!("{setting} has no value"))
-                        .help("give it one, or leave the flag out"),
-                ));
+            if !has_harmless_default || ["data-dir", CLIENT_CA_FILE].contains(&name) {
+                let mut error = Explanation::new(format!("{setting} has no value"))
+                    .help("give it one, or leave the flag out");
+                if name == CLIENT_CA_FILE {
+                    error = error.help(format!(
+                        "if `phalanx up` has kept the flag, delete its line in {}. Then every client that reaches the node may use it",
+                        names::LAST_START
+                    ));
+                }
+                return Err(wrong_usage(error));
             }
+
             self.emptied.push(setting.name.clone());
+            // This is the manual's way to leave the signing to another program.
+            if name == "validator-keys-dir" {
+                return Ok(());
+            }
         }
         self.warnings.push(format!("{setting} has no value, so it is not set"));
         Ok(())

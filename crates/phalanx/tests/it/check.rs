@@ -124,6 +124,19 @@ fn the_way_of_a_block_is_tried_as_far_as_that_does_no_harm() {
 }
 
 #[test]
+fn beacon_nodes_that_differ_only_in_their_paths_are_named_as_the_node_names_them() {
+    let place = tempfile::tempdir().expect("a directory");
+    let host = beacon_node::start(HOODI);
+    let endpoints =
+        format!("--beacon-node-endpoints={host}{},{host}{}", beacon_node::BEHIND, beacon_node::LIMITED);
+    Report::of_machine(place.path(), &[&endpoints]).says(
+        &format!("proposals at {host}/…#2"),
+        "poor",
+        "Raise the limit",
+    );
+}
+
+#[test]
 fn what_cannot_sign_is_wrong() {
     let (_place, cluster) = create(&["--num-validators=2"]);
     let (node, own) = (cluster.join("node0"), ["--validator-keys-dir=validator_keys"]);

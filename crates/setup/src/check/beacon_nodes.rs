@@ -40,10 +40,11 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
     };
 
     let usual = config.beacon_node_endpoints.iter().chain(&config.fallback_beacon_node_endpoints);
-    let asked = usual
-        .chain(&config.spare_beacon_node_endpoints)
-        .map(|url| ask(url, settings.clone(), config.spare_beacon_node_endpoints.contains(url)));
-    let (endpoints, clients): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+    let urls: Vec<Url> = usual.chain(&config.spare_beacon_node_endpoints).cloned().collect();
+    let asked =
+        urls.iter().map(|url| ask(url, settings.clone(), config.spare_beacon_node_endpoints.contains(url)));
+    let (mut endpoints, clients): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+    name_as_the_node_does(&mut endpoints, ClientConfig { endpoints: urls, ..settings });
     let clients: Vec<Client> = clients.into_iter().flatten().collect();
 
     let mut probed = BeaconNodes { spec: best_spec(&endpoints), endpoints, ..BeaconNodes::default() };
@@ -53,6 +54,14 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
         probed.gloas_gaps = gaps.into_iter().flatten().collect();
     }
     (probed, clients)
+}
+
+/// A name hides the path, which may be a secret. Only a client of all beacon nodes tells apart those that differ in nothing else.
+fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
+    let Ok(client) = Client::new(all, &mut Registry::default()) else { return };
+    for (endpoint, name) in endpoints.iter_mut().zip(client.endpoints()) {
+        endpoint.name = name;
+    }
 }
 
 /// If the first beacon node is outdated, the other parties still have to be tested for Gloas.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::{ClusterFile, Definition};
 use https::web;
-use remedy::Explanation;
+use remedy::{Explain, Explanation};
 use url::Url;
 
 use crate::Error;
@@ -66,7 +66,7 @@ async fn load(source: &str, wanted: Wanted) -> Result<ClusterFile, Error> {
 fn parse(json: &[u8], path: &Path) -> Result<ClusterFile, Error> {
     ClusterFile::parse(json).map_err(|error| {
         let mistaken = Format::mistaken(json, &[Format::DEFINITION, Format::LOCK]);
-        super::invalid("cluster file", path, mistaken.unwrap_or_else(|| error.to_string()))
+        super::invalid("cluster file", path, mistaken.map_or_else(|| error.explain(), Explanation::new))
     })
 }
 

@@ -13,6 +13,7 @@ use eth::SignedValidatorRegistration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
+use remedy::Explain;
 use signer::batch_seed;
 use tokio_util::sync::CancellationToken;
 
@@ -142,7 +143,7 @@ impl Registrations {
     /// The cluster lock is invalid, as in [`Membership::load`].
     pub fn require_valid(&self) -> Result<(), Error> {
         match self.verdict.peek() {
-            Some(Err(error)) => Err(invalid("cluster lock", &self.lock_file, error.to_string())),
+            Some(Err(error)) => Err(invalid("cluster lock", &self.lock_file, error.explain())),
             _ => Ok(()),
         }
     }
@@ -166,7 +167,7 @@ impl Membership {
         if is_verified_or_skipped {
             return Ok(());
         }
-        check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error.to_string()))
+        check(&self.lock).map_err(|error| invalid("cluster lock", &self.lock_file, error.explain()))
     }
 
     /// Returns the lock's builder registrations. If they are not verified yet, starts to verify them in the background. An invalid

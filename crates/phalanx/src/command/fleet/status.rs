@@ -198,7 +198,11 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
 }
 
 fn of_trouble(trouble: &Finding, nicknames: &Nicknames) -> Cause {
-    let text = nicknames.apply(&format!("{}. {}", trouble.title, trouble.remedy));
+    let mut text = nicknames.apply(&format!("{}. {}", trouble.title, trouble.remedy));
+    if trouble.failed_slot.is_some() {
+        text.push_str(" Add --data-dir with the cluster's directory.");
+    }
+
     // The position in a subject differs between clusters. The text names the same operator or beacon node.
     let kind = trouble.key.name();
     Cause { meaning: format!("{kind}: {}", rows::without_counts(&text)), text }

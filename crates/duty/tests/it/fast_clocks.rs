@@ -1,0 +1,58 @@
+//! A node whose clock is fast must not request a block before the slot: Teku would then build none for any node that shares it.
+
+use duty::{ConsensusRules, Duty, DutyKind};
+use eth::Slot;
+use sim::world::{Settings, World};
+
+use crate::homes::{completed_ms, homes, ms_into};
+
+/// Each of four nodes leads the first round in one of these slots.
+const SLOTS: std::ops::Range<u64> = 4..8;
+
+/// Runs four nodes with clocks that are so many milliseconds ahead. The last so many nodes are dead.
+fn run(rules: ConsensusRules, ahead_ms: [i64; 4], dead: usize) -> World {
+    let mut world = World::new(Settings { rules, ..homes(4) });
+    for (node, ahead_ms) in world.nodes.iter_mut().zip(ahead_ms) {
+        node.clock.ahead_ns = ahead_ms * 1_000_000;
+    }
+    world.run_until(world.at(1, 9_000));
+    (4 - dead..4).for_each(|node| world.crash(node));
+    world.run_until_slot(SLOTS.end);
+    world
+}
+
+fn blocks() -> impl Iterator<Item = Duty> {
+    SLOTS.map(|slot| Duty::new(Slot(slot), DutyKind::Proposer))
+}
+
+/// How many milliseconds into the true slot the node has first requested the block.
+fn requested_ms(world: &World, node: usize, block: Duty) -> i64 {
+    let first = world.nodes[node].fetches.iter().find(|(_, duty)| *duty == block);
+    ms_into(world, block, first.expect("the node has requested the block").0)
+}
+
+#[test]
+fn a_fast_node_requests_no_block_early_and_the_cluster_loses_none() {
+    for rules in [ConsensusRules::FAST, ConsensusRules::CHARON] {
+        for (ahead_ms, dead) in [(600, 0), (1_000, 0), (2_000, 0), (600, 1), (1_000, 1)] {
+            let world = run(rules, [ahead_ms, 0, 0, 0], dead);
+            for block in blocks() {
+                let case = format!("{block}, {:?}, {ahead_ms} ms ahead, {dead} dead", rules.protocol);
+                let requested_ms = requested_ms(&world, 0, block);
+                assert!(requested_ms > -500, "requested at {requested_ms} ms: {case}");
+                let done_ms = completed_ms(&world, 1, block);
+                assert!(done_ms < 3_000, "done at {done_ms} ms: {case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn one_slow_peer_delays_no_request() {
+    let [usual, beside_slow_peer] =
+        [0, -2_000].map(|ahead_ms| run(ConsensusRules::FAST, [0, 0, 0, ahead_ms], 0));
+    for block in blocks() {
+        let delay_ms = requested_ms(&beside_slow_peer, 0, block) - requested_ms(&usual, 0, block);
+        assert!(delay_ms < 200, "{block} is requested {delay_ms} ms later");
+    }
+}
