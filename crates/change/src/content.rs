@@ -51,7 +51,7 @@ pub enum Content {
     Builders(BuilderList),
     /// More validators.
     Validators(Vec<NewValidators>),
-    /// New key shares for the same operators.
+    /// Resharing: new key shares for the same operators.
     NewShares,
     /// A newcomer in the place of an operator.
     ReplaceOperator {

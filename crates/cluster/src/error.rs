@@ -195,7 +195,7 @@ impl Explain for Error {
             }
             Error::DuplicateKey { validator, key } => {
                 Explanation::new(format!("key {key} of validator {validator} occurs twice in the lock"))
-                    .help("do not run this lock, repeat the key ceremony")
+                    .help("do not run this lock, repeat the DKG")
             }
             Error::GroupKey { validator, problem } => {
                 Explanation::new(format!("the key of validator {validator} is invalid: {problem}"))
@@ -207,7 +207,7 @@ impl Explain for Error {
             }
             Error::Sharing { validator, problem } => {
                 Explanation::new(format!("validator {validator}: {problem}"))
-                    .help("do not run this lock, repeat the key ceremony")
+                    .help("do not run this lock, repeat the DKG")
             }
             Error::SignatureAggregate { shares } => {
                 Explanation::new(format!("signature_aggregate is not by all {shares} shares, so a node may lack its share"))

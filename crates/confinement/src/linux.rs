@@ -165,7 +165,7 @@ pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -
     let ended_process = unsafe { libc::waitpid(child, &raw mut status, 0) };
     let has_exited = ended_process == child && libc::WIFEXITED(status);
     if !has_exited {
-        return Err(io::Error::other("its confined process was killed"));
+        return Err(io::Error::other("its sandboxed process was killed"));
     }
     std::process::exit(libc::WEXITSTATUS(status))
 }

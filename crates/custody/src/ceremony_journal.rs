@@ -136,7 +136,7 @@ impl CeremonyJournal {
                          damaged",
                     )
                     .help(
-                        "Use the key with which the ceremony began, and its passphrase if it had \
+                        "Use the key with which the DKG began, and its passphrase if it had \
                          one (--validator-keys-password-file or --ask-passphrase)",
                     )
                     .help(
@@ -191,7 +191,7 @@ fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8
     match known {
         Some((hash, salt)) if hash == ceremony.0 => Ok(salt),
         Some((hash, _)) => {
-            let what = Explanation::new(format!("it is of another ceremony ({})", Root(hash)));
+            let what = Explanation::new(format!("it is of another DKG ({})", Root(hash)));
             Err(journal_error(path, what.help("finish that one first, or remove the journal")))
         }
         None => {
@@ -209,8 +209,7 @@ fn database_error(path: &Path, error: &rusqlite::Error) -> Error {
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => journal_error(
             path,
-            Explanation::new("another process takes part in the ceremony with it")
-                .help("stop that one first"),
+            Explanation::new("another process takes part in the DKG with it").help("stop that one first"),
         ),
         _ => journal_error(path, Explanation::new(error.to_string()).help(database_remedy(error))),
     }

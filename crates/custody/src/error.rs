@@ -330,7 +330,7 @@ impl Explain for Error {
                  nothing after epoch {last}. The new shares have a ledger of their own",
                 path.display()
             ))
-            .help("run the new lock in the directory that the ceremony made")
+            .help("run the new lock in the directory that the DKG made")
             .about_file(path),
             Error::LedgerDisk { path, cause } => {
                 Explanation::new(format!("cannot use the slashing ledger {}: {cause}", path.display()))
@@ -433,7 +433,7 @@ impl Explain for Error {
             }
             Error::InFile { path, why } => why.explain().within(path.display()).about_file(path),
             Error::Journal { path, what } => {
-                what.within(format!("cannot use the ceremony's journal {}", path.display())).about_file(path)
+                what.within(format!("cannot use the DKG's journal {}", path.display())).about_file(path)
             }
             Error::Io { path, action, cause } => {
                 Explanation::new(format!("cannot {action} {}: {cause}", path.display()))

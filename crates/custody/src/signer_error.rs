@@ -149,7 +149,7 @@ impl Explain for SignerError {
             .help(status_remedy(*status, message)),
             SignerError::LacksGloas { signer, status, message } => Explanation::new(format!(
                 "the remote signer {signer} refuses a message of Gloas with status {status} \
-                 ({message}). From that fork on it would sign no payloads, votes on payloads or \
+                 ({message}). From that fork on it would sign no payloads, payload attestations or \
                  proposer preferences"
             ))
             .help(

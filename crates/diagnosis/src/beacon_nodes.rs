@@ -81,7 +81,7 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
         let nodes: Vec<PeerIndex> =
             (0..=u8::MAX).take(reports.len()).map(PeerIndex).filter(has_rule).collect();
         lines.push(format!(
-            "The two-client rule keeps {} from voting for any attestation, because the cluster is not known to have two consensus \
+            "The two-client rule keeps {} from agreeing to any attestation, because the cluster is not known to have two consensus \
              clients and two execution clients. Add a beacon node with other clients, or remove --two-client-rule.",
             names(&nodes)
         ));

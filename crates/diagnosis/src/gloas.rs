@@ -26,7 +26,7 @@ pub fn announcement_missed() -> Advice {
 /// The advice for a node that takes builders' blocks and knows no builder to ask.
 pub fn builders_unlisted() -> Advice {
     Advice::new(
-        "builders are switched on, but none is listed, and from Gloas on the beacon node does not ask the relays of MEV-boost",
+        "builders are switched on, but none is listed, and from Gloas on the beacon node does not ask the MEV relays of MEV-boost",
         Step::suggest_builders("list them with `phalanx suggest builders`, or settle on `--none`"),
     )
 }

@@ -161,7 +161,7 @@ impl Readiness {
                 "see the log"
             ),
             Readiness::DoppelgangerCheck => words!(
-                "the keys were split, so the node watches whether another client still votes with them before it signs",
+                "the keys were split, so the node watches whether another client still attests with them before it signs",
                 "see the log"
             ),
             Readiness::SharesPending => words!(

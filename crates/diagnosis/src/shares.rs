@@ -124,8 +124,8 @@ impl SharesFacts {
                     "this node signs no attestation and no block, because it has met other key shares at {names}"
                 ));
             }
-            SharesState::Promised(last) => ("the key ceremony has not made a new lock", last),
-            SharesState::LacksLock(last) => ("this node lacks the new lock of the key ceremony", last),
+            SharesState::Promised(last) => ("the DKG has not made a new lock", last),
+            SharesState::LacksLock(last) => ("this node lacks the new lock of the DKG", last),
             SharesState::PromisedElsewhere(last) | SharesState::HandingOver(last) => {
                 ("the cluster is changed", last)
             }
@@ -147,7 +147,7 @@ impl SharesFacts {
         let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };
         match remedy {
             Remedy::SettleCeremony => format!(
-                "ask every operator of the ceremony to bring its node back. If another operator has the new lock, copy it to \
+                "ask every operator of the DKG to bring its node back. If another operator has the new lock, copy it to \
                  {finished_lock}. If no operator has it, all stop their nodes, run {GIVE_UP}, and start them again when all have"
             ),
             Remedy::CopyLock => format!(

@@ -50,7 +50,7 @@ pub enum Cause {
     )]
     EarlierAttempt(Topic),
     /// The operator's message does not have exactly one entry for each validator.
-    #[error("it sent {0} for other validators than those of this ceremony")]
+    #[error("it sent {0} for other validators than those of this DKG")]
     Validators(&'static str),
     /// A commitment of the wrong length, or with invalid points.
     #[error("its commitment for validator {validator} is refused: {problem}")]
@@ -70,19 +70,19 @@ pub enum Cause {
     #[error("it uses another algorithm than the one that was agreed on")]
     Algorithm,
     /// The operator's ephemeral key for the ceremony is invalid.
-    #[error("its key for the ceremony is refused: {0}")]
+    #[error("its key for the DKG is refused: {0}")]
     CeremonyKey(String),
     /// Two operators announced the same ephemeral key. The ceremony cannot tell which operator copied the key.
-    #[error("operators {} and {} announced the same key for the ceremony: one has copied the other's", .0.0, .1.0)]
+    #[error("operators {} and {} announced the same key for the DKG: one has copied the other's", .0.0, .1.0)]
     SameKey(PeerIndex, PeerIndex),
     /// The operator announced its public key shares, but they differ from those in the running cluster's lock.
     #[error("its key shares are not those of the cluster lock")]
     OldShares,
     /// A message of another ceremony.
-    #[error("its message belongs to another ceremony")]
+    #[error("its message belongs to another DKG")]
     Session,
     /// The message lacks a valid signature from the key that the operator uses in this ceremony.
-    #[error("its message is not signed with its key for the ceremony")]
+    #[error("its message is not signed with its key for the DKG")]
     Unsigned,
     /// The operator sent a forbidden message. Usually the message claims a different sender, or names an operator that does not take part.
     /// The message may also be forbidden for the operator's role, or the operator may have sent too many messages.
@@ -141,7 +141,7 @@ pub enum Cause {
     #[error("it sent a message that cannot be read: {0}")]
     Unreadable(String),
     /// A peer ended the ceremony.
-    #[error("it ended the ceremony: {0}")]
+    #[error("it ended the DKG: {0}")]
     GaveUp(String),
     /// The result is invalid, and no operator is known to be at fault.
     #[error("the result is invalid: {0}")]
@@ -154,7 +154,7 @@ impl fmt::Display for Topic {
             Topic::FrostCommitments => "commitments",
             Topic::FrostKeys => "keys",
             Topic::NodeSignature => "node signature",
-            Topic::PedersenKeys => "key for the ceremony",
+            Topic::PedersenKeys => "key for the DKG",
             Topic::SignedUpTo => "last signed epoch",
         })
     }

@@ -18,37 +18,37 @@ pub const REFUSALS: [(&str, &str); 18] = [
     (
         "beyond_present",
         "The value is for a slot or an epoch that has not come yet by this machine's clock. Such a signature could keep the \
-         validator from ever voting again. Check the clock; if it is right, report this with the log.",
+         validator from ever attesting again. Check the clock; if it is right, report this with the log.",
     ),
     (
         "source_after_target",
-        "The vote's source is later than its target. The beacon node that it came from is wrong: update it.",
+        "The attestation's source is later than its target. The beacon node that it came from is wrong: update it.",
     ),
     (
         "double_vote",
-        "The validator has signed another vote for the same target epoch. After a reorganisation that moved its duty within \
+        "The validator has signed another attestation for the same target epoch. After a reorganisation that moved its duty within \
          the epoch this is as it should be. Otherwise check that nothing else signs with these keys.",
     ),
     (
         "surrounding",
-        "The vote would surround an earlier one: its source is older and its target newer. Check that the beacon nodes are \
+        "The attestation would surround an earlier one: its source is older and its target newer. Check that the beacon nodes are \
          synced and follow the same chain, and that nothing else signs with these keys.",
     ),
     (
         "surrounded",
-        "An earlier vote surrounds this one: its source is older and its target newer. Check that the beacon nodes are \
+        "An earlier attestation surrounds this one: its source is older and its target newer. Check that the beacon nodes are \
          synced and follow the same chain, and that nothing else signs with these keys.",
     ),
     (
         "source_below_watermark",
-        "The vote's source epoch is below the validator's floor, the lowest that may still be signed. Check that the beacon \
+        "The attestation's source epoch is below the validator's floor, the lowest that may still be signed. Check that the beacon \
          nodes are synced. If the floor comes from an imported history or from what peers have seen, wait until the chain \
          has justified that epoch.",
     ),
     (
         "target_below_watermark",
-        "The vote's target epoch is not above the validator's floor: votes up to there may have been signed before. It rises \
-         with an imported history and with what peers have seen. The validator votes again in the first epoch above the floor, \
+        "The attestation's target epoch is not above the validator's floor: attestations up to there may have been signed before. It rises \
+         with an imported history and with what peers have seen. The validator attests again in the first epoch above the floor, \
          which the message names.",
     ),
     (
@@ -72,7 +72,7 @@ pub const REFUSALS: [(&str, &str); 18] = [
     ),
     (
         "signed_elsewhere",
-        "Another client votes for this validator. Stop it for good, or the validator is slashed. This node signs when two \
+        "Another client attests for this validator. Stop it for good, or the validator is slashed. This node signs when two \
          epochs were quiet.",
     ),
     (

@@ -16,7 +16,7 @@ impl UnknownReason {
                 "No beacon node has shown the block's payload. Check the beacon node, and see another operator's report."
             }
             UnknownReason::PayloadNotAdopted => {
-                "The chain has gone on without the payload, and pays the bid only if enough validators have voted for the block in \
+                "The chain has gone on without the payload, and pays the bid only if enough validators have attested to the block in \
                  time. Look for the bid among the fee recipient's withdrawals of the next epochs."
             }
             UnknownReason::NoExecutionNode => {

@@ -164,7 +164,7 @@ impl Fee {
             BidPayload::Dropped if has_promise => {
                 Fee { outcome: FeeOutcome::Missing, promise_paid_gwei: Some(0), ..fee }
             }
-            // Without its payload a bid is paid only if enough validators have voted for the block in time.
+            // Without its payload a bid is paid only if enough validators have attested to the block in time.
             BidPayload::Dropped => fee.unknown(UnknownReason::PayloadNotAdopted),
             _ if !has_promise => {
                 let outcome = fee.outcome_of(bid.value);

@@ -42,7 +42,7 @@ pub struct HostConfig {
     pub listen: Vec<Multiaddr>,
     /// The public addresses of this node, which it announces to peers.
     pub external: Vec<Multiaddr>,
-    /// Relays through which peers meet that cannot connect directly.
+    /// P2P relays through which peers meet that cannot connect directly.
     pub relays: RelayConfig,
     /// Limits; the default suits every cluster.
     pub limits: Limits,

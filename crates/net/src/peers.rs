@@ -156,7 +156,7 @@ pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: b
     for peer in peers.iter().filter(|peer| peer.index != me && peer.addresses.is_empty()) {
         tracing::warn!(
             topic = "p2p", peer = OperatorName::at(peer.index.0).to_string(), index = %peer.index,
-            "this node knows no address of the peer and waits until they meet. Set one with --p2p-peers, or a relay with --p2p-relays"
+            "this node knows no address of the peer and waits until they meet. Set one with --p2p-peers, or a P2P relay with --p2p-relays"
         );
     }
 }

@@ -81,7 +81,7 @@ impl Outage {
 
     fn describe(&self) -> String {
         if self.causes.is_empty() {
-            return "no address is known and the peer has not connected; set its address with --p2p-peers, or a relay \
+            return "no address is known and the peer has not connected; set its address with --p2p-peers, or a P2P relay \
                     with --p2p-relays"
                 .to_owned();
         }

@@ -69,7 +69,7 @@ pub struct Config {
     pub p2p_udp_addresses: Vec<SocketAddr>,
     /// Whether to ask the router to pass the port for peers on to this machine.
     pub p2p_port_mapping: bool,
-    /// Relays through which peers meet that cannot connect directly.
+    /// P2P relays through which peers meet that cannot connect directly.
     pub p2p_relays: Vec<RelaySource>,
     /// Addresses of peers that replace those in the lock.
     pub p2p_peers: Vec<PeerAddress>,

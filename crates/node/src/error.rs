@@ -95,24 +95,24 @@ impl Explain for Error {
             Error::Store(error) => error.explain(),
             Error::Reported(error) => error.explanation.clone(),
             Error::Confinement(why) => {
-                Explanation::new(format!("cannot start the node's confined process: {why}"))
+                Explanation::new(format!("cannot start the node's sandboxed process: {why}"))
                     .help("With --confine=false the node runs in one process")
             }
             Error::MustBeConfined { why, is_required } => Explanation::new(format!(
-                "{}, and cannot be confined now, because {why}",
+                "{}, and cannot use the sandbox now, because {why}",
                 if *is_required {
                     "this node has --require-confinement"
                 } else {
-                    "this node has run confined"
+                    "this node has run in the sandbox"
                 }
             ))
             .help(format!(
                 "Mend that. The network code runs beside the key shares only if you set \
-                 --confine=false{}, or during a ceremony that you have approved",
+                 --confine=false{}, or during a DKG that you have approved",
                 if *is_required { " in its place" } else { "" }
             )),
             Error::ProcessEnded(why) => {
-                Explanation::new(format!("the node's confined process has ended ({why})"))
+                Explanation::new(format!("the node's sandboxed process has ended ({why})"))
                     .help("Restart the node")
             }
         }

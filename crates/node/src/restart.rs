@@ -30,7 +30,7 @@ impl fmt::Display for RestartReason {
             }
             RestartReason::Forks => "the beacon node reports another fork schedule than before",
             RestartReason::NextLock => "the cluster has changed",
-            RestartReason::Confinement => "a ceremony begins, or a ceremony or a restore has ended",
+            RestartReason::Confinement => "a DKG begins, or a DKG or a restore has ended",
         })
     }
 }

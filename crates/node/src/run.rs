@@ -72,12 +72,12 @@ async fn run_node(
     }
     // A directory that cannot take the marker has no ledger either, and the node's own error says more about that.
     if let Err(error) = note_confinement(&config.data) {
-        tracing::debug!(topic = "keeper", %error, "cannot note that the node runs confined");
+        tracing::debug!(topic = "keeper", %error, "cannot note that the node runs in the sandbox");
     }
     if crate::process::is_root() {
         tracing::info!(
             topic = "keeper",
-            "the node runs as root, so its confinement guarantees nothing. Run it as another user"
+            "the node runs as root, so its sandbox guarantees nothing. Run it as another user"
         );
     }
     let how = child::run(&config, program, keeper.link(), &stop).await.map_err(Error::Confinement)?;
@@ -103,7 +103,7 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
         let stop = CancellationToken::new();
         tracing::info!(
             topic = "keeper",
-            "the network code is confined, and has no access to the key shares or the slashing ledger"
+            "the network code is confined in a sandbox, and has no access to the key shares or the slashing ledger"
         );
         telemetry::usage::note_keeper(Duration::ZERO);
         let stop_request = keeper.ask(Request::AwaitStop);

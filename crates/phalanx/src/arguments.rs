@@ -78,7 +78,7 @@ pub(crate) struct Arguments {
     /// A configuration file: TOML, with the names of flags as keys [default: phalanx.toml, if there is one]
     #[arg(long, env = "PHALANX_CONFIG_FILE", value_name = "FILE", global = true)]
     pub(crate) config_file: Option<PathBuf>,
-    /// Reach beacon nodes, execution nodes and relay URLs through the proxy of HTTP_PROXY, HTTPS_PROXY or ALL_PROXY
+    /// Reach beacon nodes, execution nodes and P2P relays through the proxy of HTTP_PROXY, HTTPS_PROXY or ALL_PROXY
     #[arg(long, env = "PHALANX_USE_PROXY", global = true, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) use_proxy: bool,
     #[command(subcommand)]
@@ -144,7 +144,7 @@ pub(crate) enum Command {
     /// Create a cluster, or the identity of a node.
     #[command(subcommand, arg_required_else_help = true)]
     Create(Create),
-    /// Take part in a key ceremony
+    /// Take part in a distributed key generation (DKG)
     ///
     /// The operators make the validators' keys together, and no machine ever holds a whole key.
     /// All operators run this at the same time, with the same definition. A node that is stopped or killed resumes
@@ -156,7 +156,7 @@ pub(crate) enum Command {
     /// All operators that take part run this at the same time, with the same arguments except for their own files.
     #[command(subcommand, arg_required_else_help = true)]
     Edit(Edit),
-    /// Relay between nodes that cannot connect directly
+    /// Run a P2P relay for nodes that cannot connect directly
     Relay(Box<Relay>),
     /// Show the record (ENR) of a node.
     Enr(NodeFiles),
@@ -166,7 +166,7 @@ pub(crate) enum Command {
     /// Show, verify and sign cluster files
     #[command(subcommand, arg_required_else_help = true)]
     Cluster(Cluster),
-    /// Manage the slashing ledger of a node.
+    /// Manage the slashing protection of a node.
     #[command(subcommand, arg_required_else_help = true)]
     Slashing(Slashing),
     /// Show the validators' stages, or prepare a wallet's transaction
@@ -233,10 +233,10 @@ pub(crate) enum Config {
 pub(crate) enum Create {
     /// Create all files of a cluster on this machine: with new keys, or by splitting existing ones.
     ///
-    /// The whole keys exist on this machine meanwhile. If the operators do not trust each other, use a key ceremony
+    /// The whole keys exist on this machine meanwhile. If the operators do not trust each other, use a DKG
     /// instead.
     Cluster(Box<CreateCluster>),
-    /// Create the definition of a key ceremony. All operators take part with the same file
+    /// Create the definition of a DKG. All operators take part with the same file
     Dkg(Box<CreateDkg>),
     /// Create the identity of a node: its private key.
     Enr(Enr),
@@ -313,10 +313,10 @@ pub(crate) struct Run {
     /// Start even if the lock's hashes and signatures do not verify.
     #[arg(long, env = "PHALANX_NO_VERIFY", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) no_verify: bool,
-    /// Run the network code in a confined process that cannot read the key shares, where the system allows that.
+    /// Run the network code in a sandbox that cannot read the key shares, where the system allows that.
     #[arg(long, env = "PHALANX_CONFINE", num_args = 0..=1, default_value = "true", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) confine: bool,
-    /// Refuse to start where the network code cannot be confined. A node that has run confined always refuses that.
+    /// Refuse to start where the network code cannot run in a sandbox. A node that has run in one always refuses that.
     #[arg(long, env = "PHALANX_REQUIRE_CONFINEMENT", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) require_confinement: bool,
     /// How many minutes to record for `phalanx replay`, next to the slashing ledger; 0 disables the recording
@@ -350,7 +350,7 @@ pub(crate) struct Run {
     #[arg(long, env = "PHALANX_BUILDER_BOOST_FACTOR", value_name = "PERCENT")]
     pub(crate) builder_boost_factor: Option<u64>,
     /// Builders to ask from Gloas on, beside those of `phalanx suggest builders`. A threshold of the operators have to name the same.
-    /// `http://127.0.0.1:18550#HOST` reaches the relay HOST through MEV-Boost or Commit-Boost.
+    /// `http://127.0.0.1:18550#HOST` reaches the MEV relay HOST through MEV-Boost or Commit-Boost.
     #[arg(long, env = "PHALANX_BUILDER_URLS", value_name = "URL", value_delimiter = ',')]
     pub(crate) builder_urls: Vec<Secret<Url>>,
     /// The least that a builder has to bid from Gloas on, in Gwei, also in the blocks of other leaders.
@@ -397,7 +397,7 @@ pub(crate) struct Run {
     /// Ask the router to open the port for peers, by UPnP, NAT-PMP or PCP.
     #[arg(long, env = "PHALANX_P2P_PORT_MAPPING", num_args = 0..=1, default_value = "true", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Peers")]
     pub(crate) p2p_port_mapping: bool,
-    /// Relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity.
+    /// P2P relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity.
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
     /// This node's IP address for peers; with the port of the first --p2p-tcp-address.
@@ -509,7 +509,7 @@ pub(crate) struct Testnet {
 
 impl Testnet {
     /// Refuses a custom network without a genesis time. New validators get builder registrations with a timestamp,
-    /// and relays refuse one from before genesis.
+    /// and MEV relays refuse one from before genesis.
     pub(crate) fn require_genesis(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.testnet_fork_version.is_none() || self.testnet_genesis_timestamp.is_some(),

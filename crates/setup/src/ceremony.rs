@@ -79,7 +79,7 @@ pub struct Options {
     pub p2p_tcp_addresses: Vec<SocketAddr>,
     /// The addresses under which peers reach this node, where they differ.
     pub p2p_external: Vec<String>,
-    /// Relays through which peers meet that cannot connect directly.
+    /// P2P relays through which peers meet that cannot connect directly.
     pub p2p_relays: Vec<RelaySource>,
     /// Addresses of peers that replace those in their records.
     pub p2p_peers: Vec<PeerAddress>,
@@ -290,7 +290,7 @@ fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
     let why =
         Explanation::new("this node has no address to listen on and knows no address of another operator")
             .help(
-                "Set this flag, and name the other operators' addresses with --p2p-peers or a relay with \
+                "Set this flag, and name the other operators' addresses with --p2p-peers or a P2P relay with \
                  --p2p-relays",
             );
     Err(Error::Setting { flag: "--p2p-tcp-address", why })

@@ -76,13 +76,13 @@ impl Explain for Error {
             Error::KeyManager { address, why } => {
                 Explanation::new(format!("the keymanager at {address} cannot be used: {why}"))
             }
-            Error::Ceremony { why } => why.within("this node cannot take part in the ceremony"),
+            Error::Ceremony { why } => why.within("this node cannot take part in the DKG"),
             Error::CeremonyFailed { why } => {
-                Explanation::new(format!("the ceremony failed, and no operator got keys. {why}"))
+                Explanation::new(format!("the DKG failed, and no operator got keys. {why}"))
                     .help("Solve that, then all operators run the same command again")
             }
             Error::CeremonyUnsettled { why, journal } => Explanation::new(format!(
-                "the ceremony failed after the keys were made, so other operators may have a \
+                "the DKG failed after the keys were made, so other operators may have a \
                  cluster lock. {why}"
             ))
             .help(
@@ -97,10 +97,10 @@ impl Explain for Error {
                 journal.display()
             )),
             Error::Joining { why } => why.clone(),
-            Error::CeremonyStopped => Explanation::new("stopped. The ceremony is not over")
+            Error::CeremonyStopped => Explanation::new("stopped. The DKG is not over")
                 .help("run the same command again to resume it"),
             Error::CeremonyOverdue { missing, waited } => Explanation::new(format!(
-                "waited {} in vain for {missing}. The ceremony is not over",
+                "waited {} in vain for {missing}. The DKG is not over",
                 cluster::words::duration(waited.as_secs())
             ))
             .help("agree on a time with them, and run the same command again"),

@@ -136,7 +136,7 @@ impl History {
             self.votes.len() <= RETAINED_VOTES && self.blocks.len() <= RETAINED_BLOCKS,
             "records were not pruned"
         );
-        assert!(self.votes.is_empty() || self.floor.vote.is_some(), "votes have no floor");
+        assert!(self.votes.is_empty() || self.floor.vote.is_some(), "attestations have no floor");
         assert!(self.blocks.is_empty() || self.floor.block.is_some(), "blocks have no floor");
     }
 

@@ -40,13 +40,13 @@ pub enum Refusal {
         target_epoch: Epoch,
     },
     /// A different attestation with the same target is recorded (slashable: double vote).
-    #[error("a different vote for target epoch {target_epoch} is already recorded (double vote)")]
+    #[error("a different attestation for target epoch {target_epoch} is already recorded (double vote)")]
     DoubleVote {
         /// The target of both the requested and the recorded attestation.
         target_epoch: Epoch,
     },
     /// The attestation would surround a recorded attestation (slashable).
-    #[error("the vote would surround the recorded vote {earlier_source}→{earlier_target}")]
+    #[error("the attestation would surround the recorded attestation {earlier_source}→{earlier_target}")]
     Surrounding {
         /// The source of the recorded attestation.
         earlier_source: Epoch,
@@ -54,7 +54,9 @@ pub enum Refusal {
         earlier_target: Epoch,
     },
     /// The attestation would be surrounded by a recorded attestation (slashable).
-    #[error("the vote would be surrounded by the recorded vote {earlier_source}→{earlier_target}")]
+    #[error(
+        "the attestation would be surrounded by the recorded attestation {earlier_source}→{earlier_target}"
+    )]
     Surrounded {
         /// The source of the recorded attestation.
         earlier_source: Epoch,
@@ -108,7 +110,7 @@ pub enum Refusal {
     DoppelgangerCheck,
     /// Another client signs for the validator.
     #[error(
-        "another client votes for this validator: stop it for good, or the validator is slashed. This node signs when \
+        "another client attests for this validator: stop it for good, or the validator is slashed. This node signs when \
          two epochs were quiet"
     )]
     SignedElsewhere,

@@ -19,7 +19,7 @@ use publish::{Leftover, draft_name, publish, split};
 pub use publish::{require_free, require_free_for_node};
 
 /// The content of [`names::KEYS_SPLIT`], for an operator who opens it.
-const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still votes with them.\n";
+const KEYS_SPLIT_TEXT: &str = "These keys were split. At its first start the node watches whether another client still attests with them.\n";
 
 /// Options for writing a new cluster.
 pub struct WriteOptions<'a> {

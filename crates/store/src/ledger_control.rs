@@ -157,7 +157,7 @@ impl LedgerControl {
         if is_unsafe_on_copy && !self.is_node_stopped {
             return Err(self.error(
                 Explanation::new(
-                    "no node answers here, and the file could be a copy, whose promise would not \
+                    "no node answers here, and the file could be a copy, whose record would not \
                      bind the node",
                 )
                 .help(

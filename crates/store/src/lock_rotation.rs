@@ -118,7 +118,7 @@ impl NodePaths {
                 self.keystores.display()
             ))
             .help(
-                "Name the directory with the keystore-N.json files of the ceremony, or change \
+                "Name the directory with the keystore-N.json files of the DKG, or change \
                  the cluster with `phalanx edit`",
             );
             return Err(Error::Setting { flag: "--validator-keys-dir", why });

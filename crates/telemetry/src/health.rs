@@ -41,7 +41,7 @@ const CHECKS: [Check; 14] = [
     (
         "critical",
         "insufficient_connected_peers",
-        "Too few peers are connected for a quorum. Check their addresses and the relays.",
+        "Too few peers are connected for a quorum. Check their addresses and the P2P relays.",
         |Window { now, .. }| now.peers.iter().filter(|peer| peer.answers_pings).count() + 1 < now.quorum,
     ),
     (
@@ -65,7 +65,7 @@ const CHECKS: [Check; 14] = [
     (
         "warning",
         "high_beacon_node_proposal_latency",
-        "The beacon node takes more than two seconds for a block: a builder's relay may be slow.",
+        "The beacon node takes more than two seconds for a block: a builder's MEV relay may be slow.",
         |window| window.slowest_request(|kind| BLOCK_REQUESTS.contains(kind)) > 2.0,
     ),
     (
@@ -77,7 +77,7 @@ const CHECKS: [Check; 14] = [
     (
         "warning",
         "high_peer_ping_latency",
-        "A message to a peer and back takes more than 150 ms. A direct connection is faster than one through a relay.",
+        "A message to a peer and back takes more than 150 ms. A direct connection is faster than one through a P2P relay.",
         |window| window.slowest_ping() > 0.15,
     ),
     (
@@ -109,7 +109,7 @@ const CHECKS: [Check; 14] = [
     (
         "warning",
         "high_beacon_node_sse_head_delay",
-        "In the last hour more than 4 % of the heads came later than four seconds into their slots, so votes were for \
+        "In the last hour more than 4 % of the heads came later than four seconds into their slots, so attestations were for \
          older blocks.",
         |window| window.share_of_hour(|at| (at.late_heads as f64, at.heads)) > 0.04,
     ),

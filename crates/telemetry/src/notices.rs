@@ -149,15 +149,15 @@ pub fn log(
             let validator = validators.first().map(ToString::to_string);
             tracing::error!(
                 topic = "ledger", %epoch, validators = validators.len(), validator,
-                "another client votes with the whole keys of these validators: stop it for good. This node signs nothing for the \
-                 cluster until {} in a row had no such vote, or the validators would be slashed",
+                "another client attests with the whole keys of these validators: stop it for good. This node signs nothing for the \
+                 cluster until {} in a row had no such attestation, or the validators would be slashed",
                 count(*epochs, "epoch")
             );
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
                 topic = "ledger",
-                "no other client votes with these keys: the node signs from now on"
+                "no other client attests with these keys: the node signs from now on"
             );
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {

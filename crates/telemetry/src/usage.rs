@@ -29,7 +29,7 @@ impl Collector for ProcessMetrics {
             metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
         };
         let keeper = KEEPER.get().map(|time| Duration::from_millis(time.load(Ordering::Relaxed)));
-        let confined = "1 if the network code is confined, and a keeper has the key shares.";
+        let confined = "1 if the network code is in a sandbox, and a keeper has the key shares.";
         encode("phalanx_confined", confined, &ConstGauge::new(i64::from(keeper.is_some())))?;
         if let Some(usage) = Usage::alone(std::process::id()) {
             encode(

@@ -189,7 +189,7 @@ async fn aggregate_committee<N: Node>(
 ) -> Result<(), Failure> {
     let aggregate = client.parts.node.aggregate(data.slot, data.root(), committee).await?;
     if *aggregate.data() != data || aggregate.committees() != [committee] {
-        return Err(Failure::OtherDuty("an aggregate of another vote or committee".to_owned()));
+        return Err(Failure::OtherDuty("an aggregate of another attestation or committee".to_owned()));
     }
     let message = |(duty, proof): &Aggregator| {
         Arc::new(AggregateAndProof::new(duty.validator_index, aggregate.clone(), *proof))

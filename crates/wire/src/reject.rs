@@ -101,7 +101,7 @@ pub enum Reject {
     #[error("unknown announcement {0:?}")]
     Announcement(String),
     /// The message belongs to another ceremony.
-    #[error("it belongs to the key ceremony of another cluster definition")]
+    #[error("it belongs to the DKG of another cluster definition")]
     OtherCeremony,
     /// A message of a key ceremony that is for another share, or claims another sender.
     #[error("it is for share or peer {found}, not {expected}")]
@@ -112,7 +112,7 @@ pub enum Reject {
         expected: u32,
     },
     /// Signatures of a key ceremony with an unknown slot. The slot says what was signed.
-    #[error("slot {0} has no meaning in a key ceremony")]
+    #[error("slot {0} has no meaning in a DKG")]
     SignedSlot(u64),
     /// The share index is not the sender's.
     #[error("{0}")]

@@ -94,7 +94,7 @@ impl Client {
             let data = aggregate.data();
             if data.slot != slot || data.root() != data_root {
                 let found = format!(
-                    "asked for an aggregate of slot {slot}, answered another vote, of slot {}",
+                    "asked for an aggregate of slot {slot}, answered another attestation, of slot {}",
                     data.slot
                 );
                 return Err(Problem::Malformed(found));
@@ -136,7 +136,7 @@ fn read_aggregate(preset: Preset, answer: &Answer) -> Result<Attestation, Proble
     read::fork(&version)?.with_aggregates().map_err(read::unsupported)?;
     let aggregate = Attestation::from_json(preset, data.get().as_bytes()).map_err(read::malformed)?;
     if !aggregate.aggregation_bits().contains(&true) {
-        return Err(Problem::Malformed("an aggregate without votes".to_owned()));
+        return Err(Problem::Malformed("an aggregate without attestations".to_owned()));
     }
     Ok(aggregate)
 }

@@ -75,7 +75,7 @@ fn read_contribution(preset: Preset, answer: &Answer) -> Result<SyncCommitteeCon
     let contribution = SyncCommitteeContribution::from_json(preset, data.get().as_bytes());
     let contribution = contribution.map_err(read::malformed)?;
     if contribution.participants().is_empty() {
-        return Err(Problem::Malformed("a contribution without votes".to_owned()));
+        return Err(Problem::Malformed("a contribution without messages".to_owned()));
     }
     Ok(contribution)
 }

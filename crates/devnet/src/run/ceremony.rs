@@ -81,5 +81,5 @@ pub(super) async fn finish(node: usize, program: &Path, mut command: Command) ->
     }
     let said = String::from_utf8_lossy(&ended.stderr);
     let last = said.lines().last().unwrap_or_default();
-    Err(Error::NotReady(format!("node {node} took no part in the ceremony ({}): {last}", ended.status)))
+    Err(Error::NotReady(format!("node {node} took no part in the DKG ({}): {last}", ended.status)))
 }

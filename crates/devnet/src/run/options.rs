@@ -166,9 +166,7 @@ impl Options {
             return refuse("no slots to run".to_owned());
         }
         if self.ceremony && self.beacon_node.is_some() {
-            return refuse(
-                "a real chain does not know validators that are made in a ceremony now".to_owned(),
-            );
+            return refuse("a real chain does not know validators that are made in a DKG now".to_owned());
         }
         self.check_foreign()?;
         self.check_kills()?;

@@ -134,7 +134,7 @@ impl fmt::Display for Progress {
             Progress::Slot(line) => line.fmt(f),
             Progress::Killed { node } => write!(f, "killed node {node}"),
             Progress::Replacing => {
-                write!(f, "replacing the last operator: the nodes run the ceremony for new key shares")
+                write!(f, "replacing the last operator: the nodes run the DKG for new key shares")
             }
             Progress::Waiting { first } => write!(f, "the new shares are there and begin with epoch {first}"),
             Progress::TakenOver => write!(f, "the new shares sign from now on; the old nodes are stopped"),

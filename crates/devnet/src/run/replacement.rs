@@ -66,7 +66,7 @@ impl Replacement {
         if !task.is_finished() {
             return Ok(Replacement::Ceremony(task));
         }
-        let (place, lock) = task.await.expect("a ceremony does not panic")?;
+        let (place, lock) = task.await.expect("a DKG does not panic")?;
         let first = first_epoch(&place.join("node0"))?;
         let files = tokio::task::spawn_blocking(move || files::gather(place, None, &lock));
         let files = files.await.expect("reading files does not panic")?;

@@ -36,7 +36,7 @@ impl Move {
         let Move { from, to } = self;
         format!(
             "The peers last saw this node at {from}, but its public address seems to be {} now. If so, ask the other operators to \
-             add {me}={to} to their --p2p-peers and to restart. A host name in --p2p-external-hostname, or a relay, spares you that.",
+             add {me}={to} to their --p2p-peers and to restart. A host name in --p2p-external-hostname, or a P2P relay, spares you that.",
             to.ip()
         )
     }

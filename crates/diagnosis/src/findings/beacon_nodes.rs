@@ -74,7 +74,7 @@ pub(super) fn late_heads(facts: &Facts) -> Option<Finding> {
 pub(super) fn two_client_rule(facts: &Facts) -> Option<Finding> {
     let operators = facts.operators(|node| node.lacks_second_client)?;
     let title = format!("The two-client rule of {operators} finds no second client");
-    let consequence = "A node with that rule votes for no attestation.";
+    let consequence = "A node with that rule agrees to no attestation.";
     let step = Step::SettleTwoClientRule;
     Some(Finding::new(Subject::TwoClientRule, Level::Poor, &title, consequence, step))
 }
@@ -136,7 +136,7 @@ pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
                 (
                     "No beacon node takes the builder registrations".to_owned(),
                     "Builders may make no blocks for these validators.",
-                    format!("Check the beacon node's connection to its builder or MEV-boost, and the relays ({answer:.ANSWER_CHARS$})."),
+                    format!("Check the beacon node's connection to its builder or MEV-boost, and the MEV relays ({answer:.ANSWER_CHARS$})."),
                 )
             }
         };

@@ -21,7 +21,7 @@ pub(crate) fn finding(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
         (Subject::Relayed, format!("This node reaches a quorum only through {name}"), "For a second way,")
     };
     let step = format!(
-        "{who} forward the port for peers in the router. One more relay in everybody's --p2p-relays helps too."
+        "{who} forward the port for peers in the router. One more P2P relay in everybody's --p2p-relays helps too."
     );
     Some(Finding::new(key, Level::Poor, &title, "One failure can stop the cluster.", step))
 }

@@ -92,7 +92,7 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String)
     let time_ms = demands.time.as_millis() as u64;
     let Some(upload_ms @ 1..) = time_ms.checked_sub(2 * trip_ms) else {
         let text = format!(
-            "late: two round trips of {trip_ms} ms take all of the {time_ms} ms that a block has. Look for a full uplink or a distant relay"
+            "late: two round trips of {trip_ms} ms take all of the {time_ms} ms that a block has. Look for a full uplink or a distant P2P relay"
         );
         return (Level::Poor, text);
     };

@@ -122,7 +122,7 @@ impl Member {
         let (level, text) = match (is_confined, &self.confinement) {
             (Some(true) | None, Confinement::Confined { is_as_root: true }) => (
                 Level::Poor,
-                "the network code is confined, but as root that guarantees nothing. Run the node as another user",
+                "the network code is in a sandbox, but as root that guarantees nothing. Run the node as another user",
             ),
             (Some(true), _) => (Level::Good, "the network code cannot read the key shares"),
             (_, Confinement::Open { why, is_meant: true }) => (Level::Good, why.as_str()),

@@ -9,7 +9,7 @@ use crate::status::{Finding, Level};
 /// The round trip from which on the first round of a consensus may time out.
 const SLOW: Duration = Duration::from_millis(400);
 
-const OPEN_PORT: &str = "open the port in firewall and router, or name a relay with --p2p-relays";
+const OPEN_PORT: &str = "open the port in firewall and router, or name a P2P relay with --p2p-relays";
 
 /// The node's port for peers.
 pub struct Port {
@@ -143,7 +143,7 @@ impl Peer {
         let seen = format!("{how}, round trip {} ms", round_trip.as_millis());
         if round_trip > SLOW {
             return Finding::probed(&self.operator, Level::Poor, seen)
-                .with_step("look for a full uplink at either end, or a distant relay");
+                .with_step("look for a full uplink at either end, or a distant P2P relay");
         }
         Finding::probed(&self.operator, Level::Good, seen)
     }

@@ -359,10 +359,7 @@ fn a_stop_that_lies_ahead_is_a_trouble_with_its_deadline_until_it_has_come() {
             .starts_with("Poor, working: The cluster is changed")
     );
     let alarm = with(SharesState::Promised, Readiness::Ready);
-    assert!(
-        alarm.starts_with("Wrong, working: The key ceremony") && alarm.contains("after epoch 9"),
-        "{alarm}"
-    );
+    assert!(alarm.starts_with("Wrong, working: The DKG") && alarm.contains("after epoch 9"), "{alarm}");
     assert_eq!(with(SharesState::Promised, Readiness::SharesExpired), "Wrong, stopped: Not ready");
 }
 

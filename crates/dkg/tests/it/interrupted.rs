@@ -14,7 +14,7 @@ fn kill_at_moments(begin: impl Fn() -> Simulation, victim: PeerIndex, first: usi
     let mut whole = begin();
     whole.run();
     let moments = whole.node(victim).journal.len();
-    assert!(moments > 40, "a ceremony has that many moments, not {moments}");
+    assert!(moments > 40, "a DKG has that many moments, not {moments}");
     for moment in (first..moments).step_by(STEP) {
         let mut simulation = begin();
         while simulation.node(victim).journal.len() < moment {

@@ -134,7 +134,7 @@ impl Reason {
             }
             Reason::CheckpointsUnconfirmed => entry!(
                 "checkpoints_unconfirmed",
-                "This node's beacon nodes have not confirmed a source and target: one that has a vote is slow, too few agree for \
+                "This node's beacon nodes have not confirmed a source and target: one that counts is slow, too few agree for \
                  --beacon-node-quorum, or no second client agrees for --two-client-rule",
                 "`phalanx status` shows each beacon node."
             ),
@@ -222,11 +222,11 @@ impl Reason {
             ),
             Reason::AggregatesDiffer => entry!(
                 "aggregates_differ",
-                "The leader's value gives validators of one committee different aggregates, or none with a vote."
+                "The leader's value gives validators of one committee different aggregates, or none with an attestation."
             ),
             Reason::ThinAggregate => entry!(
                 "thin_aggregate",
-                "The leader's aggregate has less than half of the votes that this node's beacon node knows."
+                "The leader's aggregate has less than half of the attestations that this node's beacon node knows."
             ),
             Reason::SignedOtherwise => entry!(
                 "signed_otherwise",
@@ -266,7 +266,7 @@ impl Reason {
             ),
             Reason::HeadUnknown => entry!(
                 "head_unknown",
-                "The head block that the leader's value votes for is unknown to this node's beacon node, or too old",
+                "The head block that the leader's value attests to is unknown to this node's beacon node, or too old",
                 "If it happens often, the beacon node gets blocks late; if only with one leader, talk to its operator."
             ),
             Reason::SelectionIncomplete => entry!(
@@ -277,18 +277,18 @@ impl Reason {
             ),
             Reason::BlockOptimistic => entry!(
                 "block_optimistic",
-                "This node's execution client has not verified the block that is voted for or built on, so the node waits and asks \
+                "This node's execution client has not verified the block that is attested to or built on, so the node waits and asks \
                  again",
                 "If it lasts, check that the execution client runs and is synced."
             ),
             Reason::PayloadDiffers => entry!(
                 "payload_differs",
-                "The leader's beacon node and this node's disagree on whether the payload of the block that is voted for was there",
+                "The leader's beacon node and this node's disagree on whether the payload of the block that is attested to was there",
                 "Nodes see payloads at different moments; if it happens often, one of the beacon nodes gets them late."
             ),
             Reason::PayloadTooEarly => entry!(
                 "payload_too_early",
-                "The vote says that the payload of a block of its own slot was there, which the network rejects",
+                "The attestation says that the payload of a block of its own slot was there, which the network rejects",
                 "The leader's beacon node is wrong: tell its operator to update it."
             ),
             Reason::WrongPriorities => entry!(
@@ -322,17 +322,17 @@ impl Reason {
             ),
             Reason::HeadOffTarget => entry!(
                 "head_off_target",
-                "The head of the leader's vote does not descend from its target, so the network would reject the vote",
+                "The head of the leader's attestation does not descend from its target, so the network would reject it",
                 "If this happens again with the same leader, tell its operator."
             ),
             Reason::PayloadMissing => entry!(
                 "payload_missing",
-                "The leader's block promises a payload that does not come with it and that no builder has, so nobody could publish it",
+                "The leader's block announces a payload that does not come with it and that no builder has, so nobody could publish it",
                 "The leader's beacon node is wrong: tell its operator."
             ),
             Reason::NoBlock => entry!(
                 "no_block",
-                "This node's beacon node has seen no block of the slot, so its validators do not vote on a payload",
+                "This node's beacon node has seen no block of the slot, so its validators do not attest to a payload",
                 "Nothing is wrong, unless it happens in slots that have a block."
             ),
             Reason::BlockLate => entry!(

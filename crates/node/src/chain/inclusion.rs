@@ -89,7 +89,7 @@ impl ChainClient {
             let next = self.awaited().values().map(|awaited| awaited.next).min();
             let Some(slot) = next.filter(|slot| *slot < head) else { break };
             if let Err(error) = self.search(slot, pace).await? {
-                tracing::debug!(topic = "tracker", %slot, %error, "cannot tell which votes the block includes");
+                tracing::debug!(topic = "tracker", %slot, %error, "cannot tell which attestations the block includes");
                 self.awaited().retain(|_, awaited| awaited.next != slot);
             }
         }
@@ -201,7 +201,7 @@ impl ChainClient {
                     self.config.metrics.upstream.block_missing();
                     tracing::warn!(
                         topic = "tracker", %slot, %block,
-                        "the published block is not part of the chain: it came too late, or too few voted for it"
+                        "the published block is not part of the chain: it came too late, or too few attested to it"
                     );
                     Inclusion { left_out: 1, ..Inclusion::default() }
                 }

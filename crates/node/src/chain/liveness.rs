@@ -61,7 +61,7 @@ impl ChainClient {
         };
         tracing::error!(
             topic = "ledger", %error, %epoch,
-            "the beacon node does not tell whether another client votes with these keys, so this node does not sign. \
+            "the beacon node does not tell whether another client attests with these keys, so this node does not sign. \
              Some beacon nodes have to be started with a flag for it. {condition}, start with --doppelganger-epochs 0"
         );
         None

@@ -258,7 +258,7 @@ impl ChainClient {
                 {
                     tracing::warn!(
                         topic = "sched", endpoint, %problem,
-                        "this beacon node has not accepted subscriptions to subnets, so it may lack votes to aggregate; \
+                        "this beacon node has not accepted subscriptions to subnets, so it may lack attestations to aggregate; \
                          they are sent again in each slot"
                     );
                 }

@@ -224,14 +224,14 @@ impl Ceremony {
             tracing::warn!(
                 topic = "change",
                 why,
-                "the ceremony has ended, and nothing has changed. The node goes on as before"
+                "the DKG has ended, and nothing has changed. The node goes on as before"
             );
             return Outcome::NoLock(Ended::Failed);
         }
         self.resume_at = Instant::now() + RETRY;
         let previous_text = self.text.lock().replace(why.clone());
         if previous_text.as_ref() != Some(&why) {
-            tracing::error!(topic = "change", why, "the ceremony stands still, and the node keeps trying");
+            tracing::error!(topic = "change", why, "the DKG stands still, and the node keeps trying");
         }
         Outcome::Retry
     }
@@ -309,7 +309,7 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
                 topic = "change",
                 last_epoch_of_the_old_shares,
                 remedy,
-                "the ceremony has not ended, and this node cannot call it off"
+                "the DKG has not ended, and this node cannot call it off"
             );
         }
         tokio::time::sleep(slot).await;
@@ -323,9 +323,9 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
             let waits = if missing.is_empty() {
                 format!("the ceremony is at this step: {stage}")
             } else if matches!(stage, Stage::Gathering) {
-                format!("the ceremony waits for {}", setup::joining::listed(missing))
+                format!("the DKG waits for {}", setup::joining::listed(missing))
             } else {
-                format!("the ceremony waits for {} at this step: {stage}", setup::joining::listed(missing))
+                format!("the DKG waits for {} at this step: {stage}", setup::joining::listed(missing))
             };
             tracing::info!(topic = "change", %id, "{waits}");
             *text.lock() = Some(waits);

@@ -13,7 +13,7 @@ use store::ledger_setup;
 use crate::{Config, Error};
 
 const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "these keys were split: the node performs no duty until no other client has \
-     voted with them for some epochs (--doppelganger-epochs)";
+     attested with them for some epochs (--doppelganger-epochs)";
 
 /// The startup checks that the engine must complete before it signs.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]

@@ -91,7 +91,7 @@ const NOT_COVERED: &[(&str, &str)] = &[
     (names::AFTER_CHARON, MARKER),
     (names::KEYS_WATCHED, MARKER),
     ("restored", MARKER),
-    (names::NEXT, "a ceremony writes it, and the program's tests kill nodes in ceremonies"),
+    (names::NEXT, "a DKG writes it, and the program's tests kill nodes in DKGs"),
     (names::LEFT, "it is written once, when the node stops for good"),
     (names::RECOVERY, "a restore makes it, and a running node only deletes it"),
     (names::RAN_CONFINED, "the keeper writes it before each confined start, and only its presence protects"),

@@ -67,7 +67,7 @@ pub(crate) enum Suggest {
         #[command(flatten)]
         common: SuggestFlags,
     },
-    /// New key shares for the same operators, as after a leak
+    /// Resharing: new key shares for the same operators, as after a leak
     NewShares(SuggestFlags),
     /// A newcomer in the place of an operator
     ///
@@ -101,7 +101,7 @@ pub(crate) enum Suggest {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct BuilderFlags {
-    /// A builder as `URL[,key=KEY][,trust=ETH]`. The URL `http://127.0.0.1:18550#HOST` reaches the relay HOST through each operator's
+    /// A builder as `URL[,key=KEY][,trust=ETH]`. The URL `http://127.0.0.1:18550#HOST` reaches the MEV relay HOST through each operator's
     /// MEV-Boost or Commit-Boost
     #[arg(value_name = "BUILDER")]
     pub(crate) builders: Vec<Secret<NamedBuilders>>,

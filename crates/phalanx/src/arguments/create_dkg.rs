@@ -63,7 +63,7 @@ pub(crate) struct CreateDkg {
     pub(crate) testnet: Testnet,
 }
 
-/// The algorithms of a key ceremony.
+/// The algorithms of a DKG.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum DkgAlgorithm {
     Default,

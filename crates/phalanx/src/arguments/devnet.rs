@@ -20,7 +20,7 @@ pub(crate) struct Devnet {
     /// The number of validators [default: 32].
     #[arg(long, help_heading = "Cluster")]
     pub(crate) validators: Option<u64>,
-    /// Create the validators' keys in a key ceremony, as operators do, instead of splitting known ones
+    /// Create the validators' keys in a DKG, as operators do, instead of splitting known ones
     #[arg(long, conflicts_with = "beacon_node", help_heading = "Cluster")]
     pub(crate) ceremony: bool,
     /// What signs with the nodes' key shares: validator clients, the nodes themselves, remote signers, or each for a part of the
@@ -79,7 +79,7 @@ pub(crate) struct Devnet {
     /// next epoch.
     #[arg(long, value_name = "SLOT", conflicts_with = "beacon_node", help_heading = "Course")]
     pub(crate) reorg: Option<u64>,
-    /// Justify no epoch after this one, as a chain on which too few validators vote.
+    /// Justify no epoch after this one, as a chain on which too few validators attest.
     #[arg(long, value_name = "EPOCH", conflicts_with = "beacon_node", help_heading = "Course")]
     pub(crate) last_justified: Option<u64>,
     /// Put each validator from this one on into a single sync subcommittee, as on a large network [default: all may sit in

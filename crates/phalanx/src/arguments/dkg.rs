@@ -12,7 +12,7 @@ use super::{Log, NewKeystores, Secret, Wallets};
 
 #[derive(Debug, Args)]
 pub(crate) struct Dkg {
-    /// The node's directory, with its private key from `phalanx create enr`. The ceremony writes its journal there,
+    /// The node's directory, with its private key from `phalanx create enr`. The DKG writes its journal there,
     /// unless --journal-file is given
     #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,
@@ -36,7 +36,7 @@ pub(crate) struct Dkg {
     pub(crate) keystores: NewKeystores,
 }
 
-/// Flags that all ceremonies share.
+/// Flags that all DKGs share.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CeremonyFlags {
     /// This node's name among its peers, 32 characters at most
@@ -48,11 +48,11 @@ pub(crate) struct CeremonyFlags {
     /// Encrypt the keystores weakly. For tests; refused on mainnet
     #[arg(long, env = "PHALANX_INSECURE_KEYS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) insecure_keys: bool,
-    /// The journal of the ceremony. After a restart the node must find it at the same path [default: next to the
+    /// The journal of the DKG. After a restart the node must find it at the same path [default: next to the
     /// node's private key]
     #[arg(long, env = "PHALANX_JOURNAL_FILE")]
     pub(crate) journal_file: Option<PathToWrite>,
-    /// The cluster lock of another operator, for a node that missed the end of the ceremony when the others are gone
+    /// The cluster lock of another operator, for a node that missed the end of the DKG when the others are gone
     #[arg(long, env = "PHALANX_FINISHED_LOCK_FILE")]
     pub(crate) finished_lock_file: Option<PathBuf>,
 
@@ -62,7 +62,7 @@ pub(crate) struct CeremonyFlags {
     pub(crate) keymanager: KeymanagerFlags,
 }
 
-/// How this node and its peers find each other in a ceremony.
+/// How this node and its peers find each other in a DKG.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PeerFlags {
     /// The addresses to listen on for peers, over TCP and QUIC; without it the node only makes outgoing connections
@@ -74,7 +74,7 @@ pub(crate) struct PeerFlags {
     /// This node's host name for peers, with the port if it differs: HOST or HOST:PORT
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_HOSTNAME", help_heading = "Peers")]
     pub(crate) p2p_external_hostname: Option<String>,
-    /// Relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity
+    /// P2P relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
     /// Addresses of peers that replace those in their records: INDEX=HOST:PORT, the index as in the definition, from

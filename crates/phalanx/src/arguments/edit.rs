@@ -11,7 +11,7 @@ use super::{CeremonyFlags, Log, NodeFiles, Signing, Testnet};
 pub(crate) enum Edit {
     /// Add validators with the same operators
     AddValidators(Box<AddValidators>),
-    /// Give the same operators new key shares, for instance after old ones leaked
+    /// Reshare: give the same operators new key shares, for instance after old ones leaked
     Reshare(Box<Reshare>),
     /// Replace one operator by another. The old one need not take part
     ReplaceOperator(Box<ReplaceOperator>),
@@ -82,7 +82,7 @@ pub(crate) struct RemoveOperators {
 #[derive(Debug, Args)]
 pub(crate) struct EditFlags {
     /// Confirm that this operator's node runs nowhere. Without this flag, run the command on the machine of the
-    /// running node: its ledger has to promise when the old key shares expire
+    /// running node: its ledger has to record when the old key shares expire
     #[arg(long, env = "PHALANX_NODE_IS_STOPPED", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) node_is_stopped: bool,
     /// The directory for the result. It must not exist, or be empty

@@ -154,7 +154,7 @@ pub(crate) enum FleetSuggest {
         #[command(flatten)]
         answer: FleetAnswer,
     },
-    /// New key shares for the same operators
+    /// Resharing: new key shares for the same operators
     NewShares(FleetAnswer),
     /// One newcomer in the place of an operator
     ///

@@ -64,7 +64,7 @@ const SHARED: &[(&str, &str, Adds)] = &[
     ("Signing", "Signing", Signing::augment_args),
     ("ValidatorApi", "Validator API", ValidatorApi::augment_args),
     ("NewKeystores", "New keystores", NewKeystores::augment_args),
-    ("PeerFlags", "Peers in a ceremony", PeerFlags::augment_args),
+    ("PeerFlags", "Peers in a DKG", PeerFlags::augment_args),
     ("KeymanagerFlags", "Importing keystores", KeymanagerFlags::augment_args),
     ("CeremonyFlags", "Ceremonies", CeremonyFlags::augment_args),
     ("EditFlags", "Changes of a cluster", EditFlags::augment_args),

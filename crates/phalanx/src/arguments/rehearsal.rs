@@ -16,7 +16,7 @@ pub(crate) enum Rehearsal {
     ///
     /// It starts a chain and four nodes in a temporary directory, and plays the other operators. At its prompt you type the commands
     /// of a real cluster. When you leave, it stops the nodes and deletes their files. It reads no configuration file. The word `fork`
-    /// at the prompt takes the cluster across the Gloas fork, with three played relays.
+    /// at the prompt takes the cluster across the Gloas fork, with three simulated MEV relays.
     Start(RehearsalPace),
     /// Run a chain that takes the place of the beacon nodes
     ///

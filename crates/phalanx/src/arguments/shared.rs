@@ -38,7 +38,7 @@ pub(crate) struct NodeFiles {
     /// The node's private key [default: charon-enr-private-key in the node's directory]
     #[arg(long, env = "PHALANX_PRIVATE_KEY_FILE", value_name = "FILE", default_value = names::PRIVATE_KEY, hide_default_value = true)]
     pub(crate) private_key_file: PathBuf,
-    /// The slashing ledger [default: slashing-ledger.sqlite next to the lock]
+    /// The slashing protection database [default: slashing-ledger.sqlite next to the lock]
     #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE", value_name = "FILE")]
     slashing_ledger_file: Option<PathBuf>,
     /// The file with changed fee recipients and gas limits [default: builder_registrations_overrides.json next to the lock]

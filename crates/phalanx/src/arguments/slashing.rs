@@ -11,7 +11,7 @@ use super::values::{IndexOrAll, PathToWrite};
 pub(crate) enum Slashing {
     /// Declare that the validators have never signed, or only with Charon. The first start then creates the ledger.
     Init(SlashingInit),
-    /// Import an EIP-3076 signing history into the ledger. Creates the ledger if it is missing.
+    /// Import an EIP-3076 slashing protection history into the ledger. Creates the ledger if it is missing.
     Import(SlashingImport),
     /// Export the ledger as an EIP-3076 file. The node may run.
     Export(SlashingExport),
@@ -21,7 +21,7 @@ pub(crate) enum Slashing {
     ///
     /// --slashed releases the brake, which has stopped all validators because one was slashed. The node may run.
     ///
-    /// --no-new-shares goes on with the present key shares, and cancels their expiry. Use it after a key ceremony that has given no
+    /// --no-new-shares goes on with the present key shares, and cancels their expiry. Use it after a DKG that has given no
     /// operator a new lock, with the node stopped. It is also for a restored node that cannot reach all other operators while the cluster
     /// stands still; that node may run.
     Resume(SlashingResume),

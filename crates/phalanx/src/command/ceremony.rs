@@ -74,7 +74,7 @@ pub(crate) fn take_part_until(
         if let Some(manager) = manager
             && lock.is_some()
         {
-            manager.import((&keystores, passphrase.as_ref()), |_| true).await.context("the ceremony is complete, but the import of its keystores failed").help(format!("Import {} yourself", keystores.display()))?;
+            manager.import((&keystores, passphrase.as_ref()), |_| true).await.context("the DKG is complete, but the import of its keystores failed").help(format!("Import {} yourself", keystores.display()))?;
         }
         Ok(lock)
     })

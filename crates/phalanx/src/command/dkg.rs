@@ -42,7 +42,7 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     let key = cluster_files::load_key(&arguments.data_dir.join(names::PRIVATE_KEY))?;
     eprintln!("The cluster is for {}.\n{}", terminal::one_line(&network.name), recipients(&definition));
     terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
-    let plan = Plan::new(definition, network, key).context("this node cannot take part in the ceremony")?;
+    let plan = Plan::new(definition, network, key).context("this node cannot take part in the DKG")?;
     let journal = ceremony::journal(&arguments.ceremony, arguments.data_dir.join(names::CEREMONY_JOURNAL));
     let options = ceremony::options(plan, journal, arguments.output_dir.to_path_buf(), &arguments.ceremony)?;
     Ok(Options { passphrase: arguments.keystores.passphrase()?, ..options })

@@ -183,7 +183,7 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::Resolve(epoch) => format!("ask for the duties of epoch {epoch}"),
         Output::Register(epoch) => format!("register with builders for epoch {epoch}"),
         Output::Subscribe(aggregators) => {
-            format!("have the beacon nodes collect votes for {} aggregators", aggregators.len())
+            format!("have the beacon nodes collect attestations for {} aggregators", aggregators.len())
         }
         Output::Fetch { duty, source: None, .. } => format!("{duty}: ask the beacon node what to sign"),
         Output::Fetch { duty, source: Some(source), .. } => {

@@ -100,7 +100,7 @@ pub(crate) fn all(commands: impl IntoIterator<Item = Command>) -> Vec<Said> {
     }
     let mut said: Vec<(usize, Said)> = (0..count)
         .map(|_| {
-            let (number, output) = ended.recv_timeout(step_limit()).expect("the ceremony comes to its end");
+            let (number, output) = ended.recv_timeout(step_limit()).expect("the DKG comes to its end");
             (number, output.expect("it ends").into())
         })
         .collect();

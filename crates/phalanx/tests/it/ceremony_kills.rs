@@ -22,7 +22,7 @@ fn a_node_killed_at_any_message_resumes_the_ceremony() {
     for (call, every) in [("writev", every), ("fsync", every.div_ceil(8))] {
         let reached = (1..).step_by(every).take_while(|at| is_killed(call, *at)).count();
         tell(&format!("killed at {reached} calls of {call}"));
-        assert!(reached > 1, "a ceremony takes more than {every} calls of {call}");
+        assert!(reached > 1, "a DKG takes more than {every} calls of {call}");
     }
 }
 

@@ -345,6 +345,6 @@ fn what_cannot_be_done_is_refused_before_anybody_is_asked() {
     let foreign = format!("--validator-keys-dir={}", scene.node(1).join(names::KEYSTORES).display());
     scene.at(0, &format!("suggest fee-recipient {NEW} {foreign} --yes")).refused(&["those of operator 1"]);
     fs::remove_file(scene.node(0).join("validator_keys/keystore-insecure-1.json")).expect("it is there");
-    scene.at(0, "suggest new-shares --yes").refused(&["cannot take part in the ceremony", "restore"]);
+    scene.at(0, "suggest new-shares --yes").refused(&["cannot take part in the DKG", "restore"]);
     assert_eq!(scene.listed(0), [] as [Value; 0]);
 }

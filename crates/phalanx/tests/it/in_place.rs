@@ -234,7 +234,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     copy(0, 3, "suggestion-0.json");
     cluster.approve(3, &id);
     copy(3, 0, "approval-3.json");
-    nodes[1].wait_for("the ceremony waits for operator 3");
+    nodes[1].wait_for("the DKG waits for operator 3");
     cluster.at(1, &["edit", "reshare", "--output-dir=unused"]).refused(&["is carrying out suggestion"]);
     cluster.at(1, &["keys", "password-files"]).refused(&["is carrying out suggestion"]);
     let (ledger, lock_hash) =

@@ -60,7 +60,7 @@ fn both_processes_end_and_stop_together_and_a_signal_to_both_counts_once() {
 
     let (mut keeper, node) = start(&mut command);
     send("KILL", node);
-    keeper.wait_for("error: the node's confined process has ended (signal: 9 (SIGKILL))");
+    keeper.wait_for("error: the node's sandboxed process has ended (signal: 9 (SIGKILL))");
     assert_eq!(keeper.ended(), Some(1));
     assert!(!place.path().join("slashing-ledger.sqlite-wal").exists(), "the keeper has closed the ledger");
 
@@ -98,7 +98,7 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     let (keeper, _) = start(&mut command());
     assert_eq!(gauge(), Some('1'));
     let expected = match node::process::is_root() {
-        true => "poor   confinement: the network code is confined, but as root",
+        true => "poor   confinement: the network code is in a sandbox, but as root",
         false => "good   confinement: the network code cannot read the key shares",
     };
     assert!(check(place.path(), &[]).starts_with(expected));

@@ -92,10 +92,7 @@ impl LocalJobs {
                     if needs_notice
                         && ledger.clock.is_some_and(|clock| clock.current_epoch().0 + SPARE_EPOCHS >= last.0)
                     {
-                        return Ok(Some(JournalEntry::GaveUp(
-                            me,
-                            "the ceremony has taken too long".to_owned(),
-                        )));
+                        return Ok(Some(JournalEntry::GaveUp(me, "the DKG has taken too long".to_owned())));
                     }
                     let promised = ledger.promise_handover(last).await?;
                     Ok(Some(promised.map_or_else(JournalEntry::Late, |()| JournalEntry::Promised)))
@@ -181,7 +178,7 @@ pub(super) async fn finish_with(
     let foreign = |why| Error::Ceremony { why };
     if ceremony.is_leaving() {
         let why = Explanation::new("the finished lock is not the one of this change, or does not verify")
-            .help("Get the lock of this ceremony");
+            .help("Get the lock of this DKG");
         let is_ours = lock.definition.definition_hash == options.plan.new_definition().definition_hash;
         let is_settled = ceremony.last_old_epoch().is_some() || !options.plan.has_handover();
         if !is_ours || !is_settled || lock.verify_all_but_wallets().is_err() {
@@ -191,7 +188,7 @@ pub(super) async fn finish_with(
         return Ok(None);
     }
     let why = Explanation::new("the finished lock does not contain this node's shares, or does not verify")
-        .help("Get the lock of this ceremony");
+        .help("Get the lock of this DKG");
     let shares = ceremony.shares_for_lock(lock).ok_or_else(|| foreign(why))?;
     require_promise(options, ceremony.last_old_epoch()).await?;
     store(

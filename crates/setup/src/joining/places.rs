@@ -96,7 +96,7 @@ fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String>
 fn behind_provider(symptom: &str, port: u16) -> String {
     format!(
         "Your router {symptom}, so your provider's NAT or a second router is in the way. Behind a provider's NAT no port forwarding \
-         helps: let an operator with an open port begin the cluster, or begin it with a relay in --p2p-relays, or ask your provider for \
+         helps: let an operator with an open port begin the cluster, or begin it with a P2P relay in --p2p-relays, or ask your provider for \
          a public IPv4 address. If you have a second router, forward port {port} for TCP and UDP there too, and name its address with \
          --p2p-external-ip"
     )
@@ -119,7 +119,7 @@ fn mapped(connection: &Connection) -> Option<SocketAddr> {
 /// The remedies when the first operator's node cannot be reached. `forward` is the first of them, in the words for the reader.
 pub(super) fn ways_out(forward: &str) -> String {
     format!(
-        "{forward}; or let an operator with an open port begin the cluster; or begin it with a relay in --p2p-relays"
+        "{forward}; or let an operator with an open port begin the cluster; or begin it with a P2P relay in --p2p-relays"
     )
 }
 

@@ -74,8 +74,8 @@ fn definition_of(file: ClusterFile, path: &Path) -> Result<Definition, Error> {
     match file {
         ClusterFile::Definition(definition) => Ok(*definition),
         ClusterFile::Lock(_) => {
-            let why = Explanation::new("it is a cluster lock, whose key ceremony is over")
-                .help("Use it with `phalanx run`");
+            let why =
+                Explanation::new("it is a cluster lock, whose DKG is over").help("Use it with `phalanx run`");
             Err(super::invalid("cluster definition", path, why))
         }
     }

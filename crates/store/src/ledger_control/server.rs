@@ -168,7 +168,7 @@ fn log(command: Command, reply: &Reply) {
         (Command::Promise(last), Reply::Done) => {
             tracing::warn!(
                 topic = "ledger", %last,
-                "a ceremony changes the cluster: the key shares of this node sign nothing after this epoch"
+                "a DKG changes the cluster: the key shares of this node sign nothing after this epoch"
             );
         }
         (Command::Release, Reply::Done) => {
@@ -177,6 +177,6 @@ fn log(command: Command, reply: &Reply) {
                 "the cluster is not changed: the key shares of this node do not expire"
             );
         }
-        _ => tracing::debug!(topic = "ledger", ?command, ?reply, "a ceremony asked the slashing ledger"),
+        _ => tracing::debug!(topic = "ledger", ?command, ?reply, "a DKG asked the slashing ledger"),
     }
 }

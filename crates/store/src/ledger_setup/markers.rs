@@ -233,10 +233,7 @@ mod tests {
         assert!(begins(8, Some(9), "signing-history.json"), "an earlier import lacked some validators");
         assert!(!begins(10, Some(9), "other"), "the old shares of a changed cluster sign until then");
         for now in [Some(8), None] {
-            assert!(
-                !begins(7, now, "signing-history.json"),
-                "the ceremony has declared the epoch of a handover"
-            );
+            assert!(!begins(7, now, "signing-history.json"), "the DKG has declared the epoch of a handover");
         }
         assert!(!begins(8, Some(9), "ledger"), "a later import");
         assert!(!begins(8, Some(9), names::PEER_WATERMARKS), "the ledger was lost");

@@ -118,7 +118,7 @@ impl Secrets {
         let keys: BTreeMap<PeerIndex, SecretKey> =
             simulation.nodes.iter().map(|node| (node.plan.me(), ceremony_key(&node.seed))).collect();
         for (peer, key) in &keys {
-            self.add(format!("the ceremony key of {peer}"), &[*peer], number(key), &[]);
+            self.add(format!("the DKG key of {peer}"), &[*peer], number(key), &[]);
         }
         let members: Vec<PeerIndex> = simulation
             .nodes

@@ -193,7 +193,7 @@ async fn an_operator_with_another_definition_is_refused_until_it_has_ours() {
     let refused = |peer| {
         move |event| match event {
             Event::Refused { peer: other, why } if other == peer => Some(why),
-            Event::Joined(_) => panic!("they do not mean the same ceremony"),
+            Event::Joined(_) => panic!("they do not mean the same DKG"),
             _ => None,
         }
     };
@@ -223,8 +223,7 @@ async fn a_running_node_without_a_ceremony_is_reported_as_such() {
     let busy = crate::cluster::start(crate::cluster::config(0, 2)).await;
     let mut config = config(1, 2);
     config.host.peers[0].addresses = busy.host.listening().to_vec();
-    let refused =
-        Event::Refused { peer: FIRST, why: "its node runs, but takes part in no key ceremony".to_owned() };
+    let refused = Event::Refused { peer: FIRST, why: "its node runs, but takes part in no DKG".to_owned() };
     start(config).await.expect(refused).await;
 }
 

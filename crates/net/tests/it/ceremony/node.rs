@@ -55,7 +55,7 @@ pub(super) async fn run_on(
     };
     let parts = join_all(plans.iter().zip(operators).map(take_part));
     let made = tokio::time::timeout(2 * TIMEOUT, parts).await;
-    let made = made.unwrap_or_else(|_| panic!("the ceremony ends, killed after {killed_after}"));
+    let made = made.unwrap_or_else(|_| panic!("the DKG ends, killed after {killed_after}"));
     let made: Vec<CeremonyResult> = made.into_iter().flatten().collect();
     made[0].lock.verify().expect("the lock verifies");
     assert!(made.iter().all(|other| other.lock == made[0].lock));

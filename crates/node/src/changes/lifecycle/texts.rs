@@ -341,9 +341,9 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
         Waiting::Restart(slot) => {
             // A ceremony runs outside the sandbox. So a node restarts to join a ceremony, and again to return to the sandbox.
             if context.is_sandboxed() {
-                format!("this node restarts at {} to take part in the ceremony", time(slot))
+                format!("this node restarts at {} to take part in the DKG", time(slot))
             } else {
-                format!("this node restarts at {} to confine its network code", time(slot))
+                format!("this node restarts at {} to put its network code into the sandbox", time(slot))
             }
         }
         Waiting::Leaving(last) if current_epoch > last => {

@@ -94,7 +94,7 @@ pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
     }
     if url.username().starts_with("0x") {
         return Some(
-            "leave out the key before the @. It identifies a relay to MEV-Boost, and may not be the key that signs bids from Gloas on. \
+            "leave out the key before the @. It identifies an MEV relay to MEV-Boost, and may not be the key that signs bids from Gloas on. \
              Ask the builder for that key, and add it as ,key=0x… in `phalanx suggest builders`",
         );
     }
@@ -102,7 +102,7 @@ pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
     let data = url.fragment().unwrap_or_default();
     if data.contains('=') {
         return Some(
-            "only the relay's host name belongs after #. Put a comma before key and trust in `phalanx suggest builders`",
+            "only the MEV relay's host name belongs after #. Put a comma before key and trust in `phalanx suggest builders`",
         );
     }
 
@@ -113,7 +113,7 @@ pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
     };
     if is_local && data.is_empty() {
         return Some(
-            "a sidecar needs the relay's host name after #, as in http://127.0.0.1:18550#relay.example",
+            "a sidecar needs the MEV relay's host name after #, as in http://127.0.0.1:18550#relay.example",
         );
     }
     None

@@ -223,7 +223,7 @@ impl CheckedChange {
         let is_participant = needed_approvals.operators.contains(&me);
         if is_participant {
             require_ready_for_ceremony(pending_changes, approver)
-                .context("this node cannot take part in the ceremony")?;
+                .context("this node cannot take part in the DKG")?;
         }
         let mut checked = CheckedChange::new(pending_changes, approver);
         if let Content::Validators(groups) = content {

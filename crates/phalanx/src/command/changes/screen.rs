@@ -130,7 +130,7 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
         }
         if board.is_in_ceremony_of(entry) && !is_open(entry) && entry.state(now) != State::Done {
             state.push_str(
-                "; but this node has not ended its ceremony, so its key shares may still expire. `phalanx status` says what to do",
+                "; but this node has not ended its DKG, so its key shares may still expire. `phalanx status` says what to do",
             );
         }
         if board.waits_for_me(entry, now) {

@@ -82,7 +82,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
     let confirmed: Vec<(&str, Option<String>)> = numbers.into_iter().collect();
     if !confirmed.is_empty() {
         eprintln!(
-            "Waiting for the operators' approvals, and for the ceremonies. After Ctrl-C, the same command goes on."
+            "Waiting for the operators' approvals, and for the DKGs. After Ctrl-C, the same command goes on."
         );
     }
     let mut services = Vec::new();

@@ -25,7 +25,7 @@ start N         starts it again; `phalanx up` starts your own
 lose            destroys your node and its directory, but not your backups
 slash N         has the chain slash the validator with the index N
 wait [N|STAGE]  waits for one or N epochs, or for a stage such as active or withdrawn
-relays          shows the three played relays, for `phalanx suggest builders`
+relays          shows the three simulated MEV relays, for `phalanx suggest builders`
 fork            brings the Gloas fork forward from tomorrow, and waits for it
 log [N]         shows the end of a node's log
 help            shows this list

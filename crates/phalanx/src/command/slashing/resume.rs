@@ -40,7 +40,7 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     if abandon_change(&arguments.node)? {
         ledger.withdraw_handover()?;
         terminal::say(
-            "the change is abandoned, and the key shares of this node sign on. Start it when all operators of the ceremony have done this",
+            "the change is abandoned, and the key shares of this node sign on. Start it when all operators of the DKG have done this",
         )?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -53,7 +53,7 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         // All operators of a stalled ceremony are told to run this, also those whose nodes have called it off in time.
         if has_given_up_a_change(&arguments.node)? {
             terminal::say(
-                "this node has given the change up already, and its key shares sign on. Start it when all operators of the ceremony have \
+                "this node has given the change up already, and its key shares sign on. Start it when all operators of the DKG have \
                  run this command",
             )?;
             return Ok(ExitCode::SUCCESS);

@@ -108,7 +108,7 @@ async fn agree(
     };
     let network = ceremony::network_of_chain(version, spec.genesis.genesis_time);
     let running = (Lock::clone(&lock), network, admission.key().clone());
-    let change = entry.content().ceremony()?.context("the suggestion needs no ceremony")?;
+    let change = entry.content().ceremony()?.context("the suggestion needs no DKG")?;
     let plan = custody::NodeShares::default().plan_change(running, change, Compatibility::PhalanxOnly)?;
     let (peers, relays) = admission.peers(connection);
     place.write_definition(plan.new_definition())?;
@@ -143,7 +143,7 @@ async fn meet(
     let chain =
         terminal::asking_chain(ChainView::fetch(run.beacon.endpoints(), &lock, &run.node.data())).await;
     let spec = chain
-        .context("the ceremony needs the chain's constants")
+        .context("the DKG needs the chain's constants")
         .help("Run the same command when the beacon node answers")?
         .spec;
     Ok((admission, spec))
@@ -234,7 +234,7 @@ async fn take_part(
     match made {
         Ok(_) => Ok(()),
         Err(setup::Error::CeremonyFailed { why }) => {
-            let failure = admission.end(&format!("the ceremony has failed: {why}"));
+            let failure = admission.end(&format!("the DKG has failed: {why}"));
             Err(ended.unwrap_or(failure).into())
         }
         Err(setup::Error::CeremonyUnsettled { why, .. }) => anyhow::bail!(

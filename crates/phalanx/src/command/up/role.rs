@@ -116,7 +116,7 @@ fn resume_newcomer(newcomer: Newcomer, arguments: &Up, place: &Place) -> anyhow:
     };
     if place.journal().exists() {
         bail!(
-            Explanation::new("this node has begun the ceremony of an earlier invitation")
+            Explanation::new("this node has begun the DKG of an earlier invitation")
                 .help("To go on with it, leave this one out")
                 .help(format!("To use this one, {}", start_over(place)))
         );

@@ -157,7 +157,7 @@ fn ceremony_options(
     passphrase: Option<Passphrase>,
 ) -> anyhow::Result<ceremony::Options> {
     let plan = Plan::new(agreement.definition, agreement.network, key)
-        .context("this node cannot take part in the ceremony")?;
+        .context("this node cannot take part in the DKG")?;
     let options = options_of(arguments, place, plan, agreement.peers, agreement.relays)?;
     Ok(ceremony::Options { invitations: agreement.invitations, passphrase, ..options })
 }

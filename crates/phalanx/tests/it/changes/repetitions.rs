@@ -136,9 +136,6 @@ fn a_node_that_is_still_in_a_failed_ceremony_does_not_say_that_nothing_has_chang
     LockRotation::of(&store::DataDirectory::at(&scene.node(0)))
         .begin(id, stored.board.lock())
         .expect("written");
-    assert_has(
-        &scene.at(0, "changes").well().stdout,
-        &["  failed; but this node has not ended its ceremony"],
-    );
+    assert_has(&scene.at(0, "changes").well().stdout, &["  failed; but this node has not ended its DKG"]);
     assert_has(&scene.at(1, "changes").well().stdout, &["  failed\n"]);
 }

@@ -32,7 +32,7 @@ const TICK: Duration = Duration::from_millis(500);
 /// The pause after a failure of its own, such as of its disk.
 const RETRY: Duration = Duration::from_secs(10);
 
-const UNREACHABLE: &str = "this node listens on no port, and has no relay and no peer that lets a newcomer through. Let another \
+const UNREACHABLE: &str = "this node listens on no port, and has no P2P relay and no peer that lets a newcomer through. Let another \
                            operator suggest the change";
 
 /// The parts of a running node that serve its invitations.

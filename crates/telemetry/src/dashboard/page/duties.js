@@ -11,7 +11,7 @@ const KINDS = {
   sync_message: "Sync messages",
   sync_contribution: "Contributions",
   execution_payload_envelope: "Payloads",
-  payload_attestation: "Payload votes",
+  payload_attestation: "Payload attestations",
   proposer_preferences: "Preferences",
 };
 const STEPS = {

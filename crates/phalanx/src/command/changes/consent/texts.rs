@@ -20,7 +20,7 @@ pub(super) const NODE_WILL_STOP: &str =
     "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more.";
 
 pub(super) const NEW_KEYSTORES_AND_BACKUP_NEEDED: &str = "A validator client or a remote signer needs the new keystores then: the node's \
-    log says where they are.\nA new backup is due as soon as the ceremony is over.";
+    log says where they are.\nA new backup is due as soon as the DKG is over.";
 
 pub(super) const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exits do not carry over to the lower threshold: whoever still wants an exit \
     signs it after the switch. A node of release 0.3.0 or older does carry them over, so its operator first runs \
