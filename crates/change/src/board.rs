@@ -176,8 +176,7 @@ impl Board {
         if self.entries.get(&id).is_some_and(|entry| entry.has(kind, operator)) {
             return Ok(false);
         }
-        let node = self.nodes.get(usize::from(operator.0));
-        if statement.lock != self.lock.lock_hash || !node.is_some_and(|node| statement.is_signed_by(node)) {
+        if !self.is_authentic(&statement) {
             return Err(Refusal::Forged);
         }
         if let Body::Suggestion(suggestion) = &statement.body {
@@ -188,6 +187,12 @@ impl Board {
         check_statement_allowed(entry, operator, &statement.body)?;
         entry.statements.insert((kind, operator), statement);
         Ok(true)
+    }
+
+    /// Whether the operator that the statement names has signed it for this lock.
+    pub fn is_authentic(&self, statement: &Statement) -> bool {
+        let node = self.nodes.get(usize::from(statement.operator));
+        statement.lock == self.lock.lock_hash && node.is_some_and(|node| statement.is_signed_by(node))
     }
 
     /// Signs a suggestion that expires after `lifetime_s` seconds. Signing it does not count as the author's approval.
@@ -511,7 +516,9 @@ impl Board {
 fn should_combine(entry: &Entry, now: u64) -> bool {
     // The signatures for exit files are encrypted, so no node can combine them.
     let makes_exit_files = entry.content().recipient().is_some();
-    if makes_exit_files || entry.is_overtaken || entry.state(now) == State::Done {
+    // A returning node may see the validators leave before it gets the signatures that have made them leave.
+    let is_overtaken = entry.is_overtaken && !entry.content().publishes_exits();
+    if makes_exit_files || is_overtaken || entry.state(now) == State::Done {
         return false;
     }
     // An operator cannot take back signatures after sending them. So combine the signatures once they reach the threshold, even if an

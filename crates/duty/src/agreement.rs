@@ -15,7 +15,7 @@ use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};
 use crate::window::Window;
-use crate::{BlockPosition, BlockStatus, Content, Duty, Fetch, HeadPayload, Reason, Value};
+use crate::{BlockPosition, BlockStatus, Content, Duty, Fetch, FetchInfo, HeadPayload, Reason, Value};
 
 pub(crate) use self::inquiry::Inquiry;
 use self::requests::ValueRequests;
@@ -102,6 +102,8 @@ pub(crate) struct OwnView {
     pub(crate) fetching: bool,
     /// What the latest request for aggregates or contributions has named.
     pub(crate) requested: Option<Fetch>,
+    /// An earlier response that lacks some aggregators. It is proposed if the request for all fails or is overdue.
+    pub(crate) incomplete: Option<(Value, FetchInfo)>,
     /// The requests to several beacon nodes.
     pub(crate) inquiry: Inquiry,
     /// When to repeat the request.

@@ -126,6 +126,8 @@ impl Window {
             | DutyKind::BuilderRequests => {
                 self.spec.epoch_of(duty.slot).0 > self.spec.epoch_of(current).0.saturating_add(EPOCHS_AHEAD)
             }
+            // Release 0.6.0 sends the reveal when the slot before begins by its own clock, and never again.
+            DutyKind::Randao => duty.slot.0 > current.0.saturating_add(2),
             _ => duty.slot.0 > current.0.saturating_add(1),
         }
     }
@@ -240,6 +242,13 @@ mod tests {
         let admitted = |at: i64| window.admits(attester, Time(at));
         assert!(!admitted(108 * SECOND - 1) && admitted(108 * SECOND));
         assert!(admitted(217 * SECOND - 1) && !admitted(217 * SECOND));
+    }
+
+    #[test]
+    fn a_reveal_is_admitted_from_a_peer_whose_clock_has_just_begun_the_slot_before() {
+        let window = window();
+        let admitted = |slot| window.admits(duty(slot, DutyKind::Randao), Time(108 * SECOND - 1));
+        assert!(admitted(10) && !admitted(11));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Carries out the rule of [`repetition`] with a clock.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -50,33 +50,31 @@ impl Pursuit<'_> {
         F: Future<Output = Result<T, E>>,
     {
         let mut main = pin!(main);
+        // Few requests get a companion, so the others need no room for it.
+        let mut open_companion: Option<Pin<Box<F>>> = None;
+        let note_companions_answer =
+            |_: &T| self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
+
         loop {
             tokio::select! {
                 biased;
-                result = &mut main => return result.inspect(|_| self.note_answer()),
-                true = self.wait_for(repetition::Party::next_companion) => {}
-            }
-
-            // Few requests get a companion, so the others need no room for it.
-            let mut companion = Box::pin(companion());
-            let note_companions_answer =
-                |_: &T| self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
-            tokio::select! {
-                biased;
                 result = &mut main => {
-                    return match result {
-                        Err(error) if may_concern_duplicate(&error) => {
+                    return match (result, open_companion) {
+                        (Err(error), Some(companion)) if may_concern_duplicate(&error) => {
                             companion.await.inspect(note_companions_answer).or(Err(error))
                         }
-                        result => result.inspect(|_| self.note_answer()),
+                        (result, _) => result.inspect(|_| self.note_answer()),
                     };
                 }
-                result = &mut companion => match result {
-                    Ok(_) => return result.inspect(note_companions_answer),
-                    // The party has the main try, so no further companion can help.
-                    Err(error) if may_concern_duplicate(&error) => {}
-                    Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
-                },
+                Some(result) = async { Some(open_companion.as_mut()?.await) } => {
+                    open_companion = None;
+                    match result {
+                        Ok(_) => return result.inspect(note_companions_answer),
+                        Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_refused_companion(self.id),
+                        Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
+                    }
+                }
+                true = self.wait_for(repetition::Party::next_companion) => open_companion = Some(Box::pin(companion())),
             }
         }
     }

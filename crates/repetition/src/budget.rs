@@ -5,6 +5,10 @@ use std::time::Duration;
 /// What a repetition costs. Each new request earns 1.
 const COST: u64 = 10;
 
+/// What a repetition earns by bringing the answer. Without that, the requests that fail twice behind a balancer with a dead replica
+/// would use up the budget, although repeating helps there.
+const FOR_SUCCESS: u64 = 3 * COST;
+
 /// The time in which a quiet party earns 1. With one validator, the requests alone would take days to refill the budget.
 const TRICKLE: Duration = Duration::from_millis(400);
 
@@ -60,8 +64,11 @@ impl Budget {
 
     /// Repetitions that end with the answer were no waste. So a party that has recovered soon gets all that is waiting.
     pub(crate) fn refund(&mut self, priority: Priority, repetitions: u32) {
+        if repetitions == 0 {
+            return;
+        }
         let spent = self.account(priority);
-        *spent = spent.saturating_sub(u64::from(repetitions) * COST);
+        *spent = spent.saturating_sub(u64::from(repetitions) * COST + FOR_SUCCESS);
     }
 
     fn earn(&mut self, amount: u64) {

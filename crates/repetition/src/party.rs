@@ -65,6 +65,8 @@ struct Request {
     until: Duration,
     main: Sent,
     companion: Option<Sent>,
+    /// Whether the party has shown that it has the main try.
+    is_known_to_party: bool,
     /// Whether it has found no open request of its kind.
     was_alone: bool,
     /// When a request of its kind that was sent later was first answered.
@@ -93,6 +95,7 @@ impl Party {
             until: now.saturating_add(terms.lifetime),
             main: Sent { at: now, number: self.tries },
             companion: None,
+            is_known_to_party: false,
             was_alone: self.requests.values().rev().all(|other| other.terms.kind != terms.kind),
             overtaken_at: None,
             failures: 0,
@@ -107,13 +110,18 @@ impl Party {
     /// While the party works through earlier requests, this one is in its queue, and a companion would only lengthen that. The request
     /// seems lost if a later one has overtaken it, or if the answers have stopped. A block has no time for such evidence.
     pub fn next_companion(&mut self, id: RequestId, now: Duration) -> Next {
+        let is_replaceable = self.may_replace_companion(id);
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.terms.kind).or_default();
-        if request.companion.is_some() || now >= request.until {
+        if now >= request.until {
             return Next::Never;
         }
 
-        let earliest = request.main.at + request.terms.patience;
+        let earliest = match request.companion {
+            None => request.main.at + request.terms.patience,
+            Some(last) if is_replaceable => last.at + 2 * last.at.saturating_sub(request.main.at),
+            Some(_) => return Next::Never,
+        };
         let patience = request.terms.patience.max(queue.longest_gap * 3 / 2);
         let due = match (request.terms.priority, request.overtaken_at) {
             (Priority::Block, _) => earliest,
@@ -122,7 +130,7 @@ impl Party {
                 (request.main.at.max(queue.answered_at) + patience).max(queue.next_companion_at)
             }
         };
-        if now < due.max(request.paused_until)
+        if now < due.max(earliest).max(request.paused_until)
             || !self.budget.spend(request.terms.priority, request.failures == 0, now)
         {
             return Next::WaitUntil(if now < earliest { earliest } else { now + LOOK_AGAIN });
@@ -132,6 +140,24 @@ impl Party {
         request.companion = Some(Sent { at: now, number: self.tries });
         queue.note_companion(now);
         Next::Send
+    }
+
+    /// Whether a companion that stays unanswered is given up for another. That is right for a block, and for a request that delays no other.
+    fn may_replace_companion(&self, id: RequestId) -> bool {
+        let request = &self.requests[&id];
+        if request.is_known_to_party {
+            return false;
+        }
+        let is_rival = |(other_id, other): (&RequestId, &Request)| {
+            *other_id != id && other.terms.kind == request.terms.kind
+        };
+        request.terms.priority == Priority::Block
+            || (request.was_alone && !self.requests.iter().any(is_rival))
+    }
+
+    /// Notes that the companion was refused as a duplicate. The party has the main try then, so no further companion can help.
+    pub fn note_refused_companion(&mut self, id: RequestId) {
+        self.requests.get_mut(&id).expect("the request is open").is_known_to_party = true;
     }
 
     /// Notes that a try has brought the answer.
@@ -159,7 +185,13 @@ impl Party {
         let left = request.until.saturating_sub(now);
 
         let pause = request.terms.pauses.after(request.failures, left);
-        request.paused_until = now + with_retry_after(pause, retry_after, left);
+        let asked = match request.terms.priority {
+            // The block would be lost by the end of any pause that a party can name.
+            Priority::Block => None,
+            // A duty loses value long before its answer is useless.
+            Priority::Usual => retry_after.map(|asked| asked.min(left / 2)),
+        };
+        request.paused_until = now + with_retry_after(pause, asked, left);
         request.failures += 1;
         queue.next_try_at.get_or_insert(now);
     }
@@ -202,6 +234,7 @@ impl Party {
         self.tries += 1;
         request.main = Sent { at: now, number: self.tries };
         request.companion = None;
+        request.is_known_to_party = false;
         request.overtaken_at = None;
         Next::Send
     }

@@ -124,6 +124,7 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
         operators,
         threshold: usize::try_from(lock.definition.threshold).unwrap_or(operators),
         validators: lock.validators.len(),
+        obstacles: store::damage::find_obstacles(data),
         damaged_files: store::damage::find_damaged_files(data, &config.overrides_file),
         ledger: try_ledger(config, lock, spec),
         confinement: config.confinement.clone(),

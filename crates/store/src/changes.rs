@@ -95,9 +95,7 @@ impl StoredBoard {
                 continue;
             }
             let read = self.read(name).map(|json| serde_json::from_slice::<Statement>(&json).ok());
-            if !matches!(read, Ok(Some(_))) {
-                self.note_damaged(name);
-            }
+            self.heed_damaged_decline(name, read.as_ref().ok().and_then(Option::as_ref));
             match read {
                 Ok(parsed) => statements.push((parsed, name)),
                 Err(error) => read_result = Err(error),
@@ -120,9 +118,13 @@ impl StoredBoard {
     }
 
     /// The operator's own decline may have reached no peer yet. So its name alone withdraws the consent.
-    fn note_damaged(&mut self, name: &str) {
+    fn heed_damaged_decline(&mut self, name: &str, content: Option<&Statement>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
-        if ending != format!("decline-{}.json", self.board.me().0) || !self.declined.insert(id) {
+        if ending != format!("decline-{}.json", self.board.me().0) {
+            return;
+        }
+        let is_intact = content.is_some_and(|statement| self.board.is_authentic(statement));
+        if is_intact || !self.declined.insert(id) {
             return;
         }
 

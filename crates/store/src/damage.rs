@@ -6,21 +6,18 @@ use std::path::{Path, PathBuf};
 use serde::de::IgnoredAny;
 
 use crate::row::{Row, Shape};
-use crate::{DataDirectory, cluster_files, fees, names, prohibitions};
+use crate::{DataDirectory, Error, cluster_files, ends, fees, names, prohibitions};
 
 /// The maximum size of a file that is checked for damage.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Returns a message for each file that is damaged or unreadable.
+/// Returns a message for each file that is damaged or unreadable, and without which the node still starts.
 ///
 /// `fee_overrides` is the file that overrides the lock's fee recipients.
 pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<String> {
     let mut messages = Vec::new();
     if let Err(error) = fees::read(fee_overrides) {
         messages.push(format!("changed fee recipients do not count: {error}"));
-    }
-    if let Err(error) = prohibitions::left_lock(data) {
-        messages.push(error.to_string());
     }
     for Row { name, shape, loss, .. } in names::TABLE {
         // `loss` describes what the node loses if the file is damaged. It is empty for files that need no check.
@@ -38,6 +35,12 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
         }
     }
     messages
+}
+
+/// Returns a message for each damaged file with which the node does not start.
+pub fn find_obstacles(data: &DataDirectory) -> Vec<String> {
+    let errors = [prohibitions::left_lock(data).err(), ends::checked_json(data).err()];
+    errors.iter().flatten().map(Error::to_string).collect()
 }
 
 /// Returns the JSON files in a directory. If the path is not a readable directory, returns the path itself.

@@ -22,20 +22,7 @@ const MAX_BYTES: usize = 16 << 20;
 /// # Errors
 /// The file is there, and cannot be read or is not understood. It may have said that the key shares of `lock` have ended.
 pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Error> {
-    let path = data.path(names::ENDS);
-    let mut json = Vec::new();
-    if ledger_setup::exists(&path)? {
-        // The path exists, so "not found" can only mean a broken symbolic link.
-        let advice_if_not_found = "Delete the link";
-        json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
-        Ends::check_form(&json).map_err(|why| Error::Invalid {
-            what: "list of ended cluster locks",
-            path,
-            why: Explanation::new(why)
-                .help("Put a copy back")
-                .help("Without a copy, delete the file, once the other operators confirm that this node has the cluster's newest lock"),
-        })?;
-    }
+    let json = checked_json(data)?;
     let mut ends = Ends::open(LockSummary::of(lock), key.clone(), &json);
     // Release 0.3.0 recorded an abandoned change in a marker file of its own. Such markers still count.
     for (id, directory) in abandoned(data) {
@@ -44,6 +31,26 @@ pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Er
         }
     }
     Ok(ends)
+}
+
+/// The content of the file. It is empty if there is none.
+pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
+    let path = data.path(names::ENDS);
+    if !ledger_setup::exists(&path)? {
+        return Ok(Vec::new());
+    }
+
+    // The path exists, so "not found" can only mean a broken symbolic link.
+    let advice_if_not_found = "Delete the link";
+    let json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
+    Ends::check_form(&json).map_err(|why| Error::Invalid {
+        what: "list of ended cluster locks",
+        path,
+        why: Explanation::new(why).help("Put a copy back").help(
+            "Without a copy, delete the file, once the other operators confirm that this node has the cluster's newest lock",
+        ),
+    })?;
+    Ok(json)
 }
 
 /// Returns the ceremonies that the node has given up, each with the directory that keeps its files.
@@ -126,6 +133,7 @@ mod tests {
             let error = read(&data, &cluster.lock, &cluster.nodes[0].key).expect_err("it is refused");
             let said = error.to_string();
             assert!(said.contains(names::ENDS) && said.contains("line 1"), "{said}");
+            assert_eq!(crate::damage::find_obstacles(&data), [said]);
         }
     }
 

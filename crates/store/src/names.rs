@@ -79,8 +79,7 @@ table! {
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
     /// Proof that one of this node's cluster locks was replaced. The proof consists of reports signed by the operators.
     pub ENDS = "lock-ends.json":
-        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write,
-        damaged: "the node cannot tell whether its key shares have ended, and does not start";
+        place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write;
     /// Marks that the operator has left the cluster.
     pub LEFT = "left-cluster":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Read;

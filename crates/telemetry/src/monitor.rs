@@ -11,9 +11,11 @@ use axum::routing::get;
 use beacon::Client;
 use beacon::server::ServerConfig;
 use diagnosis::explanation::readiness_text;
+use diagnosis::status::Finding;
 use diagnosis::status::Verdict;
 use diagnosis::{Facts, Identity, Observations, Readiness, diagnose};
 use eth::Spec;
+use eth::{Epoch, Slot};
 use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
@@ -27,6 +29,9 @@ use tower::ServiceExt as _;
 use crate::health::HealthChecks;
 use crate::metrics::Metrics;
 use crate::starting;
+
+/// For so many epochs after its own, a single loss sets its gauge.
+const LOSING_EPOCHS: u64 = 3;
 
 /// The server at the monitoring address. It starts before the node has a beacon node, and gets the node's pages later.
 pub struct Endpoint {
@@ -169,14 +174,21 @@ impl Monitor {
 
 async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
     monitor.readiness();
-    show_losses(&diagnose(&monitor.facts()), &monitor.metrics);
+    let facts = monitor.facts();
+    let recent = monitor.spec.first_slot(Epoch(facts.epoch.0.saturating_sub(LOSING_EPOCHS)));
+    show_losses(&diagnose(&facts), recent, &monitor.metrics);
     page(&monitor.registry)
 }
 
-/// Sets the gauge of each loss. It is called before each scrape, so all of them exist from the first one on.
-pub(crate) fn show_losses(verdict: &Verdict, metrics: &Metrics) {
+/// Sets the gauge of each loss. It is called before each scrape, so all of them exist from the first one on. A remembered failure from
+/// before `recent` does not count, or Prometheus would repeat its alert for months.
+pub(crate) fn show_losses(verdict: &Verdict, recent: Slot, metrics: &Metrics) {
+    let is_present = |trouble: &&Finding| trouble.failed_slot.is_none_or(|slot| slot >= recent);
     for what in diagnosis::losses::names() {
-        metrics.losing(what, verdict.troubles.iter().any(|trouble| trouble.key.name() == what));
+        metrics.losing(
+            what,
+            verdict.troubles.iter().filter(is_present).any(|trouble| trouble.key.name() == what),
+        );
     }
 }
 

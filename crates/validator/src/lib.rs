@@ -45,6 +45,10 @@ pub use failure::{Failure, node_stopping, optimistic_head};
 pub use heads::Head;
 pub use signing::Permits;
 
+/// The part of a slot, in percent, after which the next slot's RANDAO reveal and selection proofs are signed: the block and the
+/// attestations are done, and aggregates are not due. There may be hundreds of proofs.
+const QUIET_PART: i64 = 40;
+
 /// The node that a client signs for. It names validators by the keys that the [`Signer`] knows.
 pub trait Node: Backend {
     /// The head of the chain, if it is verified. Otherwise the error is [`optimistic_head`].

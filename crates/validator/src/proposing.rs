@@ -14,7 +14,7 @@ use futures::StreamExt;
 use slashing::{DutyId, Kind};
 
 use crate::signing::submit_batches;
-use crate::{Client, Failure, Node};
+use crate::{Client, Failure, Node, QUIET_PART};
 
 /// Proposes if the slot's proposer is a validator whose share the signer has. Reveals are signed ahead, so a reorganisation may
 /// name another proposer meanwhile: then that one proposes.
@@ -64,8 +64,13 @@ async fn sign_randao_reveal<N: Node>(client: &Client<N>, duty: ProposerDuty) -> 
         client.sign_one(slot, pubkey, reveal).await
     };
     if client.slot_now() < slot {
+        // At the start of the slot before, a peer whose clock is a little slow would drop the reveal as too early.
+        let sign_ahead = async {
+            client.until_part(QUIET_PART).await;
+            sign().await
+        };
         tokio::select! {
-            Some(signature) = sign() => return Some(signature),
+            Some(signature) = sign_ahead => return Some(signature),
             () = client.until_slot(slot) => {}
         }
     }

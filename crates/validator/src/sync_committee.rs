@@ -11,11 +11,7 @@ use futures::future::{join, join_all};
 
 use crate::selecting::{BySubcommittee, Contributor};
 use crate::signing::submit_batches;
-use crate::{Client, Failure, Node};
-
-/// The part of a slot, in percent, after which the next slot's selection proofs are signed: the block and the votes are done, and
-/// aggregates are not due. There may be hundreds of proofs.
-const QUIET_PART: i64 = 40;
+use crate::{Client, Failure, Node, QUIET_PART};
 
 impl<N: Node> Client<N> {
     /// Does the sync committee's duties of one slot, as [`Client::run`] does in each: signs the head with every member, and

@@ -52,8 +52,8 @@ async fn another_aggregate_is_refused_and_the_next_node_is_asked() {
     for (other, word) in [
         (aggregate(Slot(6), CommitteeIndex(3)), "slot 6"),
         (aggregate(Slot(5), CommitteeIndex(2)), "committee 3"),
-        (of(&[true], AttestationData { beacon_block_root: Root([9; 32]), ..vote() }), "another vote"),
-        (of(&[false, false], vote()), "without votes"),
+        (of(&[true], AttestationData { beacon_block_root: Root([9; 32]), ..vote() }), "another attestation"),
+        (of(&[false, false], vote()), "without attestations"),
     ] {
         let (wrong, right) = (answering("fulu", &other).await, answering("fulu", &expected).await);
         assert_eq!(ask(&client([wrong.url(), right.url()])).await.expect("the second one's"), expected);

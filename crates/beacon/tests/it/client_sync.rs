@@ -65,7 +65,7 @@ async fn another_contribution_is_refused_and_the_next_node_is_asked() {
         (contribution(Slot(6), SubcommitteeIndex(3), BLOCK), "in 6"),
         (contribution(Slot(5), SubcommitteeIndex(2), BLOCK), "answered 2"),
         (contribution(Slot(5), SubcommitteeIndex(3), Root([0xb2; 32])), "0xb2b2"),
-        (without_participants.expect("of the preset"), "without votes"),
+        (without_participants.expect("of the preset"), "without messages"),
     ] {
         let (wrong, right) = (answering(&other).await, answering(&expected).await);
         assert_eq!(ask(&client([wrong.url(), right.url()])).await.expect("the second one's"), expected);

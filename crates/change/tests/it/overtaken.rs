@@ -100,6 +100,16 @@ fn an_exit_is_overtaken_if_its_validators_leave_before_it_is_signed() {
 }
 
 #[test]
+fn signatures_that_come_after_the_validators_have_left_still_complete_the_exit() {
+    let mut scene = Scene::new();
+    let id = scene.suggest(0, exit());
+    release_a_threshold(&mut scene, id);
+
+    scene.boards[0].note_overtaken(id);
+    assert!(scene.boards[0].actions(NOW).contains(&Action::Combine(id)));
+}
+
+#[test]
 fn a_new_lock_overtakes_all_that_waits_for_approvals_except_exits() {
     let mut scene = Scene::new();
     let waiting =

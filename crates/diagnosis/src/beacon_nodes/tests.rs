@@ -59,7 +59,7 @@ fn a_single_node_is_not_told_to_swap_one_risk_for_another() {
 fn the_two_client_rule_asks_for_a_second_client_and_then_for_a_third() {
     assert_eq!(
         said(&["LHGE", "LHNM", "LHBU", "LHRH"], true)[0],
-        "The two-client rule keeps a, b, c and d from voting for any attestation, because the cluster is not known to have two consensus \
+        "The two-client rule keeps a, b, c and d from agreeing to any attestation, because the cluster is not known to have two consensus \
          clients and two execution clients. Add a beacon node with other clients, or remove --two-client-rule."
     );
     assert_eq!(

@@ -22,6 +22,8 @@ pub struct Member {
     pub validators: usize,
     /// What is wrong with each of its other files that is damaged.
     pub damaged_files: Vec<String>,
+    /// The same for the files with which it does not start.
+    pub obstacles: Vec<String>,
     /// Its slashing ledger.
     pub ledger: Ledger,
     /// Whether a start with its settings would be confined.
@@ -77,6 +79,7 @@ impl Member {
         );
 
         let mut findings = vec![Finding::probed("cluster files", Level::Good, cluster)];
+        findings.extend(self.obstacles.iter().map(|why| Finding::probed("other files", Level::Wrong, why)));
         findings
             .extend(self.damaged_files.iter().map(|why| Finding::probed("other files", Level::Poor, why)));
         findings.push(self.ledger(is_network_known));

@@ -81,6 +81,14 @@ impl Engine {
         steps(duty.kind).fetch(self.view(), duty.slot).is_some_and(|wanted| wanted != *requested)
     }
 
+    /// Takes the response that lacked some aggregators, because no better one has come. Returns whether there was one.
+    pub(super) fn fall_back_on_incomplete_value(&mut self, duty: Duty, out: &mut Vec<Output>) -> bool {
+        let Some(agreement) = self.duties.agreement_mut(&duty) else { return false };
+        let Some((value, info)) = agreement.own.incomplete.take() else { return false };
+        self.take_own_value(duty, value, info, out);
+        true
+    }
+
     /// Subscribes the beacon nodes to the attestations that these seats aggregate in these slots. Some validator clients subscribe before
     /// they know the selected validators, and some beacon nodes collect attestations only for subscribed aggregators.
     pub(super) fn subscribe_aggregators(

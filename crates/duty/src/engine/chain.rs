@@ -167,7 +167,8 @@ impl Engine {
         let is_decided = agreement.decided.is_some();
         if let Some(at) = self.postponed_request(duty) {
             self.agreement(duty).own.ask_at = Some(at);
-            return;
+            // By its own clock, this node's round could end before its block is built.
+            return self.note_overdue_request(duty, out);
         }
 
         let agreement = self.agreement(duty);
@@ -193,8 +194,13 @@ impl Engine {
         if duty.kind != DutyKind::Proposer {
             return None;
         }
-        let delay_ns = self.clocks.lead_over_quorum_ns(self.config.peers) - EARLY_REQUEST_NS;
-        let at = Time(self.window.due(duty).0.saturating_add(delay_ns));
+        // A node that is truly a slot ahead gets no RANDAO reveal in time. So only the peers' wall time is wrong then.
+        let lead_ns = self.clocks.lead_over_quorum_ns(self.config.peers);
+        if lead_ns >= self.window.slot_ns() {
+            return None;
+        }
+
+        let at = Time(self.window.due(duty).0.saturating_add(lead_ns - EARLY_REQUEST_NS));
         if self.now < at { Some(at) } else { None }
     }
 
@@ -210,7 +216,9 @@ impl Engine {
         out: &mut Vec<Output>,
     ) {
         if self.has_missed_aggregators(duty) {
-            self.agreement(duty).own.fetching = false;
+            let own = &mut self.agreement(duty).own;
+            own.fetching = false;
+            own.incomplete = Some((value, info));
             return self.fetch_own_value(duty, out);
         }
 
@@ -302,6 +310,7 @@ impl Engine {
         let now = self.now;
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         agreement.note_answer(duty, now);
+        agreement.own.incomplete = None;
         if agreement.decided.is_some() {
             return self.supply_decided_value(duty, value, out);
         }
@@ -365,6 +374,9 @@ impl Engine {
         if self.awaits_block(duty) {
             self.duties.state(duty).phase = Phase::WithoutBlock;
             return self.refuse_impossible_requests(duty, out);
+        }
+        if self.fall_back_on_incomplete_value(duty, out) {
+            return;
         }
         if let Some(agreement) = self.duties.agreement_mut(&duty) {
             agreement.note_answer(duty, self.now);

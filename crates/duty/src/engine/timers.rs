@@ -123,7 +123,9 @@ impl Engine {
         if take_if_due(&mut self.agreement(duty).own.inquiry.check_at, now) {
             self.advance_inquiry(duty, out);
         }
-        if take_if_due(&mut self.agreement(duty).own.overdue_at, now) {
+        if take_if_due(&mut self.agreement(duty).own.overdue_at, now)
+            && !self.fall_back_on_incomplete_value(duty, out)
+        {
             self.note_overdue_request(duty, out);
         }
         self.retry_beacon_requests_if_due(duty, out);

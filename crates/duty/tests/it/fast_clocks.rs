@@ -1,7 +1,9 @@
 //! A node whose clock is fast must not request a block before the slot: Teku would then build none for any node that shares it.
 
-use duty::{ConsensusRules, Duty, DutyKind};
+use duty::{ClockSample, ConsensusRules, Duty, DutyKind, Input};
 use eth::Slot;
+use qbft::PeerIndex;
+use sim::world::client::Client;
 use sim::world::{Settings, World};
 
 use crate::homes::{completed_ms, homes, ms_into};
@@ -14,11 +16,25 @@ fn run(rules: ConsensusRules, ahead_ms: [i64; 4], dead: usize) -> World {
     let mut world = World::new(Settings { rules, ..homes(4) });
     for (node, ahead_ms) in world.nodes.iter_mut().zip(ahead_ms) {
         node.clock.ahead_ns = ahead_ms * 1_000_000;
+        // Otherwise the node would have no RANDAO reveal before its peers' slot begins.
+        node.client = Client::SignsAhead;
     }
     world.run_until(world.at(1, 9_000));
+
+    // A world measures clocks only when two nodes connect.
+    for (node, peer) in
+        (0..4).flat_map(|node| (0..4).map(move |peer| (node, peer))).filter(|(node, peer)| node != peer)
+    {
+        tell_clock(&mut world, node, peer, ahead_ms[peer] - ahead_ms[node]);
+    }
     (4 - dead..4).for_each(|node| world.crash(node));
     world.run_until_slot(SLOTS.end);
     world
+}
+
+fn tell_clock(world: &mut World, node: usize, peer: usize, ahead_ms: i64) {
+    let sample = ClockSample { ahead_ns: ahead_ms * 1_000_000, ..ClockSample::default() };
+    world.inject(node, Input::PeerClock { peer: PeerIndex(peer as u8), sample });
 }
 
 fn blocks() -> impl Iterator<Item = Duty> {
@@ -34,7 +50,9 @@ fn requested_ms(world: &World, node: usize, block: Duty) -> i64 {
 #[test]
 fn a_fast_node_requests_no_block_early_and_the_cluster_loses_none() {
     for rules in [ConsensusRules::FAST, ConsensusRules::CHARON] {
-        for (ahead_ms, dead) in [(600, 0), (1_000, 0), (2_000, 0), (600, 1), (1_000, 1)] {
+        // In Charon's protocol, no round outlasts a second's lead if the cluster needs that node.
+        let needed_lead_ms = if rules == ConsensusRules::FAST { 1_000 } else { 600 };
+        for (ahead_ms, dead) in [(600, 0), (1_000, 0), (2_000, 0), (600, 1), (needed_lead_ms, 1)] {
             let world = run(rules, [ahead_ms, 0, 0, 0], dead);
             for block in blocks() {
                 let case = format!("{block}, {:?}, {ahead_ms} ms ahead, {dead} dead", rules.protocol);
@@ -45,6 +63,25 @@ fn a_fast_node_requests_no_block_early_and_the_cluster_loses_none() {
             }
         }
     }
+}
+
+#[test]
+fn peers_skip_a_fast_leader_at_once() {
+    let world = run(ConsensusRules::FAST, [1_000, 0, 0, 0], 1);
+    for block in blocks() {
+        let done_ms = completed_ms(&world, 1, block);
+        assert!(done_ms < 600, "{block} is done at {done_ms} ms");
+    }
+}
+
+#[test]
+fn peers_whose_wall_time_is_an_hour_back_delay_no_request() {
+    let mut world = run(ConsensusRules::FAST, [0; 4], 0);
+    for peer in [2, 3] {
+        tell_clock(&mut world, 0, peer, -3_600_000);
+    }
+    world.run_until_slot(SLOTS.end + 2);
+    assert!(requested_ms(&world, 0, Duty::new(Slot(SLOTS.end + 1), DutyKind::Proposer)) < 200);
 }
 
 #[test]

@@ -17,7 +17,8 @@ struct Times {
 
 fn times(kind: DutyKind) -> Times {
     let (heard_from, over_ms) = match kind {
-        DutyKind::Proposer | DutyKind::Randao => (27, Some(5_000)),
+        DutyKind::Proposer => (27, Some(5_000)),
+        DutyKind::Randao => (26, Some(5_000)),
         DutyKind::Attester | DutyKind::Aggregator => (27, Some(97_000)),
         DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => (8, Some(193_000)),
         DutyKind::Exit => (8, None),

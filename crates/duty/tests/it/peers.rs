@@ -244,7 +244,7 @@ fn what_belongs_to_slots_far_away_leaves_no_trace() {
     let mut world = World::new(Settings::default());
     world.run_until(world.at(20, 8_500));
     let before = world.nodes[0].engine.as_ref().expect("it runs").holdings();
-    for slot in [22, 40, u64::MAX, 10, 0] {
+    for slot in [23, 40, u64::MAX, 10, 0] {
         for kind in DutyKind::ALL {
             let duty = Duty::new(Slot(slot), kind);
             world.inject(

@@ -125,29 +125,40 @@ fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
     let key = sim::world::fake::key;
     let contributing = of_kind(10, DutyKind::SyncContribution);
     let proving = of_kind(10, DutyKind::PrepareSyncContribution);
-    // Each case has the time of the response, and the members in the request that follows.
+    // Each case has the time of the response, and the seats in the request that follows.
     for (answered_ms, requested_again) in [(8_020, vec![2]), (9_000, vec![])] {
         let mut node = Node::before(10);
-        node.at(10, 5_000);
-        for validator in [0, 1] {
-            node.completed(of_kind(10, DutyKind::SyncMessage), key(validator), &message(10, validator));
+        for peer in (1..4).map(qbft::PeerIndex) {
+            node.step(Input::PeerInfo { peer, reads_plural_contributions: true });
         }
+        node.at(10, 5_000);
+        node.completed(of_kind(10, DutyKind::SyncMessage), key(2), &message(10, 2));
         node.at(10, 8_000);
 
-        let first = node.completed(proving, key(0), &sync_selection(10, 0, 0));
+        // This validator sits in two subcommittees.
+        let first = node.completed(proving, key(2), &sync_selection(10, 2, 2));
         let [(_, request)] = first.fetched()[..] else { panic!("{first:?}") };
-        let second = node.completed(proving, key(1), &sync_selection(10, 1, 1));
+        let second = node.completed(proving, key(2), &sync_selection(10, 3, 2));
         assert!(second.fetched().is_empty(), "one request runs at a time");
 
         node.at(10, answered_ms);
         let value = node.chain.value(contributing, request, &Beacon::default()).expect("it is up");
         let answered = node.fetched(contributing, &value);
-        let members = |(_, request): (Duty, &Fetch)| match request {
+        let seats = |(_, request): (Duty, &Fetch)| match request {
             Fetch::Contributions(wanted) => Some(wanted.len()),
             _ => None,
         };
-        let requests: Vec<usize> = answered.fetched().into_iter().filter_map(members).collect();
+        let requests: Vec<usize> = answered.fetched().into_iter().filter_map(seats).collect();
         assert_eq!(requests, requested_again, "answered at {answered_ms} ms");
+
+        if !requested_again.is_empty() {
+            node.step(Input::FetchFailed { duty: contributing, source: None });
+            let later = node.wake_through(node.time(10, 8_900));
+            assert!(
+                later.fetched().iter().all(|(duty, _)| *duty != contributing),
+                "the first response serves"
+            );
+        }
     }
 }
 

@@ -91,7 +91,8 @@ async fn a_peer_that_refuses_its_protocols_while_it_starts_gets_the_signatures_a
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_signatures_are_given_up_when_they_expire() {
-    let node = start(config(0, 2)).await;
+    // This peer refuses pings too, for which the node would end the connection at about the same time.
+    let node = start(with_host(config(0, 2), |host| host.limits.ping_failures = u32::MAX)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     let _declined_offer = peer.speak("partials", None).await;
     let expires = Instant::now() + Duration::from_secs(2);

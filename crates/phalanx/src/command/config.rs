@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::ArgMatches;
 use indicatif::ProgressBar;
 use net::RelaySource;
@@ -13,10 +13,14 @@ use url::Url;
 use super::run::{config, verify_wallets};
 use crate::arguments::{Log, Run, Secret};
 use crate::environment::{runtime, start_log};
+use crate::errors::WrongUsage;
 use crate::settings::Settings;
 use crate::terminal;
 
 pub(crate) const WOULD_NOT_START: &str = "the node would not start with this configuration";
+
+/// The exit code if the node would start, but ignore some lines of its settings.
+pub(super) const IGNORES_LINES: u8 = 3;
 
 /// How many keystores a message names.
 const NAMED_KEYSTORES: usize = 5;
@@ -42,7 +46,10 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     let has_begun =
         arguments.node.ledger().exists() || arguments.node.data_dir.join(names::KEYSTORES).exists();
     let has_cluster = is_named || has_begun || !matches!(arguments.node.lock_file.try_exists(), Ok(false));
-    let dropped = try_start(&arguments, has_cluster).context(WOULD_NOT_START)?;
+    // The program's end gives a wrong setting this context.
+    let in_context =
+        |error: anyhow::Error| if error.is::<WrongUsage>() { error } else { error.context(WOULD_NOT_START) };
+    let dropped = try_start(&arguments, has_cluster).map_err(in_context)?;
     require_keystores(&dropped, !arguments.signing.remote_signers().is_empty())?;
     if !settings.mistakes.is_empty() {
         let lines = cluster::words::count(settings.mistakes.len(), "line");
@@ -52,7 +59,7 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
         );
         let why = remedy::Explanation::new(cause).help("Correct or delete each such line");
         crate::errors::print(&why.into());
-        return Ok(ExitCode::from(crate::ONLY_OPERATOR_CAN_MEND));
+        return Ok(ExitCode::from(IGNORES_LINES));
     }
     if !has_cluster {
         eprintln!(

@@ -12,12 +12,12 @@ use crate::terminal;
 /// Tries each receiver of alerts. The exit code is 0 if all have accepted.
 pub(crate) fn test(arguments: &NotifyTest) -> anyhow::Result<ExitCode> {
     let config = arguments.alerts.config()?;
+    let own_file = arguments.node.data_dir.join(store::names::CONFIGURATION);
     ensure!(
         !config.receivers.is_empty() || !config.heartbeats.is_empty(),
-        Explanation::new("no receiver is set, so the node sends no alerts").help(format!(
-            "Name one with --notify URL, or as notify = [\"URL\"] in {}",
-            arguments.node.data_dir.join(store::names::CONFIGURATION).display()
-        ))
+        Explanation::new("no receiver is set, so the node sends no alerts")
+            .help(format!("Name one with --notify URL, or as notify = [\"URL\"] in {}", own_file.display()))
+            .about_file(&own_file)
     );
     let outcomes = runtime()?.block_on(terminal::waiting_for(
         "the receivers",

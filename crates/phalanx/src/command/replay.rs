@@ -46,7 +46,9 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
 
     let lost_blocks = if reads_history { lost_blocks(&history) } else { Vec::new() };
     if files.is_empty() && lost_blocks.is_empty() {
-        bail!("{} holds no recording; a node makes them unless --record-minutes is 0", path.display());
+        let cause =
+            format!("{} holds no recording; a node makes them unless --record-minutes is 0", path.display());
+        bail!(remedy::Explanation::new(cause).about_file(&path));
     }
     let mut others = files.len().saturating_sub(1);
     let mut steps = 0_u64;

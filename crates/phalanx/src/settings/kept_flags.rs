@@ -24,14 +24,27 @@ const OF_SIGNER: [&str; 3] = ["web3signer-ca-file", "web3signer-cert-file", "web
 const OF_VALIDATOR_API: [&str; 4] =
     ["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
-/// How the settings begin that say what signs.
-const OF_SIGNING: [&str; 3] = ["web3signer-", "validator-keys-", "switch-keymanager-"];
+/// How the settings begin that say what signs, and whose blocks.
+const OF_SIGNING: [&str; 4] = ["web3signer-", "validator-keys-", "switch-keymanager-", "builder-api"];
+
+/// Marks the file of a last start that has come from a backup.
+pub(super) const RESTORED: &str = "# Restored from a backup.\n";
+
+/// The addresses of the machine on which the node ran.
+const OF_MACHINE: [&str; 6] = [
+    "p2p-external-ip",
+    "p2p-external-hostname",
+    "p2p-tcp-address",
+    "p2p-udp-address",
+    "monitoring-address",
+    "validator-api-address",
+];
 
 /// The values of the last start, by the names of their flags.
 type Saved = BTreeMap<String, String>;
 
 /// Which of the settings in the file of the last start came from flags. Release 0.6.0 did not list them. There, they are all that came
-/// from no file and are no defaults. A variable that was taken away may be among those, so none of them decides what signs.
+/// from no file and are no defaults. Those that only name the node's own keystores are defaults of `up`.
 pub(super) fn flags_in(path: &Path, saved: &Saved, from_files: &str) -> Vec<String> {
     let text = file::read(path).unwrap_or_default();
     if let Some(list) = text.lines().find_map(|line| line.strip_prefix(FROM_FLAGS)) {
@@ -45,12 +58,30 @@ pub(super) fn flags_in(path: &Path, saved: &Saved, from_files: &str) -> Vec<Stri
     let mut flags = Vec::new();
     for (name, value) in saved {
         let is_default = defaults.iter().any(|(flag, default)| flag == name && default == value);
-        let is_of_signing = OF_SIGNING.iter().any(|prefix| name.starts_with(prefix));
-        if !is_default && !is_of_signing && !from_files.split(',').any(|listed| listed == name) {
+        if !is_default && name != "validator-keys-dir" && !from_files.split(',').any(|listed| listed == name)
+        {
             flags.push(name.clone());
         }
     }
     flags
+}
+
+/// Whether the node's own file may have changed since the last start. That start has not saved the file's settings.
+pub(super) fn is_own_file_newer(directory: &Path) -> bool {
+    let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
+    changed_at(names::LAST_START).is_none_or(|started| changed_at(names::CONFIGURATION) > Some(started))
+}
+
+impl Origin {
+    /// Whether it is the configuration file in the node's directory.
+    pub(super) fn is_own_file(&self, directory: &Path) -> bool {
+        match self {
+            Origin::File(path) | Origin::NodeFile(path) => {
+                file::is_same(path, &directory.join(names::CONFIGURATION))
+            }
+            _ => false,
+        }
+    }
 }
 
 impl Settings {
@@ -59,21 +90,60 @@ impl Settings {
         let last = saved.clone();
         saved.retain(|name, _| name != ENDPOINTS && self.last_flags.contains(name) && !self.is_settled(name));
 
-        if [ENDPOINTS, FALLBACKS, SPARES].iter().any(|name| self.replaces(name, &last)) {
+        self.drop_foreign_flags(path, saved);
+        self.drop_shortcuts(saved);
+
+        let directory = path.with_file_name("");
+        if [ENDPOINTS, FALLBACKS, SPARES].iter().any(|name| self.replaces(name, &last, &directory)) {
             self.drop_flags(saved, &OF_BEACON_NODES, "it was given for other beacon nodes");
         }
-        if self.get(HEADERS).is_some() && self.replaces(HEADERS, &last) {
+        if self.get(HEADERS).is_some() && self.replaces(HEADERS, &last, &directory) {
             self.drop_flags(saved, &[FALLBACKS, SPARES], "those beacon nodes would get the new headers");
         }
-        if self.replaces("web3signer-url", &last) {
+        if self.replaces("web3signer-url", &last, &directory) {
             self.drop_flags(saved, &OF_SIGNER, "it was given for another signer");
         }
         self.drop_contradicted(saved);
         self.drop_lost_files(path, saved);
     }
 
+    /// Drops what the operator may not have meant for this node: after an upgrade from 0.6.0, and after a restore.
+    fn drop_foreign_flags(&mut self, path: &Path, saved: &mut Saved) {
+        let text = file::read(path).unwrap_or_default();
+        if text.contains(RESTORED) {
+            self.drop_flags(saved, &OF_MACHINE, "it was given for the machine before the restore");
+        }
+        if !text.contains(FROM_FLAGS) {
+            let is_of_signing = |name: &&str| OF_SIGNING.iter().any(|prefix| name.starts_with(prefix));
+            let earlier = saved.clone();
+            let names: Vec<&str> = earlier.keys().map(String::as_str).filter(is_of_signing).collect();
+            self.drop_flags(
+                saved,
+                &names,
+                "an earlier release did not note whether it came from a variable that is gone",
+            );
+        }
+    }
+
+    /// An operator who switches a protection off to get past a failure expects it back without the flag.
+    fn drop_shortcuts(&mut self, saved: &mut Saved) {
+        let mut shortcuts = Vec::new();
+        if saved.get("confine").is_some_and(|value| switch(value.as_ref()) == Some(false)) {
+            shortcuts.push("confine");
+        }
+        if saved.get("doppelganger-epochs").is_some_and(|value| value.parse() == Ok(0_u64)) {
+            shortcuts.push("doppelganger-epochs");
+        }
+        self.drop_flags(saved, &shortcuts, "it switches a protection off");
+    }
+
     /// Whether this start gives the setting another value than the last one did.
-    fn replaces(&self, name: &str, last: &Saved) -> bool {
+    fn replaces(&self, name: &str, last: &Saved, directory: &Path) -> bool {
+        if !last.contains_key(name)
+            && self.get(name).is_some_and(|setting| setting.origin.is_own_file(directory))
+        {
+            return is_own_file_newer(directory);
+        }
         self.is_settled(name) && last.get(name).map_or("", String::as_str) != self.joined(name)
     }
 
@@ -81,14 +151,10 @@ impl Settings {
     fn drop_contradicted(&mut self, saved: &mut Saved) {
         let flag = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
         let switched = |name| flag(name).and_then(|setting| switch(&setting.value));
-        let was_unconfined = saved.get("confine").is_some_and(|value| switch(value.as_ref()) == Some(false));
 
         let mut contradicted = Vec::new();
         if switched("confine") == Some(false) {
             contradicted.push("require-confinement");
-        }
-        if switched("require-confinement") == Some(true) && was_unconfined {
-            contradicted.push("confine");
         }
         if flag("validator-api-address").is_some() {
             contradicted.push("no-validator-api");

@@ -12,7 +12,7 @@ use store::names;
 
 use super::beacon_nodes::ENDPOINTS;
 use super::file::{self, quoted};
-use super::kept_flags::{FROM_FLAGS, flags_in};
+use super::kept_flags::{FROM_FLAGS, flags_in, is_own_file_newer};
 use super::rules::Rule;
 use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
@@ -94,17 +94,10 @@ impl Settings {
         if !self.follows(Rule::StartsNode) {
             return false;
         }
-        let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
         let saved = saved(&directory);
         let is_new = |setting: &Setting| match (saved.get(&setting.name), &setting.origin) {
             (Some(value), _) => absolute(directory.join(value)).ok() != absolute(&setting.value).ok(),
-            // The settings of the node's own file are not saved.
-            (None, Origin::File(file) | Origin::NodeFile(file))
-                if file::is_same(file, &directory.join(names::CONFIGURATION)) =>
-            {
-                changed_at(names::LAST_START)
-                    .is_none_or(|started| changed_at(names::CONFIGURATION) > Some(started))
-            }
+            (None, origin) if origin.is_own_file(&directory) => is_own_file_newer(&directory),
             (None, _) => true,
         };
         let is_mistyped = |setting: &Setting| {

@@ -9,6 +9,7 @@ use store::names;
 use toml::{Spanned, Value};
 
 use super::file::{flag_name, quoted};
+use super::kept_flags::RESTORED;
 use super::value::is_path;
 use crate::arguments::Arguments;
 
@@ -24,11 +25,14 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
     for name in [names::CONFIGURATION, names::LAST_START] {
         let Some(bytes) = backup.file(name) else { continue };
         let text = cluster::text::decode(bytes).ok();
-        let (text, lost) = match text.and_then(|text| adapted(&text, |flag| place_of(flag, backup))) {
+        let (mut text, lost) = match text.and_then(|text| adapted(&text, |flag| place_of(flag, backup))) {
             Some((text, lost)) => (text, lost),
             None => (String::new(), vec!["its content, which is not valid TOML,".to_owned()]),
         };
         warnings.extend(lost.iter().map(|what| format!("{name}: {what} was not restored")));
+        if name == names::LAST_START && !text.contains(RESTORED) {
+            text.insert_str(0, RESTORED);
+        }
         backup.replace(name, text.into_bytes());
     }
     warnings

@@ -89,16 +89,18 @@ impl Settings {
             && setting.name.starts_with("validator-keys-")
             && !Path::new(&setting.value).exists()
         {
-            self.report_mistake(
-                &setting.origin,
-                format!("{setting} is not used: there is no {}", setting.value.display()),
-            );
+            // It is no mistake, because `up` writes such a line, and the operator may have moved the keys to a remote signer since.
+            self.warnings.push(format!("{setting} is not used: there is no {}", setting.value.display()));
             return Ok(());
         }
         let is_excused = is_of_directory
             || setting.name == EXECUTION_NODE
             || (self.follows(Rule::ExcusesOnceIgnoredFlags) && ONCE_IGNORED.contains(&setting.name.as_str()));
-        match parsed(&flag, &setting.value) {
+        let mut value = parsed(&flag, &setting.value);
+        if is_of_directory && setting.name == "builder-urls" {
+            value = value.and_then(usable_builders);
+        }
+        match value {
             Err(why) if is_excused => {
                 self.report_mistake(&setting.origin, format!("{setting} is not used: {why}"))
             }
@@ -250,6 +252,14 @@ pub(super) fn parsed(flag: &Arg, value: &OsStr) -> Result<ArgMatches, String> {
         alone.value_parser(flag.get_value_parser().clone()).value_delimiter(flag.get_value_delimiter());
     let parsed = Command::new("phalanx").no_binary_name(true).arg(alone).try_get_matches_from([word]);
     parsed.map_err(|error| in_short(&crate::arguments::without_secrets(error)))
+}
+
+/// Fails for addresses of builders at which the start would fail.
+fn usable_builders(parsed: ArgMatches) -> Result<ArgMatches, String> {
+    for address in parsed.try_get_many::<Secret<Url>>("value").ok().flatten().into_iter().flatten() {
+        store::builders::from_url(&address.0)?;
+    }
+    Ok(parsed)
 }
 
 /// A warning about a value that the flag takes, and that can hardly be meant.

@@ -168,7 +168,7 @@ fn lines_and_variables_that_do_not_count_are_named() {
     fs::write(place.path().join("charon.yaml"), yaml).expect("written");
     let mut check = typed(place.path(), "config check");
     let said = finish(check.env("PHALANX_NICKNAM", "a").env_remove("PHALANX_P2P_PORT_MAPPING"));
-    assert!(said.code == Some(2) && said.stderr.contains("ignore 1 line of its settings"), "{}", said.stderr);
+    assert!(said.code == Some(3) && said.stderr.contains("ignore 1 line of its settings"), "{}", said.stderr);
     assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
     assert!(
         said.stdout.contains("--builder-api true") && said.stdout.contains(",http://b"),

@@ -125,7 +125,10 @@ impl Client {
                     self.party.note_failed_companion(open.id, Duration::from_millis(now));
                     open.wake_at = now;
                 }
-                (Reply::Refusal, _) => open.is_refused = true,
+                (Reply::Refusal, _) => {
+                    self.party.note_refused_companion(open.id);
+                    open.is_refused = true;
+                }
             }
         }
     }

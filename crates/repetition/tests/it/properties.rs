@@ -1,5 +1,9 @@
 //! What the rule gets, and what it costs.
 
+use std::time::Duration;
+
+use repetition::{Next, Party, Pauses, Priority, Terms};
+
 use crate::client::{SLOT_MS, TICK_MS, Way, World};
 use crate::server::Habits;
 
@@ -109,6 +113,40 @@ fn a_dead_replica_behind_a_balancer_costs_no_duty() {
     for replicas in [2, 3] {
         let habits = Habits { fails_one_in: Some(replicas), ..Habits::default() };
         assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).answers.len(), 1_024, "{replicas}");
+    }
+}
+
+#[test]
+fn a_dead_replica_costs_no_duty_in_a_burst_of_selection_proofs_either() {
+    let habits = Habits { fails_one_in: Some(2), ..Habits::default() };
+    let world = World { slots: 4, ..quick(habits, 1_000) };
+    assert_eq!(world.run(Way::Rule).answers.len(), 4_000);
+}
+
+#[test]
+fn a_block_or_a_lone_request_outlasts_the_loss_of_its_companion() {
+    for (messages, block) in [(1, None), (OF_1000_VALIDATORS, Some(OF_1000_VALIDATORS))] {
+        let habits = Habits { blackout: SLOT_MS..SLOT_MS + 800, ..Habits::default() };
+        let outcome = World { slots: 2, block, ..quick(habits, messages) }.run(Way::Rule);
+        assert!(outcome.answers.get(&messages).is_some_and(|ms| *ms < 2_000), "{outcome:?}");
+    }
+}
+
+#[test]
+fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_most() {
+    for (priority, expected_ms) in [(Priority::Block, 100), (Priority::Usual, 6_000)] {
+        let terms = Terms {
+            kind: "any",
+            priority,
+            patience: Duration::from_millis(500),
+            pauses: Pauses::between_ms(100, 300),
+            lifetime: Duration::from_millis(SLOT_MS),
+        };
+        let mut party = Party::default();
+        let id = party.begin(terms, Duration::ZERO);
+
+        party.note_failure(id, Some(Duration::from_secs(10)), Duration::ZERO);
+        assert_eq!(party.next_try(id, Duration::ZERO), Next::WaitUntil(Duration::from_millis(expected_ms)));
     }
 }
 

@@ -58,6 +58,11 @@ fn an_approval_reaches_the_node_and_outlasts_it_but_a_copy_of_the_statements_is_
     fs::write(&own_decline, "{").expect("written");
     assert_eq!(open(0).board.actions(NOW), [], "a damaged decline still withdraws the consent");
     assert_eq!(open(0).board.entry(id).map(|entry| entry.approved().len()), Some(2), "and the approval");
+    fs::remove_file(&own_decline).expect("removed");
+    let mut decline = open(0).board.decline(id, NOW).expect("it is open");
+    decline.lock = eth::Root([9; 32]);
+    fs::write(&own_decline, serde_json::to_vec(&decline).expect("JSON")).expect("written");
+    assert_eq!(open(0).board.actions(NOW), [], "so does one that no longer fits its signature");
     fs::remove_file(own_decline).expect("removed");
     node.drop_held_signatures(id);
     assert_eq!(node.board.actions(NOW), []);

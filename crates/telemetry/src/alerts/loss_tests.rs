@@ -124,7 +124,7 @@ impl Node {
         let trouble = verdict.troubles.iter().find(|trouble| String::from(trouble.key) == key);
         assert!(trouble.is_none() || verdict.level == Level::Poor, "{key}: {}", verdict.title);
 
-        crate::monitor::show_losses(&verdict, &self.metrics);
+        crate::monitor::show_losses(&verdict, Slot(0), &self.metrics);
         let mut page = String::new();
         prometheus_client::encoding::text::encode(&mut page, &self.registry).expect("text");
         let what = key.trim_end_matches("/0");
@@ -213,6 +213,25 @@ fn each_message_about_fees_that_is_refused_is_shown_until_it_is_taken() {
         );
         node.status.note_lapse(lapse, None);
         assert_eq!(node.shown(key, key), None);
+    }
+}
+
+#[test]
+fn the_gauge_of_a_lost_block_ends_although_the_finding_stays() {
+    let node = Node::new();
+    let mut verdict = diagnosis::diagnose(&node.facts());
+    let key = diagnosis::status::Subject::Loss(DutyKind::Proposer);
+    verdict.troubles.push(diagnosis::status::Finding {
+        key,
+        failed_slot: Some(Slot(7)),
+        ..Default::default()
+    });
+
+    for (recent, value) in [(7, 1), (8, 0)] {
+        crate::monitor::show_losses(&verdict, Slot(recent), &node.metrics);
+        let mut page = String::new();
+        prometheus_client::encoding::text::encode(&mut page, &node.registry).expect("text");
+        assert!(page.contains(&format!("phalanx_losing{{what=\"blocks\"}} {value}")), "{page}");
     }
 }
 

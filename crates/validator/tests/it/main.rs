@@ -338,7 +338,7 @@ async fn a_reveal_comes_before_its_slot_if_the_node_takes_it() {
         world.client.duties().set_proposers(Epoch(1), vec![duty]);
         let work = tokio::spawn(Arc::clone(&world.client).run());
         for slot in 0..=9 {
-            world.clock.set(slot * SLOT_NS);
+            world.clock.set(slot * SLOT_NS + if slot < 9 { SLOT_NS / 2 } else { 0 });
             if slot == expected {
                 world.until("no reveal came", |node| node.seen().reveals == [Slot(9)]).await;
             } else if slot < expected {
@@ -373,6 +373,15 @@ async fn a_reveal_that_fails_ahead_is_signed_when_its_slot_begins() {
     world.is_signer_away.store(true, Ordering::SeqCst);
     world.clock.set(8 * SLOT_NS);
     let work = tokio::spawn(Arc::clone(&world.client).run());
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
+    assert!(
+        world.is_signer_away.load(Ordering::SeqCst),
+        "a peer with a slow clock would drop the reveal now"
+    );
+
+    world.clock.set(8 * SLOT_NS + SLOT_NS / 2);
     world.until("the signer was not asked", |_| !world.is_signer_away.load(Ordering::SeqCst)).await;
     assert_eq!(world.node.seen().reveals, []);
     world.clock.set(9 * SLOT_NS);
@@ -392,7 +401,7 @@ async fn another_proposer_after_a_reorganisation_proposes_in_the_same_slot() {
     world.client.duties().set_proposers(Epoch(1), vec![duty(0)]);
     let work = tokio::spawn(Arc::clone(&world.client).run());
     for slot in 0..=8 {
-        world.clock.set(slot * SLOT_NS);
+        world.clock.set(slot * SLOT_NS + SLOT_NS / 2);
         tokio::task::yield_now().await;
     }
     world.until("no reveal came", |node| node.seen().reveals == [Slot(9)]).await;

@@ -13,6 +13,7 @@ use super::fronts;
 use super::rows::{self, Level, Row};
 use super::status::Node;
 use crate::arguments::FleetFlags;
+use crate::command::config::IGNORES_LINES;
 use crate::environment::runtime;
 use crate::fleet::Member;
 
@@ -95,7 +96,9 @@ fn try_start(member: &Member) -> anyhow::Result<()> {
         .stdin(Stdio::null())
         .output()
         .context("cannot run this program")?;
-    ensure!(output.status.success(), fronts::failure(&output));
+
+    let would_start = output.status.success() || output.status.code() == Some(IGNORES_LINES.into());
+    ensure!(would_start, fronts::failure(&output));
     Ok(())
 }
 

@@ -213,9 +213,9 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     let is_own = status.node.operator.as_ref() == Some(&change.author);
     let progress = if change.waits_for_me {
         " waits for you. Run `phalanx fleet approve`".to_owned()
-    } else if is_own && change.stage == ChangeStage::Collection {
+    } else if is_own && stage_of(change) == ChangeStage::Collection {
         " is approved. Repeat `phalanx fleet suggest exit-files` to collect the files".to_owned()
-    } else if change.stage == ChangeStage::Approvals {
+    } else if stage_of(change) == ChangeStage::Approvals {
         let mut missing: Vec<String> =
             change.missing.iter().map(|operator| nicknames.apply(operator)).collect();
         missing.sort();
@@ -225,6 +225,15 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     };
     let text = format!("A suggestion to {title}{progress}.");
     Cause { meaning: format!("{}{progress}", rows::without_counts(&title)), text }
+}
+
+/// Release 0.6.0 and earlier ones tell the stage only in these words.
+fn stage_of(change: &Change) -> ChangeStage {
+    match change.stage {
+        ChangeStage::Other if change.state.ends_with("collect the files") => ChangeStage::Collection,
+        ChangeStage::Other if change.state.starts_with("approved by") => ChangeStage::Approvals,
+        stage => stage,
+    }
 }
 
 #[cfg(test)]

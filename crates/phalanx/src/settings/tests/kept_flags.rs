@@ -79,3 +79,44 @@ fn of_a_start_by_an_earlier_release_up_keeps_all_flags_but_the_signer() {
     let settings = resolved("up", &[&data_dir, "--beacon-node=http://b"]).0;
     assert_eq!((settings.text("notify"), settings.text("web3signer-url")), (Some("http://n/"), None));
 }
+
+/// The settings of `up` with a beacon node, after a last start with these lines.
+fn after(lines: &str, own_file: &str) -> Settings {
+    let last = format!("# Started by `phalanx up`.\n{lines}\nbeacon-node-endpoints = \"http://a\"\n");
+    let (_place, data_dir) = directory(&[(names::CONFIGURATION, own_file), (names::LAST_START, &last)]);
+    resolved("up", &[&data_dir, "--beacon-node=http://a"]).0
+}
+
+#[test]
+fn a_shortcut_a_former_machines_address_and_a_possible_variable_are_dropped_with_a_warning() {
+    for (lines, name) in [
+        ("# From flags: confine\nconfine = \"false\"", "confine"),
+        ("# From flags: doppelganger-epochs\ndoppelganger-epochs = \"0\"", "doppelganger-epochs"),
+        (
+            "# Restored from a backup.\n# From flags: p2p-external-ip\np2p-external-ip = \"10.9.9.9\"",
+            "p2p-external-ip",
+        ),
+        ("builder-api = \"true\"", "builder-api"),
+        ("web3signer-url = \"http://s\"", "web3signer-url"),
+    ] {
+        let settings = after(lines, "");
+        assert!(settings.given(name).is_none(), "{name}");
+        assert!(warns(&settings, &format!("--{name} of the last start is not kept")), "{name}");
+    }
+
+    let longer_check = after("# From flags: doppelganger-epochs\ndoppelganger-epochs = \"4\"", "");
+    assert_eq!(longer_check.text("doppelganger-epochs"), Some("4"));
+}
+
+#[test]
+fn an_unchanged_line_of_the_nodes_file_drops_no_flag() {
+    let lines = "# From flags: beacon-node-headers\nbeacon-node-headers = \"key=secret\"";
+    let settings = after(lines, "fallback-beacon-node-endpoints = \"http://f\"");
+    assert!(settings.get("beacon-node-headers").is_some());
+}
+
+#[test]
+fn an_unusable_builder_in_the_nodes_file_does_not_stop_the_start() {
+    let settings = after("", "builder-urls = [\"https://a.example#x%y\"]");
+    assert!(settings.given("builder-urls").is_none() && warns(&settings, "is not used"));
+}
