@@ -147,7 +147,7 @@ fn no_empty_value_passes_in_silence() {
         let (settings, error) = resolved(&command, &[&format!("--{name}=")]);
         let is_named = warns(&settings, &format!("--{name} has no value"))
             || error.contains(&format!("--{name} has no value"));
-        if name == "validator-keys-dir" && error.is_empty() {
+        if name == "validator-keys-dir" && !error.contains("has no value") {
             assert!(!is_named, "the manual tells {command} so that another program signs");
         } else {
             assert!(is_named || settings.text(&name) == Some(""), "{command} {name}");

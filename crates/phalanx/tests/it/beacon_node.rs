@@ -186,6 +186,14 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
             let message = json!({ "slot": slot.to_string(), "parent_root": Root([2; 32]) });
             json!({ "root": Root([3; 32]), "header": { "message": message } })
         }
+        // Without this, a node would call the mock unreliable after two slots, and stop being ready.
+        "/eth/v1/validator/attestation_data" => {
+            let checkpoint = |epoch: u64| json!({ "epoch": epoch.to_string(), "root": Root([3; 32]) });
+            json!({
+                "slot": current_slot().to_string(), "index": "0", "beacon_block_root": Root([3; 32]),
+                "source": checkpoint(current_epoch() - 1), "target": checkpoint(current_epoch()),
+            })
+        }
         "/eth/v1/node/peer_count" => json!({
             "connected": "5", "connecting": "0", "disconnected": "0", "disconnecting": "0",
         }),

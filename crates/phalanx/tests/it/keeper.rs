@@ -116,7 +116,7 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     refusing.arg("--confine=true");
     // SAFETY: the function makes only system calls.
     finish(unsafe { refusing.pre_exec(|| refuse(libc::SYS_seccomp)) })
-        .refused(&["has run confined", "--confine=false"]);
+        .refused(&["has run in the sandbox", "--confine=false"]);
     fs::remove_file(place.path().join("ran-confined")).expect("a confined start has made it");
     for (call, named) in
         [(libc::SYS_landlock_create_ruleset, "no Landlock"), (libc::SYS_seccomp, "no seccomp")]
