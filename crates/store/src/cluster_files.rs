@@ -284,9 +284,14 @@ pub fn read(
     max_bytes: usize,
 ) -> Result<Vec<u8>, Error> {
     let too_long = || invalid(what, path, format!("it is longer than {max_bytes} bytes, which is the limit"));
-    if path.metadata().is_ok_and(|file| file.is_file() && file.len() > max_bytes as u64) {
-        return Err(too_long());
+    let failed = |cause| Error::Read { what, path: path.to_owned(), cause, remedy: missing };
+    match path.metadata() {
+        Ok(file) if file.is_file() && file.len() > max_bytes as u64 => return Err(too_long()),
+        // A node looks for several missing files each second. In the sandbox, each attempt to open one is a round trip to the keeper.
+        Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Err(failed(cause)),
+        _ => {}
     }
+
     // A pipe reports no length, so it passes the check above. Therefore limit the read too, to one byte more than allowed.
     let read_limited = |file: File| {
         // The buffer has one spare byte, so that the reader finds the end of the file without growing the buffer.
@@ -294,8 +299,7 @@ pub fn read(
         let mut bytes = Vec::with_capacity(length as usize + 1);
         file.take(max_bytes as u64 + 1).read_to_end(&mut bytes).map(|_| bytes)
     };
-    let bytes = File::open(path).and_then(read_limited);
-    let bytes = bytes.map_err(|cause| Error::Read { what, path: path.to_owned(), cause, remedy: missing })?;
+    let bytes = File::open(path).and_then(read_limited).map_err(failed)?;
     if bytes.len() > max_bytes { Err(too_long()) } else { Ok(bytes) }
 }
 
