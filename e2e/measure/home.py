@@ -128,7 +128,9 @@ def main() -> None:
 
     with ExitStack() as stack:
         place = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        chain = stack.enter_context(subprocess.Popen([home_chain], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+        chain = stack.enter_context(
+            subprocess.Popen([home_chain], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        )
         stack.callback(chain.kill)
         address = activate_validator(phalanx, place, chain)
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use self::patches::{DIRECTORY, SEEDED, Texts, patched, patches};
-use crate::sources::tracked;
+use crate::sources::project_files;
 use crate::{name, package_of_tests, read, target};
 
 /// Where the copy is, below the root.
@@ -29,7 +29,7 @@ const TRACES: &[&str] = &["thread::current", "known-bugs", "known_bugs", "SEEDED
 
 /// Checks that the code has no traces of known bugs, and that every patch applies.
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
-    for file in tracked(root).iter().filter(|file| is_patched(file)) {
+    for file in project_files(root).iter().filter(|file| is_patched(file)) {
         let text = read(&root.join(file));
         let traces = TRACES.iter().filter(|trace| text.contains(**trace));
         complaints.extend(traces.map(|trace| {
@@ -154,7 +154,7 @@ fn bug(patch: &str) -> String {
 /// Makes the copy the workspace with these texts. A file that has not changed keeps its modification time, so that cargo
 /// builds only what has.
 fn update(root: &Path, copy: &Path, texts: &Texts) -> io::Result<()> {
-    let mut files = tracked(root);
+    let mut files = project_files(root);
     files.push("Cargo.lock".to_owned());
     // `git ls-files` also lists deleted files until the deletion is staged.
     files.retain(|file| root.join(file).is_file());

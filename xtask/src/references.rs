@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use crate::read;
-use crate::sources::tracked;
+use crate::sources::project_files;
 
 const DOCS: &str = "docs/";
 
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
-    for file in tracked(root) {
+    for file in project_files(root) {
         let text = read(&root.join(&file));
         let directory = Path::new(&file).parent().unwrap_or(Path::new(""));
         let mut missing = named_pages(&text)

@@ -43,7 +43,7 @@ const WITH_UNSAFE: &[&str] = &["bls", "confinement", "custody", "node", "phalanx
 /// The crates for which `Cargo.toml` switches debug assertions off.
 const WITHOUT_DEBUG_ASSERTIONS: &[&str] = &["change", "duty", "eth", "qbft", "sim", "slashing"];
 
-/// Words that no tracked file may contain: marks of unfinished work and paths of one machine.
+/// Words that no file of the project may contain: marks of unfinished work and paths of one machine.
 fn unwanted() -> Vec<String> {
     ["todo", "unimplemented"]
         .iter()
@@ -61,7 +61,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
         }
     }
     let unwanted = unwanted();
-    for file in tracked(root) {
+    for file in project_files(root) {
         let text = read(&root.join(&file));
         for word in unwanted.iter().filter(|word| text.contains(word.as_str())) {
             complaints.push(format!("{file} contains {word}"));
@@ -143,15 +143,28 @@ pub(crate) fn sources(directory: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// The files git tracks, except the lock file.
-pub(crate) fn tracked(root: &Path) -> Vec<String> {
-    let listed = Command::new("git").arg("ls-files").current_dir(root).output();
+/// The files that git does not ignore, except the lock file. A new file counts, or it would pass the check before its commit unseen.
+pub(crate) fn project_files(root: &Path) -> Vec<String> {
+    let arguments = ["ls-files", "--cached", "--others", "--exclude-standard"];
+    let listed = Command::new("git").args(arguments).current_dir(root).output();
     let text = listed.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
     text.lines().filter(|file| *file != "Cargo.lock").map(str::to_owned).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_new_file_is_checked_before_git_knows_it() {
+        let root = tempfile::tempdir().expect("a directory");
+        for (file, text) in [(".gitignore", "ignored"), ("ignored", ""), ("new.py", "")] {
+            std::fs::write(root.path().join(file), text).expect("the disk has room");
+        }
+        let init = super::Command::new("git").args(["init", "--quiet"]).current_dir(&root).status();
+        assert!(init.expect("git runs").success());
+
+        assert_eq!(super::project_files(root.path()), [".gitignore", "new.py"]);
+    }
+
     #[test]
     fn a_field_with_a_default_has_to_take_null() {
         let text = "#[serde(default)]\n a: bool,\n#[serde(default)]\n b: Option<u8>,\n#[serde(rename = \"x\")]\n c: u8,\n\
