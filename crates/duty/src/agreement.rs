@@ -96,6 +96,8 @@ pub(crate) struct OwnView {
     pub(crate) votes_since: Option<(Round, Time)>,
     /// When the first request for a value ended, with a value or without, or became overdue.
     pub(crate) answered_at: Option<Time>,
+    /// Until when the request for a block was postponed, because this node's clock is fast.
+    pub(crate) postponed_to: Option<Time>,
     /// When the first request becomes overdue, unless an inquiry has made it.
     pub(crate) overdue_at: Option<Time>,
     /// Whether a request is running, or an inquiry is open.
@@ -118,6 +120,11 @@ impl OwnView {
     /// Whether the local beacon node has answered, but this node has nothing to propose.
     pub(crate) fn has_failed(&self) -> bool {
         self.answered_at.is_some() && self.value.is_none()
+    }
+
+    /// Whether this node still waits for a block that it requests later than its own clock says.
+    pub(crate) fn awaits_postponed_block(&self) -> bool {
+        self.postponed_to.is_some() && self.value.is_none()
     }
 }
 
@@ -266,7 +273,7 @@ impl Agreement {
     pub(crate) fn own_block_by(&self) -> Time {
         let patience_ms =
             if self.own.has_failed() { FAILED_BLOCK_PATIENCE_MS } else { OWN_BLOCK_PATIENCE_MS };
-        self.config.timer.anchor.plus_ms(patience_ms)
+        self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(patience_ms)
     }
 
     /// Where a block stands in the local beacon node's chain.

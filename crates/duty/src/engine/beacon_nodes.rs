@@ -226,7 +226,10 @@ impl Engine {
 
     /// Whether this node has nothing good to propose in the agreement, and so wants its rounds skipped.
     pub(super) fn cannot_lead(&self, agreement: &Agreement) -> bool {
-        agreement.own.has_failed() || self.is_behind() || self.has_outdated_target(agreement)
+        agreement.own.has_failed()
+            || agreement.own.awaits_postponed_block()
+            || self.is_behind()
+            || self.has_outdated_target(agreement)
     }
 
     /// Whether the epoch's first block arrived after this node's attestation data, which therefore has the wrong target.

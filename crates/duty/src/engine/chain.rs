@@ -166,9 +166,12 @@ impl Engine {
         let now = self.now;
         let is_decided = agreement.decided.is_some();
         if let Some(at) = self.postponed_request(duty) {
-            self.agreement(duty).own.ask_at = Some(at);
-            // By its own clock, this node's round could end before its block is built.
-            return self.note_overdue_request(duty, out);
+            let own = &mut self.agreement(duty).own;
+            own.ask_at = Some(at);
+            own.postponed_to = Some(at);
+            // By its own clock, this node's round could end before its block is built. So its peers skip it as a leader.
+            self.announce_failures(out);
+            return self.apply_fast_rules(duty, out);
         }
 
         let agreement = self.agreement(duty);

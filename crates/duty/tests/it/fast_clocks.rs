@@ -3,8 +3,9 @@
 use duty::{ClockSample, ConsensusRules, Duty, DutyKind, Input};
 use eth::Slot;
 use qbft::PeerIndex;
+use sim::world::beacon::Builds;
 use sim::world::client::Client;
-use sim::world::{Settings, World};
+use sim::world::{Settings, World, leader, proposing};
 
 use crate::homes::{completed_ms, homes, ms_into};
 
@@ -13,7 +14,15 @@ const SLOTS: std::ops::Range<u64> = 4..8;
 
 /// Runs four nodes with clocks that are so many milliseconds ahead. The last so many nodes are dead.
 fn run(rules: ConsensusRules, ahead_ms: [i64; 4], dead: usize) -> World {
-    let mut world = World::new(Settings { rules, ..homes(4) });
+    let mut world = with_clocks(Settings { rules, ..homes(4) }, ahead_ms);
+    (4 - dead..4).for_each(|node| world.crash(node));
+    world.run_until_slot(SLOTS.end);
+    world
+}
+
+/// A world in slot 1, whose four nodes have measured each other's clocks.
+fn with_clocks(settings: Settings, ahead_ms: [i64; 4]) -> World {
+    let mut world = World::new(settings);
     for (node, ahead_ms) in world.nodes.iter_mut().zip(ahead_ms) {
         node.clock.ahead_ns = ahead_ms * 1_000_000;
         // Otherwise the node would have no RANDAO reveal before its peers' slot begins.
@@ -27,8 +36,6 @@ fn run(rules: ConsensusRules, ahead_ms: [i64; 4], dead: usize) -> World {
     {
         tell_clock(&mut world, node, peer, ahead_ms[peer] - ahead_ms[node]);
     }
-    (4 - dead..4).for_each(|node| world.crash(node));
-    world.run_until_slot(SLOTS.end);
     world
 }
 
@@ -71,6 +78,29 @@ fn peers_skip_a_fast_leader_at_once() {
     for block in blocks() {
         let done_ms = completed_ms(&world, 1, block);
         assert!(done_ms < 600, "{block} is done at {done_ms} ms");
+    }
+}
+
+#[test]
+fn a_fast_node_does_not_help_a_leader_with_a_tiny_bid_to_the_fees() {
+    let slot = SLOTS.start;
+    let [liar, fast] = [1, 4].map(|round| leader(proposing(slot), round, 4));
+    for lead_ms in [400, 1_000, 2_000] {
+        let mut ahead_ms = [0; 4];
+        ahead_ms[fast] = lead_ms;
+        let mut world = with_clocks(Settings { gloas_from: Some(0), ..homes(4) }, ahead_ms);
+        world.run_until(world.at(slot - 1, 9_000));
+
+        // The honest beacon nodes wait a second for builders.
+        for honest in (0..4).filter(|node| *node != liar) {
+            world.nodes[honest].beacon.build_ms = 1_000;
+        }
+        world.nodes[liar].beacon.builds = Builds::Bid(1);
+        world.run_until(world.at(slot, 4_000));
+
+        let mut blocks = world.nodes.iter().flat_map(|node| &node.blocks);
+        let block = blocks.find(|block| block.slot() == Slot(slot)).expect("a block is published");
+        assert_eq!(block.proposal().bid_gwei(), None, "{lead_ms} ms ahead");
     }
 }
 
