@@ -1,8 +1,9 @@
 //! Carries out the rule of [`repetition`] with a clock.
 
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::time::Duration;
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use repetition::{Next, RequestId, Terms, Try};
 use tokio::time::{Instant, sleep_until};
@@ -35,10 +36,10 @@ impl Party {
 }
 
 impl Pursuit<'_> {
-    /// Awaits a try, and sends its companion if the rule asks for one. Both need their own time limit.
+    /// Awaits a try, and sends companions when the rule asks for them. Each needs its own time limit.
     ///
     /// # Errors
-    /// Only the main try's. An open companion is still awaited if that error `may_concern_duplicate`, because the companion may have
+    /// Only the main try's. Open companions are still awaited if that error `may_concern_duplicate`, because one of them may have
     /// reached the party first.
     pub async fn ask<T, E, F>(
         &self,
@@ -50,8 +51,8 @@ impl Pursuit<'_> {
         F: Future<Output = Result<T, E>>,
     {
         let mut main = pin!(main);
-        // Few requests get a companion, so the others need no room for it.
-        let mut open_companion: Option<Pin<Box<F>>> = None;
+        // A companion stays open when the next one is sent, because it may only be slow.
+        let mut companions = FuturesUnordered::<F>::new();
         let note_companions_answer =
             |_: &T| self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
 
@@ -59,22 +60,21 @@ impl Pursuit<'_> {
             tokio::select! {
                 biased;
                 result = &mut main => {
-                    return match (result, open_companion) {
-                        (Err(error), Some(companion)) if may_concern_duplicate(&error) => {
-                            companion.await.inspect(note_companions_answer).or(Err(error))
+                    if result.as_ref().is_err_and(&may_concern_duplicate) {
+                        while let Some(of_companion) = companions.next().await {
+                            if of_companion.is_ok() {
+                                return of_companion.inspect(note_companions_answer);
+                            }
                         }
-                        (result, _) => result.inspect(|_| self.note_answer()),
-                    };
-                }
-                Some(result) = async { Some(open_companion.as_mut()?.await) } => {
-                    open_companion = None;
-                    match result {
-                        Ok(_) => return result.inspect(note_companions_answer),
-                        Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_refused_companion(self.id),
-                        Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
                     }
+                    return result.inspect(|_| self.note_answer());
                 }
-                true = self.wait_for(repetition::Party::next_companion) => open_companion = Some(Box::pin(companion())),
+                Some(result) = companions.next() => match result {
+                    Ok(_) => return result.inspect(note_companions_answer),
+                    Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_refused_companion(self.id),
+                    Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
+                },
+                true = self.wait_for(repetition::Party::next_companion) => companions.push(companion()),
             }
         }
     }
@@ -114,6 +114,8 @@ impl Drop for Pursuit<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use repetition::{Pauses, Priority};
     use tokio::sync::Notify;
 
@@ -133,6 +135,24 @@ mod tests {
         let companion = || async { results.lock().pop().expect("none follows the answer") };
         assert_eq!(
             Party::default().pursue(TERMS).ask(std::future::pending(), companion, |_| false).await,
+            Ok(7)
+        );
+    }
+
+    #[tokio::test]
+    async fn a_slow_companion_still_supplies_the_answer_when_its_successor_is_refused() {
+        let sent = AtomicUsize::new(0);
+        let is_successor_refused = Notify::new();
+        let companion = || async {
+            if sent.fetch_add(1, Ordering::Relaxed) == 0 {
+                is_successor_refused.notified().await;
+                return Ok(7);
+            }
+            is_successor_refused.notify_one();
+            Err(412)
+        };
+        assert_eq!(
+            Party::default().pursue(TERMS).ask(std::future::pending(), companion, |_| true).await,
             Ok(7)
         );
     }

@@ -110,7 +110,7 @@ impl Party {
     /// While the party works through earlier requests, this one is in its queue, and a companion would only lengthen that. The request
     /// seems lost if a later one has overtaken it, or if the answers have stopped. A block has no time for such evidence.
     pub fn next_companion(&mut self, id: RequestId, now: Duration) -> Next {
-        let is_replaceable = self.may_replace_companion(id);
+        let may_add_companion = self.may_add_companion(id);
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.terms.kind).or_default();
         if now >= request.until {
@@ -119,7 +119,7 @@ impl Party {
 
         let earliest = match request.companion {
             None => request.main.at + request.terms.patience,
-            Some(last) if is_replaceable => last.at + 2 * last.at.saturating_sub(request.main.at),
+            Some(last) if may_add_companion => last.at + 2 * last.at.saturating_sub(request.main.at),
             Some(_) => return Next::Never,
         };
         let patience = request.terms.patience.max(queue.longest_gap * 3 / 2);
@@ -142,8 +142,8 @@ impl Party {
         Next::Send
     }
 
-    /// Whether a companion that stays unanswered is given up for another. That is right for a block, and for a request that delays no other.
-    fn may_replace_companion(&self, id: RequestId) -> bool {
+    /// Whether another companion may go beside one that stays unanswered. That is right for a block, and for a request that delays no other.
+    fn may_add_companion(&self, id: RequestId) -> bool {
         let request = &self.requests[&id];
         if request.is_known_to_party {
             return false;
