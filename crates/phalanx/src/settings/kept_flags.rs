@@ -18,6 +18,7 @@ pub(super) const FROM_FLAGS: &str = "# From flags:";
 const OF_BEACON_NODES: [&str; 3] = [HEADERS, "beacon-node-quorum", "beacon-node-clients"];
 const HEADERS: &str = "beacon-node-headers";
 
+const SIGNERS: &str = "web3signer-url";
 const OF_SIGNER: [&str; 3] = ["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
 
 /// Without one of its files, the validator API must not stay at an address that other machines reach.
@@ -66,12 +67,6 @@ pub(super) fn flags_in(path: &Path, saved: &Saved, from_files: &str) -> Vec<Stri
     flags
 }
 
-/// Whether the node's own file may have changed since the last start. That start has not saved the file's settings.
-pub(super) fn is_own_file_newer(directory: &Path) -> bool {
-    let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
-    changed_at(names::LAST_START).is_none_or(|started| changed_at(names::CONFIGURATION) > Some(started))
-}
-
 impl Origin {
     /// Whether it is the configuration file in the node's directory.
     pub(super) fn is_own_file(&self, directory: &Path) -> bool {
@@ -100,7 +95,7 @@ impl Settings {
         if self.get(HEADERS).is_some() && self.replaces(HEADERS, &last, &directory) {
             self.drop_flags(saved, &[FALLBACKS, SPARES], "those beacon nodes would get the new headers");
         }
-        if self.replaces("web3signer-url", &last, &directory) {
+        if self.replaces(SIGNERS, &last, &directory) {
             self.drop_flags(saved, &OF_SIGNER, "it was given for another signer");
         }
         self.drop_contradicted(saved);
@@ -140,11 +135,25 @@ impl Settings {
     /// Whether this start gives the setting another value than the last one did.
     fn replaces(&self, name: &str, last: &Saved, directory: &Path) -> bool {
         if !last.contains_key(name)
-            && self.get(name).is_some_and(|setting| setting.origin.is_own_file(directory))
+            && let Some(note) = self.note_of_own_file(name, directory)
         {
-            return is_own_file_newer(directory);
+            return !file::read(&directory.join(names::LAST_START)).is_ok_and(|text| text.contains(&note));
         }
         self.is_settled(name) && last.get(name).map_or("", String::as_str) != self.joined(name)
+    }
+
+    /// The comments by which the next start tells whether the node's own file names other parties than today. They are no settings,
+    /// because a line that the operator deletes from that file must not come back.
+    pub(super) fn notes_of_own_file(&self, directory: &Path) -> String {
+        let compared = [FALLBACKS, SPARES, HEADERS, SIGNERS];
+        compared.iter().filter_map(|name| self.note_of_own_file(name, directory)).collect()
+    }
+
+    fn note_of_own_file(&self, name: &str, directory: &Path) -> Option<String> {
+        if !self.get(name)?.origin.is_own_file(directory) {
+            return None;
+        }
+        Some(format!("# In {}: {name} = {:?}\n", names::CONFIGURATION, self.joined(name)))
     }
 
     /// Only a flag of this start overrules a kept one. A line in a file may be older than that.

@@ -12,7 +12,7 @@ use store::names;
 
 use super::beacon_nodes::ENDPOINTS;
 use super::file::{self, quoted};
-use super::kept_flags::{FROM_FLAGS, flags_in, is_own_file_newer};
+use super::kept_flags::{FROM_FLAGS, flags_in};
 use super::rules::Rule;
 use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
@@ -94,10 +94,13 @@ impl Settings {
         if !self.follows(Rule::StartsNode) {
             return false;
         }
+        let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
         let saved = saved(&directory);
         let is_new = |setting: &Setting| match (saved.get(&setting.name), &setting.origin) {
             (Some(value), _) => absolute(directory.join(value)).ok() != absolute(&setting.value).ok(),
-            (None, origin) if origin.is_own_file(&directory) => is_own_file_newer(&directory),
+            // The settings of the node's own file are not saved.
+            (None, origin) if origin.is_own_file(&directory) => changed_at(names::LAST_START)
+                .is_none_or(|started| changed_at(names::CONFIGURATION) > Some(started)),
             (None, _) => true,
         };
         let is_mistyped = |setting: &Setting| {
@@ -197,8 +200,9 @@ impl Settings {
         let is_flag = |name: &&str| self.get(name).is_some_and(|setting| self.is_from_flag(setting));
         let flags: Vec<&str> = values.keys().copied().filter(is_flag).collect();
         let mut text = format!(
-            "{HEAD}{mark}{FROM_FLAGS} {}\n{FROM_FILES} = [{}]\n",
+            "{HEAD}{mark}{FROM_FLAGS} {}\n{}{FROM_FILES} = [{}]\n",
             flags.join(" "),
+            self.notes_of_own_file(directory),
             from_files.join(", ")
         );
         for (name, value) in values {

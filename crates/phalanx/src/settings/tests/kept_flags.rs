@@ -109,10 +109,24 @@ fn a_shortcut_a_former_machines_address_and_a_possible_variable_are_dropped_with
 }
 
 #[test]
-fn an_unchanged_line_of_the_nodes_file_drops_no_flag() {
-    let lines = "# From flags: beacon-node-headers\nbeacon-node-headers = \"key=secret\"";
-    let settings = after(lines, "fallback-beacon-node-endpoints = \"http://f\"");
-    assert!(settings.get("beacon-node-headers").is_some());
+fn the_headers_are_kept_until_the_nodes_file_names_another_beacon_node_however_old_that_file_is() {
+    let fallback = |host| format!("fallback-beacon-node-endpoints = \"http://{host}\"\n");
+    let (place, data_dir) = directory(&[(names::CONFIGURATION, &fallback("f"))]);
+    resolved("up", &[&data_dir, "--beacon-node=http://a", "--beacon-node-headers=key=secret"]).0.save();
+    let saved = fs::read_to_string(place.path().join(names::LAST_START)).expect("it is saved");
+    assert!(saved.contains(&format!("\n# In phalanx.toml: {}", fallback("f"))), "{saved}");
+
+    let own_file = place.path().join(names::CONFIGURATION);
+    let start_with = |text: String| {
+        fs::write(&own_file, text).expect("written");
+        fs::File::open(&own_file)
+            .and_then(|file| file.set_modified(std::time::UNIX_EPOCH))
+            .expect("its time is set");
+        resolved("up", &[&data_dir, "--beacon-node=http://a"]).0
+    };
+    assert!(start_with(fallback("f") + "log-level = \"debug\"").get("beacon-node-headers").is_some());
+    assert!(start_with(fallback("other")).get("beacon-node-headers").is_none());
+    assert!(start_with(String::new()).get("fallback-beacon-node-endpoints").is_none());
 }
 
 #[test]
