@@ -23,6 +23,7 @@
 // This crate may read the clock.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
+pub mod child_log;
 mod error;
 pub mod inclusion;
 pub mod pace;

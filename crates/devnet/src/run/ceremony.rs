@@ -80,6 +80,6 @@ pub(super) async fn finish(node: usize, program: &Path, mut command: Command) ->
         return Ok(());
     }
     let said = String::from_utf8_lossy(&ended.stderr);
-    let last = said.lines().last().unwrap_or_default();
+    let last = crate::child_log::last_message(&said);
     Err(Error::NotReady(format!("node {node} took no part in the DKG ({}): {last}", ended.status)))
 }

@@ -334,7 +334,7 @@ impl Node {
 
     fn last_log_line(&self) -> String {
         let log = std::fs::read_to_string(self.log()).unwrap_or_default();
-        log.lines().next_back().unwrap_or("nothing").to_owned()
+        crate::child_log::last_message(&log)
     }
 }
 

@@ -90,7 +90,7 @@ impl Others {
             machine.joining.push(format!("--accept-terms={number}"));
             return machine.start(&[]);
         }
-        let last = last_words.lines().last().unwrap_or_default();
+        let last = devnet::child_log::last_message(&last_words);
         self.news.push(format!("The node named \"{}\" has ended: {last}", machine.nickname));
         Ok(())
     }

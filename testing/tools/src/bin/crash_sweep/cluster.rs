@@ -95,10 +95,10 @@ impl Cluster {
         std::fs::read_dir(directory).ok()?.flatten().map(|entry| entry.path()).max()
     }
 
-    /// The last line of the victim's log.
+    /// The last message of the victim's log.
     pub(crate) fn last_log_line(&self) -> String {
         let log = std::fs::read_to_string(self.nodes.log(VICTIM)).unwrap_or_default();
-        log.lines().next_back().unwrap_or("nothing").to_owned()
+        devnet::child_log::last_message(&log)
     }
 
     /// The first slot that has not begun. Slot 0 has no block and does not count.
