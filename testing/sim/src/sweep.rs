@@ -147,7 +147,10 @@ impl Sums {
         }
         if let Some(violation) = outcome.violation {
             // The report follows at the end, which may be an hour away.
-            eprintln!("seed {}: {:?} does not hold", plan.settings.seed, violation.invariant);
+            eprintln!(
+                "seed {}: {:?} does not hold: {}",
+                plan.settings.seed, violation.invariant, violation.detail
+            );
             self.failures.push((plan.settings.seed, violation));
         }
     }

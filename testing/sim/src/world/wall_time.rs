@@ -48,7 +48,7 @@ impl World {
     }
 
     /// The node measures the clocks of the peers that it reaches.
-    pub(super) fn measure_clocks(&mut self, node: usize) {
+    pub(crate) fn measure_clocks(&mut self, node: usize) {
         self.reachable_from(node).into_iter().for_each(|peer| self.measure_clock(node, peer));
     }
 
