@@ -1,8 +1,9 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # The steps of .ci/release-check. Each has a function, and an entry in `inputs` with the paths that its result depends on.
 
-steps=(simulation sweeps model proof known-bugs devnets habits lapses specification routers crash-sweep packages reproducible arm64 service
-  fleet docker kubernetes stacks image installs upgrade manual mutants)
+steps=(worlds determinism paired lives sweeps model proof known-bugs devnets habits lapses specification routers crash-sweep packages
+  reproducible arm64 service fleet docker kubernetes stacks image installs upgrade manual mutants)
+groups[simulation]='worlds determinism paired lives'
 groups[engines]='service fleet docker kubernetes stacks image'
 
 cargo='Cargo.toml Cargo.lock .cargo'
@@ -13,7 +14,10 @@ program="$program_and_tests $without_tests"
 # The packages contain the changelog, and some scripts type the manual's commands.
 package="$program xtask packaging Dockerfile compose.yaml docs/operate CHANGELOG.md"
 declare -A inputs=(
-  [simulation]="$core .ci/sim"
+  [worlds]=$core
+  [determinism]=$core
+  [paired]=$core
+  [lives]=$core
   [sweeps]="$program_and_tests testing/sim"
   [model]="$core testing/model"
   [proof]="$core proof .ci/proof .ci/requirements.txt"
@@ -99,7 +103,30 @@ under_engine() { # SCRIPT
   PHALANX=$packed_program DEB=$(realpath "$packed"/phalanx_*.deb) bash "e2e/packages/$1"
 }
 
-step_simulation() { bash .ci/sim; }
+# 200,000 slots of whole clusters.
+step_worlds() { cargo run --release --locked --package sim -- --seeds 6250 --slots 32; }
+
+# The same worlds give the same events: in two processes, on one thread and on two, and twice in one process.
+step_determinism() {
+  local one two
+  cargo build --release --locked --package sim
+  one=$(target/release/sim --seeds 40 --threads 1 | grep -o 'logs [0-9a-f]*')
+  two=$(target/release/sim --seeds 40 --threads 2 | grep -o 'logs [0-9a-f]*')
+  if [ "$one" != "$two" ]; then
+    echo "the same seeds gave other events: $one, then $two"
+    return 1
+  fi
+  target/release/sim --seeds 1000 --slots 18 --twice | grep 'worlds from seed\|allowed\|does not hold'
+}
+
+# What completes under the old rules completes under the fast protocol.
+step_paired() { cargo run --release --locked --package sim -- --paired --seeds 2000; }
+
+# Key ceremonies with real signatures, and then changes, backups and restores.
+step_lives() {
+  cargo run --release --locked --package sim -- --ceremonies --seeds 1000
+  cargo run --release --locked --package sim -- --lives --seeds 10000
+}
 
 step_sweeps() {
   bash .ci/inputs
