@@ -399,10 +399,6 @@ impl World {
                 _ => {}
             }
         }
-
-        // A real node measures its peers' clocks again within a minute. Without that, it would go on taking its own clock for fast.
-        for node in 0..self.nodes.len() {
-            self.measure_clocks(node);
-        }
+        self.measure_all_clocks();
     }
 }

@@ -241,7 +241,7 @@ impl World {
         self.schedule(until, Event::Connect(a, b));
     }
 
-    fn is_running(&self, node: usize) -> bool {
+    pub(super) fn is_running(&self, node: usize) -> bool {
         self.nodes[node].engine.is_some()
     }
 

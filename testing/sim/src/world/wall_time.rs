@@ -48,8 +48,20 @@ impl World {
     }
 
     /// The node measures the clocks of the peers that it reaches.
-    pub(crate) fn measure_clocks(&mut self, node: usize) {
+    pub(super) fn measure_clocks(&mut self, node: usize) {
         self.reachable_from(node).into_iter().for_each(|peer| self.measure_clock(node, peer));
+    }
+
+    /// Real nodes measure each other once a minute. Worlds save those inputs, but a node must learn that the clocks are right again. That
+    /// includes a peer whose connection is just coming back, since the measurement that is on its way is from before.
+    pub(crate) fn measure_all_clocks(&mut self) {
+        for node in 0..self.nodes.len() {
+            for peer in self.peers_of(node) {
+                if self.is_running(peer) {
+                    self.measure_clock(node, peer);
+                }
+            }
+        }
     }
 
     pub(super) fn take_up_wall_time(&mut self, node: usize, ahead_ns: i64) {
