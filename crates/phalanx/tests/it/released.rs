@@ -33,7 +33,9 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn the_directory_of_a_released_node_opens_whole() {
-    for (release, steps) in [("b3f0f0c", 110), ("8878174", 216), ("0d8c6f81", 740), ("f95269ef", 806)] {
+    for (release, steps) in
+        [("b3f0f0c", 110), ("8878174", 216), ("0d8c6f81", 740), ("f95269ef", 806), ("49037a91", 1306)]
+    {
         opens_whole(&copy_of(release), steps);
     }
 }
