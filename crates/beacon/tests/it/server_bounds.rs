@@ -155,16 +155,26 @@ async fn a_client_that_does_not_read_its_answer_is_disconnected() {
 #[tokio::test]
 async fn bodies_beyond_the_memory_limit_are_503_until_others_are_done() {
     let (_node, api) = api(ServerConfig { bodies_max: 1 << 20, ..Default::default() }).await;
-    let begin = stream::iter([Ok::<_, std::io::Error>(Bytes::from(vec![b' '; 700 << 10]))]);
-    let stalled = reqwest::Body::wrap_stream(begin.chain(stream::pending()));
-    let stalled = tokio::spawn(api.post(POOL, "application/json").body(stalled).send());
+    // If both bodies arrive at once, the server may refuse the stalled one. So that one is sent again until it holds the memory.
+    let hold_memory = async {
+        loop {
+            let begin = stream::iter([Ok::<_, std::io::Error>(Bytes::from(vec![b' '; 700 << 10]))]);
+            let stalled = reqwest::Body::wrap_stream(begin.chain(stream::pending()));
+            let _refusal = api.post(POOL, "application/json").body(stalled).send().await;
+        }
+    };
     let send = || async {
         let body = format!("[{}]", " ".repeat(700 << 10));
         api.post(POOL, "application/json").body(body).send().await.expect("an answer").status()
     };
     let until = async |status: u16| while send().await != status {};
-    tokio::time::timeout(Duration::from_secs(20), until(503)).await.expect("too much in the end");
-    stalled.abort();
+
+    tokio::select! {
+        never = hold_memory => never,
+        refused = tokio::time::timeout(Duration::from_secs(20), until(503)) => refused.expect("too much in the end"),
+    }
+
+    // The stalled request has ended with its future.
     tokio::time::timeout(Duration::from_secs(20), until(200)).await.expect("room again in the end");
 }
 
