@@ -204,9 +204,10 @@ fn undecided(duty: Duty, agreement: &Agreement, progress: Progress) -> MissCause
 fn decided(duty: Duty, seat: Option<&Seat>, agreement: &Agreement, progress: Progress) -> Reason {
     let holds = |seat: &Seat| match agreement.decision() {
         Some(Content::Aggregator(set)) => set.contains_key(&seat.key),
-        Some(Content::SyncContribution(set)) => set.get(&seat.key).is_some_and(|contributions| {
-            contributions.iter().any(|contribution| contribution.subcommittee_index() == seat.subcommittee)
-        }),
+        // All aggregators of a subcommittee sign the same contribution, whichever of them it is listed under.
+        Some(Content::SyncContribution(set)) => {
+            set.values().flatten().any(|contribution| contribution.subcommittee_index() == seat.subcommittee)
+        }
         Some(Content::PayloadAttestation(votes)) => votes.contains_key(&seat.key),
         _ => false,
     };
@@ -444,9 +445,11 @@ mod tests {
             let why = |seat: Option<&Seat>| miss_cause(duty, seat, Some(&state), SIGNED).reason;
             assert_eq!(why(None), Reason::PartialsMissing, "{kind}");
             assert_eq!(why(Some(&seat(1, subcommittee))), Reason::PartialsMissing, "{kind}");
-            assert_eq!(why(Some(&seat(2, subcommittee))), Reason::OmitsValidators, "{kind}");
             if kind == DutyKind::SyncContribution {
+                assert_eq!(why(Some(&seat(2, subcommittee))), Reason::PartialsMissing);
                 assert_eq!(why(Some(&seat(1, 1))), Reason::OmitsValidators);
+            } else {
+                assert_eq!(why(Some(&seat(2, subcommittee))), Reason::OmitsValidators);
             }
         }
     }

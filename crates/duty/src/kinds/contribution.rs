@@ -177,16 +177,25 @@ pub(crate) fn submitted(
     let duty = Duty::new(message.slot(), DutyKind::SyncContribution);
     let validator = message.aggregator_index();
     let key = view.key_of(validator)?;
-    let is_decided = match view.duties.get(&duty).and_then(|state| state.decision()) {
-        Some(Content::SyncContribution(set)) => {
-            set.get(&key).is_some_and(|decided| decided.contains(&message.contribution()))
-        }
-        _ => false,
+    let Some(Content::SyncContribution(set)) = view.duties.get(&duty).and_then(|state| state.decision())
+    else {
+        return Err(Reason::NotTheDecidedValue);
     };
-    if !is_decided {
+
+    // Clients request a contribution by subcommittee, and a Charon leader may list only one subcommittee for each validator. So an
+    // aggregator may also sign a contribution that the decision lists under another validator.
+    let subcommittee_index = message.subcommittee_index();
+    let contribution = message.contribution();
+    let is_listed_for_validator = set.get(&key).is_some_and(|decided| decided.contains(&contribution));
+    let is_listed_for_subcommittee = || {
+        let seat = Seat { key, subcommittee: subcommittee_index };
+        set.values().any(|decided| decided.contains(&contribution))
+            && SyncContribution.seats(view, duty.slot).contains(&seat)
+    };
+    if !is_listed_for_validator && !is_listed_for_subcommittee() {
         return Err(Reason::NotTheDecidedValue);
     }
-    let subcommittee_index = message.subcommittee_index();
+
     let data = SyncAggregatorSelectionData { slot: duty.slot, subcommittee_index };
     let selection = (Signed::SyncSelection { data, validator }, message.selection_proof());
     let signed = Signed::Contribution(Arc::new(message));

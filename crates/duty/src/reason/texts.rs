@@ -105,7 +105,7 @@ impl Reason {
             Reason::NotTheDecidedValue => entry!(
                 "not_the_decided_value",
                 "What was signed is not what the cluster decided",
-                "Point the validator client at this node only."
+                "Unless it is a sync committee contribution, make sure that the validator client uses no other beacon node."
             ),
             Reason::TooManyRequests => entry!(
                 "too_many_requests",

@@ -173,6 +173,42 @@ fn plural_contributions_are_for_clusters_that_read_them() {
     assert_eq!(seats_of_two([None; 4]), [3], "nobody told, and one of them may not read them");
 }
 
+/// Runs slot 9 with a leader that proposes one contribution for each validator, as Charon does in its first epoch. Validators 2 and 5
+/// aggregate in two subcommittees, and the one that the leader omits is listed under another validator. Returns the published seats.
+fn seats_with_one_contribution_proposed_each(has_older_charon: bool) -> BTreeSet<Seat> {
+    let duty = contributing(9);
+    let mut world = World::new(Settings { sync_members: 6, ..Settings::default() });
+    world.run_until(world.at(9, 7_000));
+
+    // A node that knows of an older Charon peer proposes only each validator's last subcommittee.
+    let first_leader = leader(duty, 1, 4);
+    for node in (0..4).filter(|node| has_older_charon || *node == first_leader) {
+        let peer = world.peer((node + 1) % 4);
+        world.inject(node, duty::Input::PeerInfo { peer, reads_plural_contributions: false });
+    }
+    world.run_until_slot(12);
+
+    for node in 0..4 {
+        assert_eq!(world.decided_in(node, duty), Some(1));
+        assert_eq!(missed(&world, node, duty), []);
+    }
+    world.checks.published_seats(duty).into_iter().collect()
+}
+
+#[test]
+fn an_aggregator_signs_a_contribution_that_is_listed_under_another_validator() {
+    let seat = |validator, index| Seat { key: key(validator), subcommittee: SubcommitteeIndex(index) };
+    let last_seats = [seat(0, 0), seat(1, 1), seat(2, 3), seat(3, 3), seat(4, 0), seat(5, 2)];
+    let all_seats = last_seats.into_iter().chain([seat(2, 2), seat(5, 1)]).collect();
+
+    assert_eq!(seats_with_one_contribution_proposed_each(false), all_seats);
+    assert_eq!(
+        seats_with_one_contribution_proposed_each(true),
+        last_seats.into(),
+        "an older Charon handles one subcommittee for each validator"
+    );
+}
+
 #[test]
 fn a_client_that_asks_for_the_other_subcommittee_is_told_what_was_decided() {
     let mut world = World::new(Settings::default());
