@@ -23,6 +23,7 @@ mod keys;
 mod notify;
 #[cfg(test)]
 mod page;
+pub(crate) mod protections;
 mod rehearsal;
 mod relay;
 mod report;
@@ -303,21 +304,22 @@ pub(crate) struct Check {
 }
 
 #[derive(Debug, Args)]
+#[command(groups = protections::groups())]
 pub(crate) struct Run {
     /// Confirm that the slashing ledger is the one that this node wrote last: start signing without asking the peers
-    #[arg(long, env = "PHALANX_TRUST_LEDGER", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(long, env = "PHALANX_TRUST_LEDGER", group = protections::OFF_AT_1, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) trust_ledger: bool,
     /// Confirm that Charon ran in this directory and has stopped: begin a slashing ledger, unless Phalanx has run here
-    #[arg(long, env = "PHALANX_AFTER_CHARON", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(long, env = "PHALANX_AFTER_CHARON", group = protections::OFF_AT_1, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) after_charon: bool,
     /// Start even if the lock's hashes and signatures do not verify.
-    #[arg(long, env = "PHALANX_NO_VERIFY", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(long, env = "PHALANX_NO_VERIFY", group = protections::OFF_AT_1, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) no_verify: bool,
     /// Run the network code in a sandbox that cannot read the key shares, where the system allows that.
-    #[arg(long, env = "PHALANX_CONFINE", num_args = 0..=1, default_value = "true", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(long, env = "PHALANX_CONFINE", group = protections::OFF_AT_0, num_args = 0..=1, default_value = "true", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) confine: bool,
     /// Refuse to start where the network code cannot run in a sandbox. A node that has run in one always refuses that.
-    #[arg(long, env = "PHALANX_REQUIRE_CONFINEMENT", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(long, env = "PHALANX_REQUIRE_CONFINEMENT", group = protections::OFF_AT_0, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) require_confinement: bool,
     /// How many minutes to record for `phalanx replay`, next to the slashing ledger; 0 disables the recording
     #[arg(long, env = "PHALANX_RECORD_MINUTES", default_value_t = 120, value_parser = clap::value_parser!(u64).range(0..=1440))]
@@ -364,7 +366,7 @@ pub(crate) struct Run {
     pub(crate) signing: Signing,
     /// The epochs of the doppelganger check, which watches whether another client still attests. It runs when a cluster with split keys
     /// starts for the first time; 0 signs at once
-    #[arg(long, env = "PHALANX_DOPPELGANGER_EPOCHS", value_name = "EPOCHS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(0..=100))]
+    #[arg(long, env = "PHALANX_DOPPELGANGER_EPOCHS", group = protections::OFF_AT_0, value_name = "EPOCHS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub(crate) doppelganger_epochs: u64,
 
     #[command(flatten)]

@@ -12,7 +12,6 @@ mod beacon_nodes;
 mod directory;
 mod file;
 pub(crate) mod fleet;
-mod kept_flags;
 #[cfg(test)]
 mod kinds;
 mod last_start;
@@ -25,6 +24,7 @@ pub(crate) mod unused;
 mod value;
 mod words;
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -34,6 +34,7 @@ use store::names;
 
 pub(crate) use self::file::{MADE_BY_UP, quoted};
 pub(crate) use self::last_start::first_beacon_node;
+use self::last_start::record::LastStart;
 use self::rules::Rule;
 use crate::arguments::values::unquoted;
 use crate::arguments::{Arguments, help, without_secrets};
@@ -144,8 +145,10 @@ pub(crate) struct Settings {
     has_keystores_of_up: bool,
     /// Whether the command starts or examines a node as `phalanx up` runs it.
     is_like_up: bool,
-    /// The settings of the last start that came from flags.
-    last_flags: Vec<String>,
+    /// The content of `last-start.toml`.
+    last_start: LastStart,
+    /// The flags that 0.7.0 kept, and that this start moves into the node's `phalanx.toml`.
+    unmigrated: BTreeSet<String>,
     pub(crate) warnings: Vec<String>,
     /// The warnings about lines of the operator's files that are unknown or invalid. A node starts without those lines.
     pub(crate) mistakes: Vec<String>,
@@ -169,7 +172,8 @@ impl Settings {
             fleet_ports: Vec::new(),
             has_keystores_of_up: false,
             is_like_up: false,
-            last_flags: Vec::new(),
+            last_start: LastStart::default(),
+            unmigrated: BTreeSet::new(),
             warnings: Vec::new(),
             mistakes: Vec::new(),
             unless_like_up: Vec::new(),

@@ -5,20 +5,20 @@ use clap::Args;
 use duty::beacon_nodes::{BeaconRules, ClientCode, Clients, Layer};
 use url::Url;
 
-use super::Run;
 use super::secret::Secret;
 use super::values::item;
+use super::{Run, protections};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Beacon node")]
 pub(crate) struct SeveralBeaconNodes {
     /// How many beacon nodes must have an attestation's source and target, also while others are down [default: most of those that
     /// answer].
-    #[arg(long, env = "PHALANX_BEACON_NODE_QUORUM", value_name = "N")]
+    #[arg(long, env = "PHALANX_BEACON_NODE_QUORUM", group = protections::OFF_AT_1, value_name = "N")]
     beacon_node_quorum: Option<usize>,
     /// Accept a source and target only if two different consensus clients and two different execution clients have them, here or at
     /// peers.
-    #[arg(long, env = "PHALANX_TWO_CLIENT_RULE", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
+    #[arg(long, env = "PHALANX_TWO_CLIENT_RULE", group = protections::OFF_AT_0, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     two_client_rule: bool,
     /// The clients behind the beacon nodes, in their order with fallbacks and spares last, as in lighthouse+geth,teku+besu. Any name may
     /// be left out [default: what the beacon nodes say].

@@ -8,9 +8,33 @@ use super::{Setting, Settings};
 pub(super) const ENDPOINTS: &str = "beacon-node-endpoints";
 pub(super) const FALLBACKS: &str = "fallback-beacon-node-endpoints";
 pub(super) const SPARES: &str = "spare-beacon-node-endpoints";
+pub(super) const HEADERS: &str = "beacon-node-headers";
 
 impl Settings {
     pub(super) fn leave_out_for_other_beacon_nodes(&mut self, source: &mut Vec<Setting>) {
+        let all = source.clone();
+        source.retain(|setting| {
+            let name = setting.name.as_str();
+            if self.flag(name).is_none()
+                || self.is_settled(name)
+                || !self.is_for_other_beacon_nodes(name, &all)
+            {
+                return true;
+            }
+
+            // Earlier releases combined these with any beacon nodes, but did not read the node's directory.
+            let counts = [HEADERS, FALLBACKS, SPARES].contains(&name) && setting.origin.node_file().is_none();
+            self.warnings.push(if counts {
+                format!("{setting} is used, although other beacon nodes replace those beside it")
+            } else {
+                format!("{setting} is not used, because other beacon nodes replace those beside it")
+            });
+            counts
+        });
+    }
+
+    /// Whether this setting of `source` depends on beacon nodes in `source` that an earlier source has replaced.
+    pub(super) fn is_for_other_beacon_nodes(&self, name: &str, source: &[Setting]) -> bool {
         let own = |name: &str| {
             let is_it = |setting: &&Setting| self.flag(&setting.name).and_then(Arg::get_long) == Some(name);
             Some(list(self.flag(name)?, &source.iter().rfind(is_it)?.value.to_string_lossy(), false))
@@ -23,25 +47,13 @@ impl Settings {
             };
             self.is_settled(name) && own.is_some_and(|own| own != self.joined(name))
         };
-        let has_other_main = is_replaced(ENDPOINTS);
-        let has_others = [ENDPOINTS, FALLBACKS, SPARES].into_iter().any(is_replaced);
-        source.retain(|setting| {
-            let name = setting.name.as_str();
-            let counts = match name {
-                _ if self.flag(name).is_none() || self.is_settled(name) => return true,
-                "beacon-node-quorum" | "beacon-node-clients" if has_others => false,
-                // Earlier releases combined these with any beacon nodes, but did not read the node's directory.
-                "beacon-node-headers" | FALLBACKS | SPARES if has_other_main => {
-                    setting.origin.node_file().is_none()
-                }
-                _ => return true,
-            };
-            self.warnings.push(if counts {
-                format!("{setting} is used, although other beacon nodes replace those beside it")
-            } else {
-                format!("{setting} is not used, because other beacon nodes replace those beside it")
-            });
-            counts
-        });
+
+        match name {
+            "beacon-node-quorum" | "beacon-node-clients" => {
+                [ENDPOINTS, FALLBACKS, SPARES].into_iter().any(is_replaced)
+            }
+            HEADERS | FALLBACKS | SPARES => is_replaced(ENDPOINTS),
+            _ => false,
+        }
     }
 }

@@ -55,12 +55,12 @@ impl Settings {
         }
         self.read_node_file(&directory.path)?;
         self.read_fleet(&directory.path)?;
-        let repeats = self.read_last_start(&directory.path.join(names::LAST_START))?;
+        let repeats = self.read_last_start(&directory.path)?;
         self.offer(self.fleet_ports.clone())?;
         self.offer(self.package_defaults.clone())?;
         self.set_default("private-key-file", &directory.find(names::PRIVATE_KEY, directory.other_places()));
         self.is_like_up = self.follows(Rule::SetsUpNode)
-            || (self.follows(Rule::FollowsLastStart) && self.was_started_by_up(&directory.path))
+            || (self.follows(Rule::FollowsLastStart) && self.was_started_by_up())
             || (self.follows(Rule::AssumesSetUp)
                 && !(repeats || directory.has_named_files || directory.is_of_charon()));
         if self.is_like_up {
@@ -70,9 +70,7 @@ impl Settings {
         if let Some(keystores) = self.default_keystores(&directory, repeats).filter(is_needed) {
             self.set_default("validator-keys-dir", &keystores);
         }
-        if !repeats {
-            self.warn_of_dropped_settings(&directory.path);
-        }
+        self.warn_of_dropped_settings(&directory.path, repeats);
         Ok(())
     }
 

@@ -21,7 +21,7 @@ pub(super) const MISNAMED: [&str; 3] = ["phalanx.json", "phalanx.yaml", "phalanx
 pub(crate) const MADE_BY_UP: &str = "# Made by `phalanx up`.";
 
 /// Longest configuration file.
-const MAX_BYTES: u64 = 1 << 20;
+pub(super) const MAX_BYTES: u64 = 1 << 20;
 
 /// Most settings in one file.
 const MAX_SETTINGS: usize = 1_000;
@@ -141,8 +141,13 @@ pub(super) fn read(path: &Path) -> anyhow::Result<String> {
 }
 
 pub(super) fn read_toml(path: &Path, warnings: &mut Vec<String>) -> anyhow::Result<Pairs> {
+    parse_toml(path, &read(path)?, warnings)
+}
+
+/// `path` only names the file in messages.
+pub(super) fn parse_toml(path: &Path, text: &str, warnings: &mut Vec<String>) -> anyhow::Result<Pairs> {
     // TOML wants this character escaped, which `phalanx up` has not always done in the addresses of other operators.
-    let text = read(path)?.replace('\u{7f}', "\\u007f");
+    let text = text.replace('\u{7f}', "\\u007f");
     // The parser's own text quotes the line, which may have a secret.
     let table: BTreeMap<toml::Spanned<String>, toml::Value> = toml::from_str(&text).map_err(|error| {
         let before = text.bytes().take(error.span().map_or(0, |span| span.start));

@@ -9,6 +9,7 @@ use std::path::Path;
 use store::names;
 
 use super::file::{flag_name, quoted, read_toml};
+use super::last_start::record::LastStart;
 use super::rules::Rule;
 use super::{Origin, Setting, Settings};
 use crate::arguments::values::listen_address;
@@ -84,11 +85,8 @@ pub(crate) fn monitoring_address(directory: &Path, ports: Option<Ports>) -> Opti
 
 /// The addresses that the files in a node's directory give these flags.
 fn own_addresses(directory: &Path, flags: &[&str]) -> Vec<SocketAddr> {
-    let mut settings = BTreeMap::new();
-    // The later file counts first.
-    for file in [names::LAST_START, names::CONFIGURATION] {
-        settings.extend(read_toml(&directory.join(file), &mut Vec::new()).unwrap_or_default());
-    }
+    let mut settings = LastStart::read_or_default(directory).values;
+    settings.extend(read_toml(&directory.join(names::CONFIGURATION), &mut Vec::new()).unwrap_or_default());
     let lists = flags.iter().filter_map(|flag| settings.get(*flag));
     lists.flat_map(|list| list.split(',')).filter_map(|address| listen_address(address).ok()).collect()
 }

@@ -1,33 +1,32 @@
-//! The settings with which the node last started. Other commands find the node by them, and a start that names no beacon node
-//! repeats them. If one is named, `up` keeps the earlier flags, and `run` reads nothing, so a flag that was taken away stays away. If the
-//! beacon node comes from a file or a variable, the operator has typed nothing anew, and a warning names what is dropped.
+//! The settings with which the node last started. Other commands find the node by them.
+//!
+//! A start that names a beacon node, in any source, is complete: `up` carries over only the alert flags, and `run` nothing. A start
+//! that names none reuses the last one, except for values that turn a protection off. Every dropped setting gets a warning.
 
-use std::collections::BTreeMap;
-use std::fmt::Write;
+mod migration;
+pub(super) mod record;
+
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, absolute};
 
 use clap::Arg;
 use store::names;
 
+use self::record::LastStart;
 use super::beacon_nodes::ENDPOINTS;
-use super::file::{self, quoted};
-use super::kept_flags::{FROM_FLAGS, flags_in};
+use super::file;
 use super::rules::Rule;
 use super::value::{is_path, switch};
 use super::{Origin, Setting, Settings};
-
-const HEAD: &str = "# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.\n";
-
-/// The line that marks a start by `phalanx up`. It is a comment, because earlier releases warn of a key that they do not know.
-const BY_UP: &str = "# Started by `phalanx up`.\n";
-
-/// The key that lists which settings came from configuration files.
-const FROM_FILES: &str = "from-files";
+use crate::arguments::protections;
 
 /// What finds this file, and confirmations that hold for one start.
 const NOT_SAVED: [&str; 6] =
     ["config-file", "data-dir", "lock-file", "trust-ledger", "after-charon", "no-verify"];
+
+/// The flags that outlast a complete command line, because nobody notices when alerts stop.
+const CARRIED_OVER: [&str; 2] = ["notify", "heartbeat"];
 
 /// Flags whose default is a file in the node's directory.
 const BESIDE_LOCK: [(&str, &str); 2] =
@@ -35,56 +34,138 @@ const BESIDE_LOCK: [(&str, &str); 2] =
 
 impl Settings {
     /// Returns whether the last start is repeated.
-    pub(super) fn read_last_start(&mut self, path: &Path) -> anyhow::Result<bool> {
-        let starts = self.follows(Rule::StartsNode);
-        let repeats = !starts || self.get(ENDPOINTS).is_none();
-        let acts_as_up = self.follows(Rule::SetsUpNode) || self.follows(Rule::FollowsLastStart);
-        let keeps_flags = acts_as_up && self.was_started_by_up(&path.with_file_name(""));
-        if !path.is_file() || !(repeats || keeps_flags) {
-            return Ok(false);
-        }
-        let mut saved: BTreeMap<String, String> = match file::read_toml(path, &mut self.warnings) {
-            Ok(saved) => saved.into_iter().collect(),
+    pub(super) fn read_last_start(&mut self, directory: &Path) -> anyhow::Result<bool> {
+        let last = match LastStart::read(directory, &mut self.warnings) {
+            Ok(Some(last)) => last,
+            Ok(None) => return Ok(false),
             Err(error) => {
                 self.warnings.push(crate::errors::in_full(&error));
                 return Ok(false);
             }
         };
-        let from_files = saved.remove(FROM_FILES).unwrap_or_default();
-        self.last_flags = flags_in(path, &saved, &from_files);
-        // The operator may have removed them from the file since.
-        if starts
-            && self.files.iter().any(|read| !file::is_same(read, &path.with_file_name(names::CONFIGURATION)))
-        {
-            saved.retain(|name, _| !from_files.split(',').any(|listed| listed == name));
+        self.last_start = last.clone();
+
+        let is_complete = self.get(ENDPOINTS).is_some() && !self.only_pins_headers(directory);
+        let repeats = !self.follows(Rule::StartsNode) || !is_complete;
+        let acts_as_up = self.follows(Rule::SetsUpNode) || self.follows(Rule::FollowsLastStart);
+        let mut values = last.values.clone();
+        let mut unmigrated = BTreeSet::new();
+        if repeats {
+            values.retain(|name, value| self.reuses(name, value, directory));
+        } else if acts_as_up && self.was_started_by_up() {
+            unmigrated = self.flags_kept_by_0_7(&last, directory);
+            unmigrated.retain(|name| !CARRIED_OVER.contains(&name.as_str()));
+            let is_alert_flag =
+                |name: &String| CARRIED_OVER.contains(&name.as_str()) && last.from_flags.contains(name);
+            values.retain(|name, _| is_alert_flag(name) || unmigrated.contains(name));
+        } else {
+            values.clear();
         }
-        // A service that uses `run` leaves the keystores to a validator client, also after a set-up by `up`.
-        if self.is_one_of(&["run"])
-            && !self.package_defaults.is_empty()
-            && file::read(path).is_ok_and(|text| text.contains(BY_UP))
-        {
-            saved.remove("validator-keys-dir");
-        }
-        if !repeats {
-            self.keep_only_flags(path, &mut saved);
-        } else if self.get(ENDPOINTS).is_some()
-            && saved.get(ENDPOINTS).map(String::as_str) != Some(&self.joined(ENDPOINTS))
-        {
-            // Headers have access keys, which must not go to another beacon node.
-            saved.retain(|name, _| !name.contains("beacon-node"));
-        }
-        let saved = saved.iter().filter(|(name, _)| !NOT_SAVED.contains(&name.as_str()));
-        self.offer(
-            saved.map(|(name, value)| Setting::new(name, value, Origin::LastStart(path.into()))).collect(),
-        )?;
+        values.retain(|name, _| !NOT_SAVED.contains(&name.as_str()));
+
+        let origin = Origin::LastStart(directory.join(names::LAST_START));
+        self.offer(values.iter().map(|(name, value)| Setting::new(name, value, origin.clone())).collect())?;
+
+        unmigrated.retain(|name| self.get(name).is_some());
+        self.unmigrated = unmigrated;
         Ok(repeats)
     }
 
-    /// Earlier releases wrote no mark. There it is a node that `phalanx up` made, and that has signed with keystores.
-    pub(super) fn was_started_by_up(&self, directory: &Path) -> bool {
-        let text = file::read(&directory.join(names::LAST_START)).unwrap_or_default();
-        text.contains(BY_UP)
-            || (self.has_keystores_of_up && saved(directory).contains_key("validator-keys-dir"))
+    /// Whether a command that repeats the last start takes this setting from it.
+    fn reuses(&self, name: &str, value: &str, directory: &Path) -> bool {
+        let last = &self.last_start;
+
+        // Headers contain API keys, which must not go to another beacon node.
+        let has_others =
+            self.get(ENDPOINTS).is_some() && last.values.get(ENDPOINTS) != Some(&self.joined(ENDPOINTS));
+        if name.contains("beacon-node") && has_others {
+            return false;
+        }
+        if !self.follows(Rule::StartsNode) {
+            return true;
+        }
+
+        // The operator may have removed it from the file since.
+        let own_file = directory.join(names::CONFIGURATION);
+        if last.from_files.contains(name) && self.files.iter().any(|read| !file::is_same(read, &own_file)) {
+            return false;
+        }
+        // A service that uses `run` leaves the keystores to a validator client, also after a set-up by `up`.
+        let is_run_service = self.is_one_of(&["run"]) && !self.package_defaults.is_empty();
+        if name == "validator-keys-dir" && is_run_service && last.is_by_up {
+            return false;
+        }
+        !self.turns_protection_off(name, value)
+    }
+
+    fn turns_protection_off(&self, name: &str, value: &str) -> bool {
+        let Some(number) = switch(value.as_ref()).map(u64::from).or(value.parse().ok()) else { return false };
+        let Some(run) = self.program.find_subcommand("run") else { return false };
+        protections::of(run.clone()).contains(&(name.to_owned(), number))
+    }
+
+    /// Early releases did not record the command. There, it is a node that `phalanx up` created and that signed with keystores.
+    pub(super) fn was_started_by_up(&self) -> bool {
+        self.last_start.is_by_up
+            || (self.has_keystores_of_up && self.last_start.values.contains_key("validator-keys-dir"))
+    }
+
+    /// Warns of each setting of the last start that this one goes without. Call it once the defaults are set, since they were saved too.
+    pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path, repeats: bool) {
+        if !self.follows(Rule::StartsNode) {
+            return;
+        }
+        let own_file = directory.join(names::CONFIGURATION);
+
+        let mut warnings = Vec::new();
+        for (name, value) in &self.last_start.values {
+            if !self.is_dropped(name, value, directory) {
+                continue;
+            }
+            let reason = match self.get(ENDPOINTS) {
+                _ if self.turns_protection_off(name, value) => "it turns a protection off".to_owned(),
+                Some(source) if !repeats => format!("{} names a beacon node", source.origin),
+                _ => continue,
+            };
+            warnings.push(format!(
+                "--{name} from the last start is dropped, because {reason}. To make it permanent, set {name} in {}",
+                own_file.display()
+            ));
+        }
+
+        if self.is_one_of(&["config check"]) {
+            warnings.extend(self.unmigrated_note(directory));
+        }
+        self.warnings.extend(warnings);
+    }
+
+    /// Whether the value is no longer in effect, although the operator has not changed it where it came from.
+    fn is_dropped(&self, name: &str, value: &str, directory: &Path) -> bool {
+        let Some(flag) = self.flag(name) else { return false };
+        let is_replaced = self.given(name).is_some_and(|setting| {
+            setting.origin == Origin::Flag || !self.last_start.from_flags.contains(name)
+        });
+        let is_deliberate = is_replaced
+            || name == ENDPOINTS
+            || self.emptied.iter().any(|emptied| emptied == name)
+            || self.last_start.from_files.contains(name);
+
+        !is_deliberate && !self.is_in_effect(flag, name, value, directory)
+    }
+
+    fn is_in_effect(&self, flag: &Arg, name: &str, value: &str, directory: &Path) -> bool {
+        if is_path(flag) {
+            let default = BESIDE_LOCK.iter().find(|(flag, _)| *flag == name);
+            let now = self.path(name).or(default.map(|(_, file)| directory.join(file)));
+            return now.is_some_and(|now| absolute(now).ok() == absolute(directory.join(value)).ok());
+        }
+
+        let now = match (self.get(name), flag.get_default_values()) {
+            (Some(_), _) => self.joined(name),
+            (None, [default]) => default.to_string_lossy().into_owned(),
+            (None, _) => return false,
+        };
+        now == value || (flag.is_require_equals_set() && switch(now.as_ref()) == switch(value.as_ref()))
     }
 
     /// Whether the file at which a start has failed is a path that does not exist, among settings that have changed since the last start. With
@@ -95,7 +176,8 @@ impl Settings {
             return false;
         }
         let changed_at = |name| directory.join(name).metadata().and_then(|file| file.modified()).ok();
-        let saved = saved(&directory);
+        // This start may have replaced the file since it was read.
+        let saved = LastStart::read_or_default(&directory).values;
         let is_new = |setting: &Setting| match (saved.get(&setting.name), &setting.origin) {
             (Some(value), _) => absolute(directory.join(value)).ok() != absolute(&setting.value).ok(),
             // The settings of the node's own file are not saved.
@@ -116,44 +198,6 @@ impl Settings {
         self.path("lock-file").is_some_and(|lock| lock.exists()) && self.taken.iter().any(is_mistyped)
     }
 
-    /// Names the settings of the last start that this one goes without. It needs the defaults, since those were saved too.
-    pub(super) fn warn_of_dropped_settings(&mut self, directory: &Path) {
-        if !self.follows(Rule::StartsNode) {
-            return;
-        }
-        let is_stored = |it: &&Setting| !matches!(it.origin, Origin::Flag | Origin::LastStart(_));
-        let Some(beacon_node) = self.get(ENDPOINTS).filter(is_stored) else { return };
-        let mut saved = saved(directory);
-        let from_files = saved.remove(FROM_FILES).unwrap_or_default();
-        let (now, _) = self.to_save(directory);
-        let is_dropped = |(name, value): &(&String, &String)| {
-            let is_decided = self.given(name).is_some() || self.emptied.contains(name);
-            let was_in_file = from_files.split(',').any(|listed| listed == *name);
-            let is_in_effect = |flag: &Arg| match (now.get(name.as_str()), flag.get_default_values()) {
-                (Some(now), _) if is_path(flag) => directory.join(now) == directory.join(value),
-                (Some(now), _) => now == *value,
-                (None, [default]) if flag.is_require_equals_set() => {
-                    switch(default) == switch(value.as_ref())
-                }
-                (None, [default]) => *default == ***value,
-                (None, _) => BESIDE_LOCK
-                    .iter()
-                    .any(|(flag, file)| flag == name && directory.join(file) == directory.join(value)),
-            };
-            self.flag(name).is_some_and(|flag| !is_in_effect(flag)) && !is_decided && !was_in_file
-        };
-        let dropped: Vec<String> =
-            saved.iter().filter(is_dropped).map(|(name, _)| format!("--{name}")).collect();
-        if !dropped.is_empty() {
-            self.warnings.push(format!(
-                "{beacon_node} names the beacon node, so the last start is not repeated, and the node goes without its {}. Write \
-                 what it still needs into {}",
-                dropped.join(", "),
-                directory.join(names::CONFIGURATION).display()
-            ));
-        }
-    }
-
     /// Whether this is the node's own directory of keystores, and not a copy that was named for this command alone.
     pub(crate) fn is_own_keystores(&self, named: &Path) -> bool {
         const FLAG: &str = "validator-keys-dir";
@@ -164,9 +208,8 @@ impl Settings {
             return true;
         }
         let directory = self.path("data-dir").unwrap_or_default();
-        let files = [names::LAST_START, names::CONFIGURATION].into_iter();
-        let mut saved = files
-            .flat_map(|name| file::read_toml(&directory.join(name), &mut Vec::new()).unwrap_or_default());
+        let own_file = file::read_toml(&directory.join(names::CONFIGURATION), &mut Vec::new());
+        let mut saved = self.last_start.values.clone().into_iter().chain(own_file.unwrap_or_default());
         let own = saved.find(|(name, _)| name == FLAG).map(|(_, value)| value);
         file::is_same(named, &directory.join(own.as_deref().unwrap_or(names::KEYSTORES)))
     }
@@ -175,89 +218,100 @@ impl Settings {
     pub(crate) fn save(&self) {
         let Some(directory) = self.path("data-dir") else { return };
         let path = directory.join(names::LAST_START);
-        if let Some(Origin::LastStart(_)) = self.get(ENDPOINTS).map(|setting| &setting.origin) {
-            tracing::info!(
-                topic = "cmd",
-                "no beacon node is named, so the settings in {} are used",
-                path.display()
-            );
-        }
-        if let Some(kept) = self.kept_flags(&path) {
-            tracing::info!(topic = "cmd", "{kept}");
-        }
+        self.log_reused_flags(&path);
+
+        let mut start = self.to_save(&directory);
+        self.migrate(&mut start, &directory);
+
         // A file that is mounted by itself is overwritten in place, and would keep its mode. Mostly there is none yet.
         let _ = std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600));
-        if let Err(error) =
-            store::directory::replace_file(&path, self.saved_text(&directory).as_bytes(), 0o600)
-        {
+        if let Err(error) = store::directory::replace_file(&path, start.to_toml().as_bytes(), 0o600) {
             tracing::info!(topic = "cmd", %error, "other commands cannot learn this start's settings, and need its flags");
         }
     }
 
-    fn saved_text(&self, directory: &Path) -> String {
-        let (values, from_files) = self.to_save(directory);
-        let mark = if self.follows(Rule::SetsUpNode) { BY_UP } else { "" };
-        let is_flag = |name: &&str| self.get(name).is_some_and(|setting| self.is_from_flag(setting));
-        let flags: Vec<&str> = values.keys().copied().filter(is_flag).collect();
-        let mut text = format!(
-            "{HEAD}{mark}{FROM_FLAGS} {}\n{}{FROM_FILES} = [{}]\n",
-            flags.join(" "),
-            self.notes_of_own_file(directory),
-            from_files.join(", ")
-        );
-        for (name, value) in values {
-            writeln!(text, "{name} = {}", quoted(&value)).expect("a string takes all");
+    fn log_reused_flags(&self, path: &Path) {
+        let reused = self.taken.iter().filter(|setting| matches!(setting.origin, Origin::LastStart(_)));
+        let mut names: BTreeSet<String> = reused.map(|setting| setting.name.clone()).collect();
+        if names.contains(ENDPOINTS) {
+            tracing::info!(topic = "cmd", "No beacon node given, reusing the settings in {}", path.display());
         }
-        text
+
+        names.retain(|name| {
+            name != ENDPOINTS && self.last_start.from_flags.contains(name) && !self.unmigrated.contains(name)
+        });
+        if !names.is_empty() {
+            tracing::info!(
+                topic = "cmd",
+                "Reusing flags from the last start: {}. To drop one, delete its line in {}",
+                flag_list(&names),
+                path.display()
+            );
+        }
     }
 
-    /// The values by their names, and the quoted names of those that come from files.
-    fn to_save(&self, directory: &Path) -> (BTreeMap<&str, String>, Vec<String>) {
+    fn to_save(&self, directory: &Path) -> LastStart {
         let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.into());
-        let mut values = BTreeMap::new();
-        let mut from_files = Vec::new();
+        let mut start = LastStart { is_by_up: self.follows(Rule::SetsUpNode), ..LastStart::default() };
         for Setting { name, value, origin } in &self.taken {
             // Every command reads the node's own file. The beacon nodes are saved to tell whose the saved headers are.
             let is_in_directory = match origin {
                 _ if name == ENDPOINTS => false,
                 Origin::NodeFile(_) => true,
-                Origin::File(path) => {
-                    name != "validator-keys-dir" && file::is_same(path, &directory.join(names::CONFIGURATION))
-                }
+                Origin::File(_) => name != "validator-keys-dir" && origin.is_own_file(directory),
                 _ => false,
             };
             let is_fleeting =
                 name == "validator-keys-password-file" && !is_lasting_file(&whole(value.as_ref()));
-            if is_in_directory || is_fleeting || !self.is_of_run(name) || NOT_SAVED.contains(&name.as_str()) {
+            let is_saved = self.is_of_run(name) && !NOT_SAVED.contains(&name.as_str());
+            if is_in_directory || is_fleeting || !is_saved || self.joined(name).is_empty() {
                 continue;
             }
+
             if self.flag(name).is_some_and(is_path) {
                 // What is inside the directory moves with it.
                 let value = whole(value.as_ref());
                 let inside = value.strip_prefix(whole(directory)).map(|inside| Path::new(".").join(inside));
-                values.insert(name.as_str(), inside.unwrap_or(value).display().to_string());
+                start.values.insert(name.clone(), inside.unwrap_or(value).display().to_string());
             } else {
-                values.insert(name.as_str(), self.joined(name));
+                start.values.insert(name.clone(), self.joined(name));
             }
-            // A package passes its variables at every start, so one that is gone was removed on purpose.
-            let is_read_anew = matches!(origin, Origin::File(_) | Origin::CharonFile(_))
-                || (matches!(origin, Origin::Variable(_)) && !self.package_defaults.is_empty());
-            if is_read_anew {
-                from_files.push(quoted(name));
-            }
+
+            let source = match origin {
+                Origin::Flag => &mut start.from_flags,
+                _ if name == ENDPOINTS && self.only_pins_headers(directory) => &mut start.from_flags,
+                Origin::LastStart(_) if self.last_start.from_flags.contains(name) => &mut start.from_flags,
+                Origin::File(_) | Origin::CharonFile(_) => &mut start.from_files,
+                // A package passes its variables at every start, so one that is gone was removed on purpose.
+                Origin::Variable(_) if !self.package_defaults.is_empty() => &mut start.from_files,
+                _ => continue,
+            };
+            source.insert(name.clone());
         }
-        (values, from_files)
+        start
+    }
+}
+
+impl Origin {
+    /// Whether it is the configuration file in the node's directory.
+    fn is_own_file(&self, directory: &Path) -> bool {
+        match self {
+            Origin::File(path) | Origin::NodeFile(path) => {
+                file::is_same(path, &directory.join(names::CONFIGURATION))
+            }
+            _ => false,
+        }
     }
 }
 
 /// The first beacon node with which the node in this directory last started.
 pub(crate) fn first_beacon_node(directory: &Path) -> Option<url::Url> {
-    saved(directory).get(ENDPOINTS)?.split(',').next()?.parse().ok()
+    LastStart::read_or_default(directory).values.get(ENDPOINTS)?.split(',').next()?.parse().ok()
 }
 
-/// The settings of the last start. None if their file cannot be read.
-fn saved(directory: &Path) -> BTreeMap<String, String> {
-    file::read_toml(&directory.join(names::LAST_START), &mut Vec::new()).into_iter().flatten().collect()
+/// Only the names: the values may be secrets.
+fn flag_list(names: &BTreeSet<String>) -> String {
+    Vec::from_iter(names.iter().map(|name| format!("--{name}"))).join(", ")
 }
 
 /// Whether another process finds the same content there. From `/dev/stdin` it would take its own input for the passphrase.

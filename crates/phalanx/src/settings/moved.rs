@@ -9,7 +9,7 @@ use store::names;
 use toml::{Spanned, Value};
 
 use super::file::{flag_name, quoted};
-use super::kept_flags::RESTORED;
+use super::last_start::record::mark_restored;
 use super::value::is_path;
 use crate::arguments::Arguments;
 
@@ -30,8 +30,8 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
             None => (String::new(), vec!["its content, which is not valid TOML,".to_owned()]),
         };
         warnings.extend(lost.iter().map(|what| format!("{name}: {what} was not restored")));
-        if name == names::LAST_START && !text.contains(RESTORED) {
-            text.insert_str(0, RESTORED);
+        if name == names::LAST_START {
+            mark_restored(&mut text);
         }
         backup.replace(name, text.into_bytes());
     }

@@ -55,11 +55,7 @@ impl Settings {
     pub(crate) fn with_remedy(&self, mut error: Explanation) -> Explanation {
         let Some(place) = self.place() else { return error };
         // The cause may be a flag that the operator has not typed this time.
-        if self.follows(Rule::StartsNode)
-            && self.get(ENDPOINTS).is_some_and(|it| !matches!(it.origin, super::Origin::LastStart(_)))
-        {
-            error.remedies.extend(self.kept_flags(&place.directory.join(names::LAST_START)));
-        }
+        error.remedies.extend(self.unmigrated_note(&place.directory));
         if place.has_node && *error.about == About::TakenPort && self.follows(Rule::StartsNode) {
             return place.with_taken_port(error);
         }

@@ -1,6 +1,6 @@
 //! What holds for every command and every flag. The tests walk the command line's definition, so they cover new ones too.
 
-mod kept_flags;
+mod last_start;
 
 use std::fs;
 
@@ -221,17 +221,7 @@ fn a_setting_without_effect_or_reason_is_named() {
 }
 
 /// The format of the file, which later releases have to read.
-const LAST_START: &str = r#"# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.
-from-files = []
-beacon-node-endpoints = "http://a,http://b"
-beacon-node-headers = "Key=secret"
-monitoring-address = "127.0.0.1:1"
-overrides-file = "/volume/overrides.json"
-p2p-tcp-address = "127.0.0.1:2"
-private-key-file = "./charon-enr-private-key"
-slashing-ledger-file = "./ledger"
-web3signer-url = "http://signer"
-"#;
+const LAST_START: &str = include_str!("../../tests/samples/last-start.toml");
 
 #[test]
 fn every_command_of_a_node_knows_its_last_start() {
@@ -240,10 +230,8 @@ fn every_command_of_a_node_knows_its_last_start() {
     let words = "--beacon-node http://a --beacon-node http://b --beacon-node-headers Key=secret --monitoring-address 127.0.0.1:1 \
                  --overrides-file /volume/overrides.json --p2p-tcp-address 127.0.0.1:2 --web3signer-url http://signer --trust-ledger";
     resolved("run", &words.split(' ').chain([data_dir.as_str(), &ledger]).collect::<Vec<_>>()).0.save();
-    let flags = "# From flags: beacon-node-endpoints beacon-node-headers monitoring-address overrides-file p2p-tcp-address \
-                 slashing-ledger-file web3signer-url\nfrom-files";
     let written = fs::read_to_string(place.path().join(names::LAST_START)).expect("written");
-    assert_eq!(written, LAST_START.replace("from-files", flags));
+    assert_eq!(written, LAST_START);
 
     // These run where no node is, or not yet.
     let without_node = [
@@ -305,20 +293,26 @@ fn another_beacon_node_gets_no_saved_header_and_a_start_with_one_nothing_that_ru
 fn for_run_a_beacon_node_in_a_file_drops_the_flags_of_the_last_start_with_a_warning() {
     let file = "beacon-node-endpoints = \"http://a\"\nmonitoring-address = \"127.0.0.1:9\"";
     let (_place, data_dir) = directory(&[(names::LAST_START, LAST_START), (names::CONFIGURATION, file)]);
-    let dropped = "goes without its --beacon-node-headers, --overrides-file, --p2p-tcp-address, --slashing-ledger-file, \
-                   --web3signer-url. Write";
+    let dropped = [
+        "beacon-node-headers",
+        "overrides-file",
+        "p2p-tcp-address",
+        "slashing-ledger-file",
+        "web3signer-url",
+    ];
     for command in ["run", "config check"] {
         let settings = resolved(command, &[&data_dir]).0;
-        assert!(
-            warns(&settings, dropped) && !warns(&settings, "secret"),
-            "{command}: {:?}",
-            settings.warnings
-        );
+        for name in dropped {
+            assert!(
+                warns(&settings, &format!("--{name} from the last start is dropped")),
+                "{command} {name}"
+            );
+        }
+        assert!(!warns(&settings, "secret"), "{command}: {:?}", settings.warnings);
     }
-    assert!(!warns(&resolved("up", &[&data_dir, "--beacon-node=http://a"]).0, "goes without"));
-    assert!(!warns(&resolved("check", &[&data_dir]).0, "goes without"));
+    assert!(!warns(&resolved("check", &[&data_dir]).0, "is dropped"));
     resolved("up", &[&data_dir]).0.save();
-    assert!(!warns(&resolved("up", &[&data_dir]).0, "goes without"), "defaults are not dropped");
+    assert!(!warns(&resolved("up", &[&data_dir]).0, "is dropped"), "defaults are not dropped");
 }
 
 #[test]
@@ -329,7 +323,7 @@ fn a_default_of_a_package_yields_to_what_was_typed_and_pins_nothing() {
         fs::write(&package, text).expect("written");
         let (settings, error) =
             resolved("up", &[&[&data_dir, "--config-file", &*package.to_string_lossy()], words].concat());
-        assert!(error.is_empty() && !warns(&settings, "goes without"), "{error} {:?}", settings.warnings);
+        assert!(error.is_empty() && !warns(&settings, "is dropped"), "{error} {:?}", settings.warnings);
         settings.save();
         ["beacon-node-endpoints", "nickname"].map(|name| settings.text(name).unwrap_or("-")).join(" ")
     };

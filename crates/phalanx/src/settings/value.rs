@@ -125,7 +125,7 @@ impl Settings {
                     .help("give it one, or leave the flag out");
                 if name == CLIENT_CA_FILE {
                     error = error.help(format!(
-                        "if `phalanx up` has kept the flag, delete its line in {}. Then every client that reaches the node may use it",
+                        "if a start reuses the flag, delete its line in {}. Then every client that reaches the node may use it",
                         names::LAST_START
                     ));
                 }

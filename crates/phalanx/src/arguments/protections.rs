@@ -1,0 +1,29 @@
+//! Marks the flags that can turn a protection off. A flag declares this by joining one of the groups below, and a start never takes
+//! that value over from an earlier start.
+
+use clap::{ArgGroup, Command};
+
+/// The value 0 or `false` turns the protection off.
+pub(super) const OFF_AT_0: &str = "protection-off-at-0";
+
+/// The value 1 or `true` turns the protection off.
+pub(super) const OFF_AT_1: &str = "protection-off-at-1";
+
+/// The groups only label their flags, so any combination is valid.
+pub(super) fn groups() -> [ArgGroup; 2] {
+    [OFF_AT_0, OFF_AT_1].map(|name| ArgGroup::new(name).multiple(true))
+}
+
+/// The protection flags of a command, each with the value that turns the protection off.
+pub(crate) fn of(mut command: Command) -> Vec<(String, u64)> {
+    // clap fills the groups only when it builds the command.
+    command.build();
+
+    let mut protections = Vec::new();
+    for (name, off) in [(OFF_AT_0, 0), (OFF_AT_1, 1)] {
+        let members =
+            command.get_groups().filter(|group| group.get_id() == name).flat_map(ArgGroup::get_args);
+        protections.extend(members.map(|id| (id.as_str().replace('_', "-"), off)));
+    }
+    protections
+}

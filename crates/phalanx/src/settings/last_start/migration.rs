@@ -1,0 +1,224 @@
+//! Moves the flags that 0.7.0 kept between starts of `phalanx up` into the node's `phalanx.toml`, so that an upgrade changes nothing.
+//!
+//! `phalanx.toml` is written before `last-start.toml`. After a crash in between, the next start finds the settings in `phalanx.toml` and
+//! has nothing left to move. A flag that cannot be moved stays in effect, and the next start tries again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use store::names;
+
+use super::record::{LastStart, Legacy};
+use crate::settings::beacon_nodes::{ENDPOINTS, FALLBACKS, HEADERS, SPARES};
+use crate::settings::file::{self, quoted};
+use crate::settings::value::{is, is_path, switch};
+use crate::settings::{Origin, Setting, Settings};
+
+const HEAD: &str =
+    "# Flags that Phalanx 0.7.0 kept from earlier starts. Delete a line to turn its setting off.";
+
+const SIGNERS: &str = "web3signer-url";
+const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "web3signer-key-file"];
+
+/// Without one of its files, the validator API must not stay on an address that other machines can reach.
+const VALIDATOR_API: &[&str] =
+    &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
+
+const MACHINE: &[&str] = &[
+    "p2p-external-ip",
+    "p2p-external-hostname",
+    "p2p-tcp-address",
+    "p2p-udp-address",
+    "monitoring-address",
+    "validator-api-address",
+];
+
+/// When a setting on the left changed, 0.7.0 dropped the flags on the right. That keeps credentials away from other servers.
+const DEPENDENTS: [(&[&str], &[&str]); 3] = [
+    (&[ENDPOINTS, FALLBACKS, SPARES], &[HEADERS, "beacon-node-quorum", "beacon-node-clients"]),
+    (&[HEADERS], &[FALLBACKS, SPARES]),
+    (&[SIGNERS], SIGNER_FILES),
+];
+
+impl Settings {
+    /// The flags that 0.7.0 would have added to this start.
+    pub(super) fn flags_kept_by_0_7(&self, last: &LastStart, directory: &Path) -> BTreeSet<String> {
+        let mut kept = last.values.clone();
+        kept.retain(|name, _| last.legacy.flags.contains(name) && !self.is_settled(name));
+
+        let mut dropped = vec!["private-key-file"];
+        if last.legacy.is_restored {
+            dropped.extend(MACHINE);
+        }
+        for (settings, dependents) in DEPENDENTS {
+            if settings.iter().any(|name| self.has_changed(name, last)) {
+                dropped.extend(dependents);
+            }
+        }
+
+        let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
+        if typed("validator-api-address").is_some() {
+            dropped.push("no-validator-api");
+        }
+        if typed("confine").is_some_and(|setting| switch(&setting.value) == Some(false)) {
+            dropped.push("require-confinement");
+        }
+
+        for (name, value) in &kept {
+            let is_unwanted = match name.as_str() {
+                "confine" | "doppelganger-epochs" => self.turns_protection_off(name, value),
+                // This is the default of `up`.
+                "validator-keys-dir" => directory.join(value) == directory.join(names::KEYSTORES),
+                _ => false,
+            };
+            if is_unwanted {
+                dropped.push(name);
+            } else if self.is_missing_file(name, &directory.join(value)) {
+                dropped.push(name);
+                let groups = [SIGNER_FILES, VALIDATOR_API].into_iter();
+                dropped.extend(groups.filter(|group| group.contains(&name.as_str())).flatten());
+            }
+        }
+        kept.keys().filter(|name| !dropped.contains(&name.as_str())).cloned().collect()
+    }
+
+    fn has_changed(&self, name: &str, last: &LastStart) -> bool {
+        let previous = last.values.get(name).or(last.legacy.own_file.get(name));
+        self.is_settled(name) && previous.map_or("", String::as_str) != self.joined(name)
+    }
+
+    fn is_missing_file(&self, name: &str, path: &Path) -> bool {
+        match name {
+            // The node must never carry on with another slashing DB or other fee recipients.
+            "slashing-ledger-file" | "overrides-file" => false,
+            "log-output-path" => !path.with_file_name("").is_dir(),
+            _ => self.flag(name).is_some_and(is::<PathBuf>) && !path.exists(),
+        }
+    }
+
+    /// True if the node's file only repeats the beacon nodes of the last command line, next to their headers. The migration writes such
+    /// lines, and they must not make a plain `up` drop its flags.
+    pub(super) fn only_pins_headers(&self, directory: &Path) -> bool {
+        let is_in_own_file =
+            |name| self.get(name).is_some_and(|setting| setting.origin.is_own_file(directory));
+        is_in_own_file(ENDPOINTS)
+            && is_in_own_file(HEADERS)
+            && self.last_start.from_flags.contains(ENDPOINTS)
+            && !self.has_changed(ENDPOINTS, &self.last_start)
+    }
+
+    /// Tells the operator about flags that are in effect without being on the command line or in a configuration file.
+    pub(in crate::settings) fn unmigrated_note(&self, directory: &Path) -> Option<String> {
+        if self.unmigrated.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "Flags kept by 0.7.0 are still in effect: {}. To drop one, delete its line in {}",
+            super::flag_list(&self.unmigrated),
+            directory.join(names::LAST_START).display()
+        ))
+    }
+
+    /// Moves the flags from `start` to the node's `phalanx.toml`. Those that cannot be moved are noted in `start`.
+    pub(super) fn migrate(&self, start: &mut LastStart, directory: &Path) {
+        let mut flags = start.values.clone();
+        flags.retain(|name, _| self.unmigrated.contains(name));
+        if flags.is_empty() {
+            return;
+        }
+
+        let path = directory.join(names::CONFIGURATION);
+        let (moved, reason) = match self.append(&path, &flags) {
+            Ok(moved) => (moved, "it has conflicting settings".to_owned()),
+            Err(error) => (BTreeSet::new(), crate::errors::in_full(&error)),
+        };
+        if !moved.is_empty() {
+            tracing::warn!(
+                topic = "cmd",
+                "Moved flags kept by 0.7.0 into {}: {}. To drop one, delete its line there",
+                path.display(),
+                super::flag_list(&moved)
+            );
+        }
+
+        // A copy in the last start would bring back a line that the operator deletes.
+        start.values.retain(|name, _| !moved.contains(name));
+        start.from_flags.retain(|name| !moved.contains(name));
+
+        let left: BTreeSet<String> = flags.into_keys().filter(|name| !moved.contains(name)).collect();
+        if left.is_empty() {
+            return;
+        }
+        tracing::warn!(
+            topic = "cmd",
+            "Cannot move flags kept by 0.7.0 into {} ({reason}). They stay in effect: {}. Add each to your command line or \
+             configuration file, or delete its line in {}",
+            path.display(),
+            super::flag_list(&left),
+            directory.join(names::LAST_START).display()
+        );
+        let compared = [FALLBACKS, SPARES, HEADERS, SIGNERS].into_iter();
+        let unsaved = compared.filter(|name| self.get(name).is_some() && !start.values.contains_key(*name));
+        let own_file = unsaved.map(|name| (name.to_owned(), self.joined(name))).collect();
+        start.legacy = Legacy { flags: left, own_file, is_restored: false };
+    }
+
+    /// Appends those flags to the file that would take effect there, and returns their names. Existing lines are never changed.
+    fn append(&self, path: &Path, flags: &BTreeMap<String, String>) -> anyhow::Result<BTreeSet<String>> {
+        let metadata = path.symlink_metadata().ok();
+        let mut text = String::new();
+        if let Some(metadata) = &metadata {
+            // Other nodes may share a link's target. And a rename would replace a file that the operator has write-protected.
+            ensure!(metadata.is_file(), "it is not a regular file");
+            let is_writable = fs::OpenOptions::new().write(true).open(path).is_ok();
+            ensure!(is_writable && !metadata.permissions().readonly(), "it is read-only");
+            text = file::read(path)?;
+        }
+        let present = file::parse_toml(path, &text, &mut Vec::new())?;
+        let has_key = |name: &str| {
+            present.iter().any(|(key, _)| self.flag(key).and_then(clap::Arg::get_long) == Some(name))
+        };
+
+        let mut lines = flags.clone();
+        lines.retain(|name, _| !has_key(name));
+        let all = present.iter().cloned().chain(lines.clone());
+        let all: Vec<_> =
+            all.map(|(key, value)| Setting::new(&key, value, Origin::NodeFile(path.into()))).collect();
+        lines.retain(|name, _| !self.is_for_other_beacon_nodes(name, &all));
+        let moved: BTreeSet<String> = lines.keys().cloned().collect();
+        if moved.is_empty() {
+            return Ok(moved);
+        }
+
+        // Headers contain API keys. With their beacon nodes next to them, they are not sent to others that a later start names.
+        let is_from_fleet = self.get(ENDPOINTS).is_some_and(|setting| setting.origin.node_file().is_some());
+        if moved.contains(HEADERS) && !has_key(ENDPOINTS) && !is_from_fleet {
+            lines.insert(ENDPOINTS.to_owned(), self.joined(ENDPOINTS));
+        }
+
+        if !text.is_empty() {
+            text.push_str(if text.ends_with('\n') { "\n" } else { "\n\n" });
+        }
+        text.push_str(&format!("{HEAD}\n"));
+        // In the file of --config-file, relative paths start in the working directory.
+        let is_named = self.path("config-file").is_some_and(|named| file::is_same(&named, path));
+        for (name, mut value) in lines {
+            if is_named && self.flag(&name).is_some_and(is_path) {
+                value = std::path::absolute(path.with_file_name("").join(value))?.display().to_string();
+            }
+            text.push_str(&format!("{name} = {}\n", quoted(&value)));
+        }
+        ensure!(text.len() as u64 <= file::MAX_BYTES, "it would be too large");
+
+        // Values may be secrets, and a file that is a mount point keeps its mode when it is overwritten.
+        if metadata.is_some() {
+            fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
+        }
+        store::directory::replace_file(path, text.as_bytes(), 0o600)?;
+        store::directory::give_to_owner_of_parent(path);
+        Ok(moved)
+    }
+}

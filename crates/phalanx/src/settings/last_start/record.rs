@@ -1,0 +1,149 @@
+//! The format of `last-start.toml`: flag names with their values, and a few keys that say where the values came from.
+//!
+//! Releases up to 0.7.0 stored the latter in comments. Those are still written, so that an operator can downgrade.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use store::names;
+
+use crate::arguments::P2P_PORT;
+use crate::settings::file::{self, quoted};
+
+const HEAD: &str =
+    "# Written at each start of the node, for the other commands. Put your own settings in phalanx.toml.\n";
+
+const STARTED_BY: &str = "started-by";
+const FROM_FLAGS: &str = "from-flags";
+const FROM_FILES: &str = "from-files";
+const UNMIGRATED: &str = "unmigrated-flags";
+
+const OLD_BY_UP: &str = "# Started by `phalanx up`.";
+const OLD_FROM_FLAGS: &str = "# From flags:";
+const OLD_OWN_FILE: &str = "# In phalanx.toml: ";
+const OLD_RESTORED: &str = "# Restored from a backup.";
+
+/// The settings of one start. It has no `Debug`, because values may be secrets.
+#[derive(Clone, Default)]
+pub(in crate::settings) struct LastStart {
+    /// The values by flag name. Relative paths start in the node's directory.
+    pub(in crate::settings) values: BTreeMap<String, String>,
+    /// True for `phalanx up`, false for `phalanx run`.
+    pub(super) is_by_up: bool,
+    /// The values that came from a command line.
+    pub(super) from_flags: BTreeSet<String>,
+    /// The values that came from a source that is read again at each start.
+    pub(super) from_files: BTreeSet<String>,
+    pub(super) legacy: Legacy,
+}
+
+/// What is needed to migrate the flags that 0.7.0 kept from one start to the next. Empty once that is done.
+#[derive(Clone, Default)]
+pub(super) struct Legacy {
+    /// The flags that 0.7.0 would keep.
+    pub(super) flags: BTreeSet<String>,
+    /// The beacon nodes, headers and signers that the node's `phalanx.toml` had.
+    pub(super) own_file: BTreeMap<String, String>,
+    /// Whether the file comes from a backup.
+    pub(super) is_restored: bool,
+}
+
+impl LastStart {
+    /// Reads the file in a node's directory. Returns `None` if there is none.
+    pub(super) fn read(directory: &Path, warnings: &mut Vec<String>) -> anyhow::Result<Option<LastStart>> {
+        let path = directory.join(names::LAST_START);
+        if !path.is_file() {
+            return Ok(None);
+        }
+        let text = file::read(&path)?;
+        let mut values: BTreeMap<_, _> = file::parse_toml(&path, &text, warnings)?.into_iter().collect();
+
+        // Earlier releases saved `--graffiti=` as an empty value.
+        values.retain(|_, value| !value.is_empty());
+        let mut list = |key| -> BTreeSet<String> {
+            values.remove(key).iter().flat_map(|list| list.split(',')).map(str::to_owned).collect()
+        };
+        let (from_flags, from_files, unmigrated) = (list(FROM_FLAGS), list(FROM_FILES), list(UNMIGRATED));
+        let started_by = values.remove(STARTED_BY);
+
+        let mut start = LastStart { values, from_flags, from_files, ..LastStart::default() };
+        match started_by {
+            Some(command) => {
+                start.is_by_up = command == "up";
+                start.legacy.flags = unmigrated;
+            }
+            None => start.read_old_comments(&text),
+        }
+        if !start.legacy.flags.is_empty() {
+            start.legacy.read_old_comments(&text);
+        }
+        Ok(Some(start))
+    }
+
+    /// The same for callers that can do without the file: a missing or unreadable one has no values.
+    pub(in crate::settings) fn read_or_default(directory: &Path) -> LastStart {
+        LastStart::read(directory, &mut Vec::new()).ok().flatten().unwrap_or_default()
+    }
+
+    fn read_old_comments(&mut self, text: &str) {
+        self.is_by_up = text.lines().any(|line| line == OLD_BY_UP);
+        if let Some(list) = text.lines().find_map(|line| line.strip_prefix(OLD_FROM_FLAGS)) {
+            self.from_flags = list.split_whitespace().map(str::to_owned).collect();
+            self.legacy.flags = self.from_flags.clone();
+            return;
+        }
+
+        // 0.6.0 kept no flags and did not list them. Anything that is neither a default nor from a file may have been one.
+        let is_default = |name: &str, value: &str| match name {
+            "private-key-file" => value == format!("./{}", names::PRIVATE_KEY),
+            "p2p-tcp-address" => value == format!("0.0.0.0:{P2P_PORT}"),
+            _ => name == "validator-keys-dir",
+        };
+        for (name, value) in &self.values {
+            if !is_default(name, value) && !self.from_files.contains(name) {
+                self.from_flags.insert(name.clone());
+            }
+        }
+    }
+
+    pub(super) fn to_toml(&self) -> String {
+        let list =
+            |names: &BTreeSet<String>| Vec::from_iter(names.iter().map(|name| quoted(name))).join(", ");
+        let mut lines = Vec::new();
+
+        if self.is_by_up {
+            lines.push(OLD_BY_UP.to_owned());
+        }
+        lines.push(format!("{OLD_FROM_FLAGS} {}", Vec::from_iter(self.from_flags.iter().cloned()).join(" ")));
+        for (name, value) in &self.legacy.own_file {
+            lines.push(format!("{OLD_OWN_FILE}{name} = {}", quoted(value)));
+        }
+
+        lines.push(format!("{STARTED_BY} = {}", quoted(if self.is_by_up { "up" } else { "run" })));
+        lines.push(format!("{FROM_FLAGS} = [{}]", list(&self.from_flags)));
+        lines.push(format!("{FROM_FILES} = [{}]", list(&self.from_files)));
+        if !self.legacy.flags.is_empty() {
+            lines.push(format!("{UNMIGRATED} = [{}]", list(&self.legacy.flags)));
+        }
+        lines.extend(self.values.iter().map(|(name, value)| format!("{name} = {}", quoted(value))));
+
+        format!("{HEAD}{}\n", lines.join("\n"))
+    }
+}
+
+impl Legacy {
+    fn read_old_comments(&mut self, text: &str) {
+        self.is_restored = text.lines().any(|line| line == OLD_RESTORED);
+
+        for note in text.lines().filter_map(|line| line.strip_prefix(OLD_OWN_FILE)) {
+            self.own_file.extend(toml::from_str::<BTreeMap<String, String>>(note).unwrap_or_default());
+        }
+    }
+}
+
+/// Marks a file that comes from a backup, so that the old machine's addresses are not migrated.
+pub(in crate::settings) fn mark_restored(text: &mut String) {
+    if !text.lines().any(|line| line == OLD_RESTORED) {
+        text.insert_str(0, &format!("{OLD_RESTORED}\n"));
+    }
+}

@@ -1,0 +1,319 @@
+//! What a start takes over from the previous one, and the migration from 0.7.0.
+
+use std::os::unix::fs::PermissionsExt;
+
+use super::*;
+
+const A: &str = "--beacon-node=http://a";
+
+/// Written by 0.7.0 for a node with two beacon nodes.
+const OF_0_7: &str = r#"# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.
+# Started by `phalanx up`.
+# From flags: beacon-node-endpoints beacon-node-quorum confine graffiti nickname notify slashing-ledger-file
+from-files = []
+beacon-node-endpoints = "http://a,http://b"
+beacon-node-quorum = "2"
+confine = "false"
+graffiti = "say \"hi\""
+nickname = "anna"
+notify = "http://n/secret"
+p2p-tcp-address = "0.0.0.0:3610"
+private-key-file = "./charon-enr-private-key"
+slashing-ledger-file = "./ledger"
+"#;
+
+/// That node's command line.
+const SERVICE: [&str; 2] = ["--beacon-node=http://a,http://b", "--nickname=anna"];
+
+const MOVED: &str = r#"# Flags that Phalanx 0.7.0 kept from earlier starts. Delete a line to turn its setting off.
+beacon-node-quorum = "2"
+graffiti = "say \"hi\""
+slashing-ledger-file = "./ledger"
+"#;
+
+struct Node {
+    place: TempDir,
+    data_dir: String,
+}
+
+impl Node {
+    fn with(files: &[(&str, &str)]) -> Node {
+        let (place, data_dir) = directory(&[files, &[(names::KEYSTORES, "")]].concat());
+        Node { place, data_dir }
+    }
+
+    /// A node that 0.7.0 started with beacon node `a` and these flags.
+    fn of_0_7(flags: &[(&str, &str)], comments: &str, own_file: &str) -> Node {
+        let names = Vec::from_iter(flags.iter().map(|(name, _)| *name)).join(" ");
+        let lines: String = flags.iter().map(|(name, value)| format!("{name} = \"{value}\"\n")).collect();
+        let last = format!(
+            "# Started by `phalanx up`.\n# From flags: {names}\n{comments}\nbeacon-node-endpoints = \"http://a\"\n{lines}"
+        );
+        Node::with(&[(names::LAST_START, &last), (names::CONFIGURATION, own_file)])
+    }
+
+    fn resolve(&self, command: &str, words: &[&str]) -> Settings {
+        let (settings, error) = resolved(command, &[&[self.data_dir.as_str()], words].concat());
+        assert_eq!(error, "");
+        assert!(!warns(&settings, "secret"), "{:?}", settings.warnings);
+        settings
+    }
+
+    fn up(&self, words: &[&str]) -> Settings {
+        let settings = self.resolve("up", words);
+        settings.save();
+        settings
+    }
+
+    fn own_file(&self) -> PathBuf {
+        self.place.path().join(names::CONFIGURATION)
+    }
+
+    fn own_text(&self) -> String {
+        fs::read_to_string(self.own_file()).unwrap_or_default()
+    }
+}
+
+fn is_dropped(settings: &Settings, name: &str) -> bool {
+    settings.given(name).is_none()
+        && warns(settings, &format!("--{name} from the last start is dropped"))
+        && warns(settings, &format!("To make it permanent, set {name} in "))
+}
+
+#[test]
+fn a_start_that_names_a_beacon_node_keeps_only_the_alert_flags() {
+    let dropped = [
+        ("beacon-node-quorum", "2"),
+        ("beacon-node-headers", "key=secret"),
+        ("builder-boost-factor", "0"),
+        ("fallback-beacon-node-endpoints", "http://f/secret"),
+        ("no-validator-api", "true"),
+        ("web3signer-url", "http://s"),
+    ];
+    let first = dropped.map(|(name, value)| format!("--{name}={value}"));
+    let mut first: Vec<&str> = first.iter().map(String::as_str).collect();
+    first.extend([A, "--notify=http://n/secret", "--heartbeat=http://h/"]);
+
+    for (own_file, words) in [("", &[A][..]), ("beacon-node-endpoints = \"http://a\"", &[])] {
+        let node = Node::with(&[(names::CONFIGURATION, own_file)]);
+        node.up(&first);
+
+        for settings in [node.resolve("config check", words), node.up(words)] {
+            assert!(dropped.iter().all(|(name, _)| is_dropped(&settings, name)), "{:?}", settings.warnings);
+            assert_eq!(settings.warnings.len(), dropped.len());
+        }
+
+        let again = node.up(words);
+        assert_eq!(
+            (again.text("notify"), again.text("heartbeat")),
+            (Some("http://n/secret"), Some("http://h/"))
+        );
+        assert_eq!(again.warnings, [""; 0]);
+        assert_eq!(node.own_text(), own_file);
+
+        assert!(is_dropped(&node.resolve("run", words), "notify"));
+        node.up(&[A, "--notify="]);
+        assert_eq!(node.up(words).text("notify"), None);
+    }
+}
+
+#[test]
+fn a_dropped_flag_is_reported_if_another_source_has_another_value() {
+    let node = Node::with(&[(names::CONFIGURATION, "default-nickname = \"bob\"\ngraffiti = \"same\"")]);
+    node.up(&[A, "--nickname=anna", "--graffiti=same"]);
+
+    let settings = node.up(&[A]);
+    assert!(warns(&settings, "--nickname from the last start") && !warns(&settings, "graffiti"));
+}
+
+#[test]
+fn a_plain_start_reuses_all_but_what_turns_a_protection_off() {
+    for command in ["up", "run"] {
+        let node = Node::with(&[]);
+        let off = ["--confine=no", "--doppelganger-epochs=00", "--beacon-node-quorum=1"];
+        node.up(&[&off[..], &[A, "--no-verify", "--trust-ledger", "--after-charon", "--graffiti=0"]].concat());
+        assert_eq!(node.resolve("check", &[]).text("confine"), Some("no"), "it examines the running node");
+
+        let plain = node.resolve(command, &[]);
+        assert_eq!(plain.text("graffiti"), Some("0"));
+        for name in ["confine", "doppelganger-epochs", "beacon-node-quorum"] {
+            assert!(is_dropped(&plain, name), "{command} {name}");
+        }
+        assert!(["no-verify", "trust-ledger", "after-charon"].iter().all(|name| plain.get(name).is_none()));
+
+        node.up(&[A, "--doppelganger-epochs=4", "--require-confinement", "--two-client-rule"]);
+        let plain = node.resolve(command, &[]);
+        for name in ["doppelganger-epochs", "require-confinement", "two-client-rule"] {
+            assert!(plain.given(name).is_some(), "{command} {name}");
+        }
+    }
+}
+
+#[test]
+fn an_emptied_flag_leaves_no_trace() {
+    let node = Node::of_0_7(&[("nickname", "")], "", "");
+    assert_eq!(node.resolve("config check", &[]).warnings, [""; 0]);
+
+    node.up(&[A, "--graffiti=hello"]);
+    node.up(&["--graffiti="]);
+    let checked = node.resolve("config check", &[]);
+    assert_eq!((checked.text("graffiti"), checked.warnings.len()), (None, 0));
+}
+
+#[test]
+fn comments_in_a_current_file_have_no_effect() {
+    let node = Node::with(&[]);
+    node.up(&[A, "--notify=http://n/", "--graffiti=hello"]);
+    let path = node.place.path().join(names::LAST_START);
+    let text = fs::read_to_string(&path).expect("saved");
+    assert!(text.contains("\n# Started by `phalanx up`.\n# From flags: "), "0.7.0 needs them");
+
+    let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
+    fs::write(&path, lines.join("\n")).expect("written");
+    let settings = node.up(&[A]);
+    assert!(settings.given("notify").is_some() && is_dropped(&settings, "graffiti"));
+}
+
+#[test]
+fn flags_kept_by_0_7_move_into_the_nodes_file_once() {
+    for own_file in [None, Some("# Mine\nlog-level = 'debug' # why")] {
+        let mut files = vec![(names::LAST_START, OF_0_7)];
+        files.extend(own_file.map(|text| (names::CONFIGURATION, text)));
+        let node = Node::with(&files);
+        let expected = own_file.map(|text| format!("{text}\n\n")).unwrap_or_default() + MOVED;
+
+        assert!(warns(&node.resolve("config check", &SERVICE), "still in effect: --beacon-node-quorum, "));
+        assert!(is_dropped(&node.resolve("up", &SERVICE), "confine"));
+        for round in 0..3 {
+            let settings = node.up(&SERVICE);
+            assert_eq!(settings.text("graffiti"), Some("say \"hi\""));
+            assert_eq!(settings.text("notify"), Some("http://n/secret"));
+            assert_eq!(settings.path("slashing-ledger-file"), Some(node.place.path().join("ledger")));
+            assert_eq!(node.own_text(), expected);
+
+            // A crash between the two writes.
+            if round == 0 {
+                fs::write(node.place.path().join(names::LAST_START), OF_0_7).expect("written");
+            }
+        }
+        assert_eq!(fs::metadata(node.own_file()).expect("written").permissions().mode() & 0o777, 0o600);
+    }
+}
+
+#[test]
+fn a_migrated_line_that_is_deleted_stays_deleted() {
+    for words in [&SERVICE[..], &[]] {
+        let node = Node::with(&[(names::LAST_START, OF_0_7)]);
+        node.up(&SERVICE);
+        fs::write(node.own_file(), "").expect("written");
+
+        assert_eq!(node.up(words).text("beacon-node-quorum"), None);
+        assert_eq!(node.own_text(), "");
+    }
+}
+
+#[test]
+fn flags_that_cannot_be_moved_stay_in_effect_until_they_can() {
+    let node = Node::with(&[(names::LAST_START, OF_0_7), (names::CONFIGURATION, "")]);
+    let set_mode =
+        |mode| fs::set_permissions(node.own_file(), fs::Permissions::from_mode(mode)).expect("set");
+    set_mode(0o444);
+
+    node.up(&SERVICE);
+    let saved = fs::read_to_string(node.place.path().join(names::LAST_START)).expect("saved");
+    assert!(
+        saved.contains(
+            "\nunmigrated-flags = [\"beacon-node-quorum\", \"graffiti\", \"slashing-ledger-file\"]\n"
+        )
+    );
+
+    let settings = node.up(&SERVICE[..1]);
+    assert!(settings.given("graffiti").is_some() && is_dropped(&settings, "nickname"));
+    assert_eq!(node.own_text(), "");
+
+    set_mode(0o644);
+    node.up(&SERVICE);
+    assert_eq!(node.own_text(), MOVED);
+}
+
+#[test]
+fn the_migration_changes_no_line_and_follows_no_link() {
+    let flags = [("record-minutes", "5"), ("fallback-beacon-node-endpoints", "http://f")];
+    let text = "Record_Minutes = \"all\"\nbeacon-node = \"http://other\"\n";
+    let conflicting = Node::of_0_7(&flags, "", text);
+
+    let linked = Node::of_0_7(&flags, "", "");
+    let shared = linked.place.path().join("shared.toml");
+    fs::rename(linked.own_file(), &shared).expect("moved");
+    std::os::unix::fs::symlink(shared, linked.own_file()).expect("linked");
+
+    for (node, text) in [(conflicting, text), (linked, "")] {
+        for _ in 0..2 {
+            let settings = node.up(&[A]);
+            assert!(flags.iter().all(|(name, value)| settings.text(name) == Some(value)));
+            assert_eq!(node.own_text(), text);
+        }
+    }
+}
+
+#[test]
+fn migrated_headers_go_to_no_other_beacon_node() {
+    const HEADERS: &str = "beacon-node-headers";
+    let fallback = |host| format!("fallback-beacon-node-endpoints = \"http://{host}\"\n");
+    let note = format!("# In phalanx.toml: {}", fallback("f"));
+    let node = |host| Node::of_0_7(&[(HEADERS, "key=secret")], &note, &fallback(host));
+
+    assert!(is_dropped(&node("other").up(&[A]), HEADERS));
+    assert!(is_dropped(&node("f").up(&["--beacon-node=http://b"]), HEADERS));
+
+    let node = node("f");
+    for _ in 0..2 {
+        assert_eq!(node.up(&[A]).text(HEADERS), Some("key=secret"));
+    }
+
+    node.up(&[A, "--nickname=anna"]);
+    for _ in 0..2 {
+        assert_eq!(node.up(&[]).text("nickname"), Some("anna"), "a plain start still reuses the last one");
+    }
+    assert_eq!(node.up(&["--beacon-node=http://b"]).text(HEADERS), None);
+}
+
+#[test]
+fn what_0_7_would_have_dropped_is_not_migrated() {
+    let tls =
+        [("validator-api-address", "0.0.0.0:9"), ("vc-tls-cert-file", "gone"), ("vc-tls-key-file", "gone")];
+    for (flags, comments, word) in [
+        (&[("doppelganger-epochs", "0")][..], "", A),
+        (&[("p2p-external-ip", "10.9.9.9")], "# Restored from a backup.", A),
+        (&[("no-validator-api", "true")], "", "--validator-api-address=127.0.0.1:9"),
+        (&[("require-confinement", "true")], "", "--confine=false"),
+        (&[("fallback-beacon-node-endpoints", "http://f")], "", "--beacon-node-headers=key=secret"),
+        (&tls, "", A),
+    ] {
+        let node = Node::of_0_7(flags, comments, "");
+        let settings = if word == A { node.up(&[A]) } else { node.up(&[A, word]) };
+        assert!(flags.iter().all(|(name, _)| is_dropped(&settings, name)), "{flags:?}");
+        assert_eq!(node.own_text(), "");
+    }
+}
+
+#[test]
+fn nothing_is_migrated_from_0_6_or_by_a_plain_start() {
+    let of_0_6: Vec<&str> = OF_0_7.lines().filter(|line| !line.starts_with("# From flags")).collect();
+    let node = Node::with(&[(names::LAST_START, &of_0_6.join("\n"))]);
+    let settings = node.up(&SERVICE);
+    assert!(settings.given("notify").is_some() && is_dropped(&settings, "graffiti"));
+    assert!(!node.own_file().exists());
+
+    let node = Node::with(&[(names::LAST_START, OF_0_7)]);
+    assert!(node.up(&[]).given("graffiti").is_some());
+    assert!(is_dropped(&node.up(&SERVICE), "graffiti"));
+    assert!(!node.own_file().exists());
+}
+
+#[test]
+fn an_unusable_builder_in_the_nodes_file_does_not_stop_the_start() {
+    let node = Node::with(&[(names::CONFIGURATION, "builder-urls = [\"https://a.example#x%y\"]")]);
+    let settings = node.up(&[A]);
+    assert!(settings.given("builder-urls").is_none() && warns(&settings, "is not used"));
+}
