@@ -515,10 +515,8 @@ impl Testnet {
     pub(crate) fn require_genesis(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.testnet_fork_version.is_none() || self.testnet_genesis_timestamp.is_some(),
-            Explanation::new("--testnet-fork-version").help(
-                "add --testnet-genesis-timestamp, which the builder registrations of new validators \
-                 need"
-            )
+            Explanation::new("a custom network needs a genesis time")
+                .help("add --testnet-genesis-timestamp, which the builder registrations of new validators need")
         );
         Ok(())
     }
