@@ -371,6 +371,10 @@ pub(crate) struct Run {
 
     #[command(flatten)]
     pub(crate) validator_api: ValidatorApi,
+    /// The file with fee recipients, gas limits and builders that the node writes for an external validator client [default:
+    /// vc-config/proposer-config.json next to the lock]
+    #[arg(long, env = "PHALANX_PROPOSER_CONFIG_FILE", value_name = "FILE")]
+    pub(crate) proposer_config_file: Option<PathBuf>,
     /// For a validator client that refuses blinded blocks. It makes the whole cluster send full blocks with their blobs, which
     /// slow uplinks deliver too late
     #[arg(long, env = "PHALANX_FULL_BLOCKS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
@@ -515,8 +519,9 @@ impl Testnet {
     pub(crate) fn require_genesis(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.testnet_fork_version.is_none() || self.testnet_genesis_timestamp.is_some(),
-            Explanation::new("a custom network needs a genesis time")
-                .help("add --testnet-genesis-timestamp, which the builder registrations of new validators need")
+            Explanation::new("a custom network needs a genesis time").help(
+                "add --testnet-genesis-timestamp, which the builder registrations of new validators need"
+            )
         );
         Ok(())
     }

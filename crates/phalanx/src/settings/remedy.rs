@@ -97,7 +97,10 @@ impl Settings {
             return None;
         }
 
-        let error = Explanation::new(format!("there is no node in {}", place.directory.display()));
+        let error = Explanation::new(format!(
+            "no beacon node was given, and there is no node in {} to start",
+            place.directory.display()
+        ));
         Some(error.help("To set one up, name its beacon node with --beacon-node").help(RESTORE))
     }
 

@@ -1,11 +1,12 @@
 //! Verifies the signatures of wallets, with an execution node if one is given.
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use cluster::{Definition, Error, Network, WalletClaim};
 use eth::Address;
 use staking::execution::ExecutionNode;
 
 use crate::arguments::{Testnet, Wallets};
+use crate::errors::Help;
 
 /// Verifies signatures of wallets.
 pub(super) struct WalletVerifier {
@@ -80,6 +81,6 @@ pub(in crate::command) async fn require_signed(
 pub(in crate::command) fn network(definition: &Definition, testnet: &Testnet) -> anyhow::Result<Network> {
     let told = testnet.network().filter(|network| network.genesis_fork_version == definition.fork_version);
     told.or_else(|| definition.network())
-        .ok_or(Error::UnknownNetwork(definition.fork_version))
-        .context("describe it with --testnet-fork-version and --testnet-chain-id")
+        .ok_or(Error::UnknownNetwork(definition.fork_version).into())
+        .help("describe it with --testnet-fork-version and --testnet-chain-id")
 }

@@ -141,7 +141,9 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
         (key, arguments.validator_index, arguments.exit_epoch, &arguments.output_dir)
     else {
         bail!(
-            "name a beacon node with --beacon-node. Without one, give --validator-public-key, --validator-index, --exit-epoch and --output-dir"
+            Explanation::new("signing an exit needs a beacon node, or all details of the exit")
+                .help("name a beacon node with --beacon-node")
+                .help("Without one, give --validator-public-key, --validator-index, --exit-epoch and --output-dir")
         );
     };
     ensure!(

@@ -26,8 +26,9 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     }
     if !arguments.no_new_shares {
         return Err(wrong_usage(
-            "say what has stopped the node; `phalanx status` tells. After a slashing, add --slashed with the validator's index. Only after \
-             a failed change or a restore, and if no operator has newer key shares, add --no-new-shares",
+            Explanation::new("resuming needs --slashed or --no-new-shares, depending on why `phalanx status` says the node stopped")
+                .help("After a slashing, add --slashed with the validator's index")
+                .help("Only after a failed change or a restore, and if no operator has newer key shares, add --no-new-shares"),
         ));
     }
     if waits_only_after_restore(&arguments.node)? {

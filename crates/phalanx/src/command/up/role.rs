@@ -77,7 +77,11 @@ impl Part {
             return begin(arguments, place, machine).map(Part::from);
         }
         if !arguments.terms.withdrawal_addresses.is_empty() {
-            bail!("add --new to begin a new cluster, or leave out --withdrawal-addresses to join one");
+            bail!(
+                Explanation::new("--withdrawal-addresses needs --new").help(
+                    "add --new to begin a new cluster, or leave out --withdrawal-addresses to join one"
+                )
+            );
         }
         join(place, invitation::required(arguments)?)
     }
@@ -262,7 +266,8 @@ fn terms(arguments: &Up) -> anyhow::Result<Terms> {
     let TermsFlags { name, withdrawal_addresses, fee_recipient_addresses, .. } = flags;
     if withdrawal_addresses.is_empty() {
         bail!(
-            Explanation::new("--withdrawal-addresses").help("say who shall receive the stakes after an exit")
+            Explanation::new("a new cluster needs a withdrawal address")
+                .help("add --withdrawal-addresses 0x…, the address that will receive the stake")
         );
     }
     testnet.require_genesis()?;
