@@ -8,6 +8,7 @@
 //!
 //! The result is one command line, which clap turns into [`Arguments`]. What is given and does not count leaves a warning.
 
+mod advice;
 mod beacon_nodes;
 mod directory;
 mod file;
@@ -150,10 +151,10 @@ pub(crate) struct Settings {
     /// The flags that 0.7.0 kept, and that this start moves into the node's `phalanx.toml`.
     unmigrated: BTreeSet<String>,
     pub(crate) warnings: Vec<String>,
-    /// The warnings about lines of the operator's files that are unknown or invalid. A node starts without those lines.
+    /// The warnings about lines of the operator's files that are unknown, invalid or not for a node. A node starts without those lines.
     pub(crate) mistakes: Vec<String>,
-    /// Warnings about settings that only `phalanx up` takes. They are wrong for a node that it starts.
-    unless_like_up: Vec<String>,
+    /// Settings that only `phalanx up` takes, to set up a cluster.
+    set_up_settings: Vec<Setting>,
     /// The command's values with their types.
     pub(crate) matches: ArgMatches,
 }
@@ -176,7 +177,7 @@ impl Settings {
             unmigrated: BTreeSet::new(),
             warnings: Vec::new(),
             mistakes: Vec::new(),
-            unless_like_up: Vec::new(),
+            set_up_settings: Vec::new(),
             matches: ArgMatches::default(),
         }
     }

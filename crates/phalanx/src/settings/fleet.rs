@@ -18,12 +18,13 @@ use crate::fleet::{Fleet, Ports};
 const MONITORING: &str = "monitoring-address";
 
 /// The settings that no two nodes can share.
-pub(crate) const OF_ONE_NODE: [&str; 11] = [
+pub(crate) const OF_ONE_NODE: [&str; 12] = [
     "data-dir",
     "lock-file",
     "private-key-file",
     "slashing-ledger-file",
     "overrides-file",
+    "proposer-config-file",
     "validator-keys-dir",
     "log-output-path",
     "p2p-tcp-address",

@@ -1,6 +1,7 @@
 //! What holds for every command and every flag. The tests walk the command line's definition, so they cover new ones too.
 
 mod last_start;
+mod unused;
 
 use std::fs;
 
@@ -204,6 +205,8 @@ fn a_setting_without_effect_or_reason_is_named() {
         ("run", "--p2p-external-ip=192.0.2.1 --p2p-tcp-address=localhost:7", "name 0.0.0.0:7"),
         ("run", "--p2p-external-hostname=a.example", "add --p2p-tcp-address"),
         ("run", "--no-validator-api --vc-tls-cert-file=a", "no effect beside"),
+        ("run", "--no-validator-api --validator-api-address=:9", "no effect beside"),
+        ("run", "--testnet-chain-id=5", "without --testnet-fork-version"),
         ("run", "--web3signer-cert-file=a", "without --web3signer-url"),
         ("run", &data_dir, "this release has no flag --of-a-later-release"),
         ("run", "--builder-boost-factor=1", "in percent"),

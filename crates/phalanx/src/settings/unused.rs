@@ -1,10 +1,13 @@
 //! Names the settings that have no effect, with the reason.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::bail;
-use clap::Command;
+use clap::{Arg, Command};
+use remedy::Explanation;
 
+use super::advice;
 use super::rules::Rule;
 use super::value::{list, parsed, switch};
 use super::{Origin, Setting, Settings, is_named};
@@ -52,12 +55,16 @@ const IGNORED_BY_DKG: &[(&str, &str)] = &[
 
 /// Settings of a node, each with the one that it needs. The limits on bids need none, because the peers or the cluster's list can
 /// switch bids on.
-const NEEDS: [(&str, &str); 5] = [
+const NEEDS: [(&str, &str); 9] = [
     ("builder-urls", "builder-api"),
     ("validator-keys-password-file", "validator-keys-dir"),
     ("web3signer-ca-file", "web3signer-url"),
     ("web3signer-cert-file", "web3signer-url"),
     ("web3signer-key-file", "web3signer-url"),
+    ("testnet-name", "testnet-fork-version"),
+    ("testnet-chain-id", "testnet-fork-version"),
+    ("testnet-genesis-timestamp", "testnet-fork-version"),
+    ("testnet-capella-hard-fork", "testnet-fork-version"),
 ];
 
 impl Settings {
@@ -91,28 +98,84 @@ impl Settings {
             }
             _ if IGNORED.iter().any(|(ignored, _)| *ignored == name) => return Ok(()),
             (_, None) if matches!(origin, Origin::File(_)) => {
-                bail!("{origin}: there is no flag --{name}; `phalanx run --help` lists them")
+                bail!(
+                    Explanation::new(format!("{origin}: there is no flag --{name}"))
+                        .help(self.advice_for_unknown(name))
+                )
             }
             (_, None) => {
-                self.report_mistake(origin, format!("{setting} has no effect: there is no flag --{name}"));
+                let advice = self.advice_for_unknown(name);
+                self.report_mistake(
+                    origin,
+                    format!("{setting} has no effect: there is no flag --{name}. {advice}"),
+                );
                 return Ok(());
             }
             _ if self.flag(name).is_some() => {
                 format!("{setting} has no effect here: give --{name} on the command line")
             }
             (_, Some(other)) if self.describes_node() => {
-                format!("{setting} has no effect on `phalanx {}`: it is a flag of `{other}`", self.command)
+                self.report_foreign(setting, &other);
+                return Ok(());
             }
             _ => return Ok(()),
         };
-        let is_of_up = self.describes_node()
-            && self.flag(name).is_none()
-            && self.program.find_subcommand("up").is_some_and(|up| command_with(up, name).is_some());
-        let warnings = if is_of_up { &mut self.unless_like_up } else { &mut self.warnings };
-        if !warnings.contains(&warning) {
-            warnings.push(warning);
-        }
+        self.warn_once(warning);
         Ok(())
+    }
+
+    /// Reports a flag of the command `other` among a node's settings.
+    fn report_foreign(&mut self, setting: &Setting, other: &str) {
+        let name = setting.name.as_str();
+        if self.program.find_subcommand("up").is_some_and(|up| has_variable(up, name)) {
+            self.set_up_settings.push(setting.clone());
+            return;
+        }
+
+        let lookalike = advice::for_lookalike(name);
+        let advice = lookalike.map_or_else(|| format!("Pass it to `{other}` instead"), str::to_owned);
+        let warning = no_effect(setting, &advice);
+
+        // A file outside the node's directory may be shared with the command that takes the setting.
+        let may_be_shared = setting.origin.node_file().is_none() && has_variable(&self.program, name);
+        if setting.origin.is_charons() || (may_be_shared && lookalike.is_none()) {
+            self.warn_once(warning);
+        } else {
+            self.report_mistake(&setting.origin, warning);
+        }
+    }
+
+    /// Reports the settings of `phalanx up` that only matter until the cluster exists.
+    fn report_set_up_settings(&mut self) {
+        let lock = self.path("lock-file").filter(|lock| lock.exists() && self.is_one_of(&["config check"]));
+        if self.is_like_up && lock.is_none() {
+            return;
+        }
+
+        for setting in std::mem::take(&mut self.set_up_settings) {
+            // Packages pass the network at every start, and their operators cannot remove it.
+            let is_network_variable =
+                setting.name == "network" && matches!(setting.origin, Origin::Variable(_));
+            if is_network_variable && lock.as_ref().is_some_and(|lock| is_on_network(lock, &setting)) {
+                continue;
+            }
+
+            let lookalike = advice::for_lookalike(&setting.name);
+            let advice = lookalike
+                .unwrap_or("It only applies while `phalanx up` sets up a cluster, so remove it afterwards");
+            let warning = no_effect(&setting, advice);
+            if lookalike.is_some() && lock.is_some() && !setting.origin.is_charons() {
+                self.report_mistake(&setting.origin, warning);
+            } else {
+                self.warn_once(warning);
+            }
+        }
+    }
+
+    fn warn_once(&mut self, warning: String) {
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
     }
 
     /// Reports a setting that is unknown or invalid, although the command goes on without it. A variable gets only the warning, because
@@ -121,9 +184,7 @@ impl Settings {
         if origin.is_operators_file() && !self.mistakes.contains(&warning) {
             self.mistakes.push(warning.clone());
         }
-        if !self.warnings.contains(&warning) {
-            self.warnings.push(warning);
-        }
+        self.warn_once(warning);
     }
 
     /// `config check` names a line that an earlier source overrides. For other commands that is the usual way to change one setting.
@@ -150,9 +211,7 @@ impl Settings {
     }
 
     pub(super) fn warn_of_lone_settings(&mut self) {
-        if !self.is_like_up {
-            self.warnings.append(&mut self.unless_like_up);
-        }
+        self.report_set_up_settings();
         for (name, needed) in NEEDS {
             let is_on = match self.get(needed) {
                 Some(setting) => switch(&setting.value) != Some(false),
@@ -171,9 +230,12 @@ impl Settings {
         if self.describes_node()
             && self.get("no-validator-api").is_some_and(|it| switch(&it.value) == Some(true))
         {
-            let unused = self
-                .get("vc-tls-cert-file")
-                .map(|it| format!("{it} has no effect beside --no-validator-api"));
+            let given =
+                ["vc-tls-cert-file", "validator-api-address"].into_iter().filter_map(|name| self.get(name));
+            let unused: Vec<String> = given
+                .filter(|it| !self.fleet_ports.contains(it) && !self.package_defaults.contains(it))
+                .map(|it| format!("{it} has no effect beside --no-validator-api"))
+                .collect();
             self.warnings.extend(unused);
         }
         self.warnings.extend(self.unreachable_address());
@@ -209,6 +271,22 @@ impl Settings {
              proxy passes them on, name {all}:{port} in --p2p-tcp-address"
         ))
     }
+}
+
+fn no_effect(setting: &Setting, advice: &str) -> String {
+    format!("{setting} has no effect on a running node. {advice}")
+}
+
+fn is_on_network(lock: &Path, network: &Setting) -> bool {
+    let actual = store::cluster_files::load_lock(lock).ok().and_then(|lock| lock.definition.network());
+    actual.is_some_and(|actual| network.value.eq_ignore_ascii_case(&*actual.name))
+}
+
+/// Whether the command or one of its subcommands reads this setting from variables and files.
+fn has_variable(command: &Command, name: &str) -> bool {
+    let variable = format!("PHALANX_{}", name.to_uppercase().replace('-', "_"));
+    let is_it = |flag: &Arg| flag.get_env().is_some_and(|env| *env == *variable || is_named(flag, name));
+    command.get_arguments().any(is_it) || command.get_subcommands().any(|inner| has_variable(inner, name))
 }
 
 /// The first command that has a flag or a variable of this name.

@@ -81,6 +81,13 @@ fn config_check_examines_a_node_of_up_as_up_starts_it_and_warns_of_nothing_in_ef
     running.wait_for("the node is running");
     let said = finish(&mut with_variables("config check --data-dir node0")).well();
     assert!(!said.stderr.contains("warning"), "{}", said.stderr);
+
+    let mut check = with_variables("config check --data-dir node0");
+    let said = finish(check.env("PHALANX_NETWORK", "mainnet").env("PHALANX_NODES", "7")).well();
+    for name in ["PHALANX_NETWORK", "PHALANX_NODES"] {
+        assert!(said.stderr.contains(&format!("{name} has no effect on a running node")), "{}", said.stderr);
+    }
+
     fs::write(node.join("validator_keys/keystore-insecure-0.txt"), "").expect("written");
     finish(&mut with_variables("config check --data-dir node0")).refused(&["keystore-insecure-0.json"]);
     fs::remove_file(node.join(names::LOCK)).expect("it was there");
@@ -151,13 +158,40 @@ fn a_command_that_finds_no_node_or_no_start_says_how_to_name_it() {
             "{words}: {said}"
         );
     }
-    finish(&mut typed(place.path(), "up")).wrong(&["no node in .charon", "--beacon-node", "phalanx restore"]);
+    finish(&mut typed(place.path(), "up")).wrong(&[
+        "error: no beacon node was given",
+        "no node in .charon",
+        "--beacon-node",
+        "phalanx restore",
+    ]);
     finish(&mut typed(&cluster, "slashing resume --data-dir node0")).wrong(&["--slashed", "--no-new-shares"]);
     let said = finish(&mut typed(&cluster, "exit list --data-dir node0"));
     assert!(said.stderr.contains("No start of the node is saved in node0"), "{}", said.stderr);
     assert_eq!(said.code, Some(2));
     finish(&mut typed(&cluster, "status --data-dir nod0")).refused(&["no directory nod0"]);
     finish(&mut typed(&cluster, "config check --data-dir nod0")).wrong(&["no directory nod0"]);
+}
+
+#[test]
+fn an_error_about_a_missing_flag_says_what_is_missing() {
+    let place = tempfile::tempdir().expect("a directory");
+    let address = crate::program::ADDRESS;
+    for (flags, cause) in [
+        ("--new".to_owned(), "a new cluster needs a withdrawal address\nhelp: add --withdrawal-addresses"),
+        (format!("--withdrawal-addresses {address}"), "--withdrawal-addresses needs --new\nhelp: "),
+        (
+            format!("--new --withdrawal-addresses {address} --testnet-fork-version 0x00000042"),
+            "a custom network needs a genesis time\nhelp: add --testnet-genesis-timestamp",
+        ),
+    ] {
+        let words = format!(
+            "up {flags} --beacon-node {} --p2p-tcp-address {} --monitoring-address {} --validator-api-address 127.0.0.1:0",
+            beacon_node::start(HOODI),
+            free_address(),
+            free_address()
+        );
+        finish(&mut typed(place.path(), &words)).refused(&[&format!("error: {cause}")]);
+    }
 }
 
 #[test]

@@ -1,0 +1,56 @@
+//! What to use instead of a setting that a node does not have.
+
+use clap::error::{ContextKind, ContextValue};
+
+use super::Settings;
+
+/// Names that operators take for node settings, because another command or another client has them.
+const LOOKALIKES: [(&[&str], &str); 4] = [
+    (
+        &["beacon-nodes", "beacon-node-urls", "beacon-node-api-endpoint", "beacon-node-api-endpoints"],
+        "Use beacon-node-endpoints instead",
+    ),
+    (
+        &[
+            "fee-recipient",
+            "fee-recipient-address",
+            "fee-recipient-addresses",
+            "suggested-fee-recipient",
+            "validators-proposer-default-fee-recipient",
+        ],
+        "The cluster decides where fees go: use `phalanx suggest fee-recipient ADDRESS` or `phalanx fee-recipient sign` instead",
+    ),
+    (
+        &["gas-limit", "target-gas-limit", "suggested-gas-limit"],
+        "The cluster decides the gas limit: use `phalanx suggest fee-recipient --gas-limit GAS` instead",
+    ),
+    (&["builder", "builder-proposals", "enable-builder", "payload-builder"], "Use builder-api instead"),
+];
+
+/// The advice for a name that looks like a node setting.
+pub(super) fn for_lookalike(name: &str) -> Option<&'static str> {
+    LOOKALIKES.iter().find(|(names, _)| names.contains(&name)).map(|(_, advice)| *advice)
+}
+
+impl Settings {
+    /// The advice for a name that no command has.
+    pub(super) fn advice_for_unknown(&self, name: &str) -> String {
+        if let Some(advice) = for_lookalike(name) {
+            return advice.to_owned();
+        }
+        match self.similar_flag(name) {
+            Some(similar) => format!("The closest match is {similar}"),
+            None => "`phalanx run --help` lists the settings".to_owned(),
+        }
+    }
+
+    /// clap exposes its spelling suggestions only in errors.
+    fn similar_flag(&self, name: &str) -> Option<String> {
+        let run = self.program.find_subcommand("run")?.clone();
+        let error = run.try_get_matches_from(["run", &format!("--{name}")]).err()?;
+        match error.get(ContextKind::SuggestedArg)? {
+            ContextValue::String(flag) => Some(flag.trim_start_matches('-').to_owned()),
+            _ => None,
+        }
+    }
+}
