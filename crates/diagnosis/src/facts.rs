@@ -28,6 +28,23 @@ use crate::risk::{Lapse, Risk};
 use crate::shares::{SharesFacts, SharesNotice};
 use crate::status::Change;
 
+/// The state of the validator client's `proposer-config.json`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum ProposerConfigState {
+    /// It matches the cluster's settings, or is not in use.
+    #[default]
+    Fine,
+    /// Phalanx has changed it recently, so the client needs a restart.
+    Rewritten,
+    /// It differs from the cluster's settings, or cannot be read or written.
+    Problem {
+        /// What is wrong.
+        cause: String,
+        /// How to fix it.
+        help: String,
+    },
+}
+
 /// A node and its cluster at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
@@ -62,6 +79,8 @@ pub struct Facts {
     pub backup_need: Option<BackupNeed>,
     /// Why lines of the operator's settings are unknown or invalid.
     pub ignored_settings: Vec<String>,
+    /// The state of the validator client's proposer config.
+    pub proposer_config: ProposerConfigState,
     /// The suggested changes, the oldest first.
     pub changes: Vec<Change>,
 

@@ -7,6 +7,7 @@ mod gloas;
 mod income;
 mod own_node;
 mod peers;
+mod proposer_config;
 mod risks;
 mod tasks;
 
@@ -16,6 +17,7 @@ pub(crate) use self::gloas::fork_readiness;
 pub use self::gloas::gap_names;
 pub use self::income::of_loss;
 pub(crate) use self::income::sum;
+pub use self::proposer_config::of_proposer_config;
 pub use self::tasks::backup_advice;
 pub(crate) use self::tasks::tasks;
 use crate::facts::Facts;
@@ -54,6 +56,7 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     troubles.extend(bottleneck::finding(facts, nodes));
     troubles.extend(own_node::fork_ahead(facts));
     troubles.extend(beacon_nodes::fork_schedule(facts));
+    troubles.extend(proposer_config::problem(facts));
     troubles.extend(gloas::findings(facts));
     troubles.extend(risks::others(facts));
     troubles.extend(risks::exits(facts));

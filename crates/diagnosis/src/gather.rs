@@ -84,6 +84,7 @@ impl Facts {
             free_bytes: observed.free_bytes,
             backup_need: observed.backup_need,
             ignored_settings: observed.ignored_settings.clone(),
+            proposer_config: observed.proposer_config.clone(),
             changes,
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
             lapses: observed.lapses.clone(),

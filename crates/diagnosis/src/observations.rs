@@ -164,6 +164,8 @@ pub struct Observations {
     pub backup_need: Option<BackupNeed>,
     /// Why lines of the operator's settings are unknown or invalid.
     pub ignored_settings: Vec<String>,
+    /// The state of the validator client's proposer config.
+    pub proposer_config: crate::facts::ProposerConfigState,
     /// What becomes of this node's former key shares. The text is only shown.
     pub former_shares: Option<String>,
     /// Who keeps the parcel of this node, or how far a restored one is with it. The text is only shown.

@@ -55,6 +55,8 @@ pub struct Config {
     pub validator_api_address: Option<SocketAddr>,
     /// The TLS files of the validator API; `None`: plain HTTP.
     pub validator_api_tls: Option<TlsFiles>,
+    /// The validator client's proposer config, if it is not at the default path.
+    pub proposer_config_file: Option<PathBuf>,
     /// Whether the validator client signs only full blocks, so that no node of the cluster may blind its own.
     pub full_blocks: bool,
     /// The address of metrics and health.
@@ -144,6 +146,18 @@ impl Config {
     /// Whether the node accepts blocks from builders, by its setting or else by what it has stored of its peers' settings.
     pub fn takes_builders(&self) -> bool {
         self.builder_api.unwrap_or_else(|| store::builders::read_learned_setting(&self.data))
+    }
+
+    /// The path of the validator client's proposer config.
+    pub(crate) fn proposer_config_path(&self) -> PathBuf {
+        self.proposer_config_file.clone().unwrap_or_else(|| self.data.path(store::names::PROPOSER_CONFIG))
+    }
+
+    /// Whether only an external validator client can sign for this node.
+    pub(crate) fn relies_on_validator_client(&self) -> bool {
+        self.validator_api_address.is_some()
+            && self.validator_keys_dir.is_none()
+            && self.remote_signers.is_empty()
     }
 
     /// The main beacon nodes, then the fallbacks, then the spares.

@@ -19,6 +19,7 @@ pub(crate) mod keystores;
 pub(crate) mod link;
 pub(crate) mod openness;
 pub(crate) mod parcel;
+pub(crate) mod proposer_config;
 pub(crate) mod protection;
 pub(crate) mod request;
 pub(crate) mod startup_checks;
@@ -86,6 +87,7 @@ struct Member {
     /// The cluster lock. It can take up megabytes, so the reference is weak. An unconfined node runs in this process and holds the strong
     /// reference. If the node is confined, the keeper rereads the lock file when needed.
     lock: Weak<Lock>,
+    proposer_config: Arc<tokio::sync::Mutex<proposer_config::Writer>>,
 }
 
 impl Keeper {
@@ -127,6 +129,13 @@ impl Keeper {
             // The node reports that it has bound its ports.
             Request::Prepared => {
                 self.signal_prepared();
+                // Without the signal, another process owns the directory.
+                if self.prepared.is_cancelled()
+                    && let Some(member) = self.member.get()
+                    && let Ok(mut writer) = Arc::clone(&member.proposer_config).try_lock_owned()
+                {
+                    tokio::task::spawn_blocking(move || writer.create_early());
+                }
                 Ok(Answer::Done)
             }
             Request::DecryptAhead => {
@@ -155,6 +164,13 @@ impl Keeper {
                     let chain_file = ChainFile::of(&self.config.data);
                     Ok(chain_file.write(&self.check_chain(&chain)?)?)
                 }))
+            }
+            Request::UpdateProposerConfig(facts) => {
+                // Only the process that holds the ledger may write the file.
+                self.opened()?;
+                let mut writer = Arc::clone(&self.member()?.proposer_config).lock_owned().await;
+                let outcome = tokio::task::spawn_blocking(move || writer.update(facts)).await;
+                outcome.map(Answer::ProposerConfig).map_err(refused)
             }
             Request::Seal(recipients) => {
                 let _guard = self.sealing.lock().await;
@@ -240,7 +256,10 @@ impl Keeper {
             }
         };
         let public_shares = own_public_shares(&lock, &key)?;
+        let position = usize::from(lock.share_index(&key.public_key()).map_err(refused)?.number()) - 1;
+        let proposer_config = proposer_config::Writer::new(self.config.clone(), &lock, position);
         let member = Member {
+            proposer_config: Arc::new(proposer_config.into()),
             key,
             lock_hash: lock.lock_hash,
             network: lock.definition.fork_version,

@@ -56,6 +56,7 @@ pub use config::{Config, OptionalRequests, SwitchKeyManager};
 pub use error::{Error, Failure};
 pub use keeper::child::{Child, Program};
 pub use keeper::openness::{UnconfinedReason, is_confined_as_root};
+pub use keeper::proposer_config::check_proposer_config;
 pub use restart::RestartReason;
 pub use run::{run, run_confined};
 pub use start::trial::check_start;

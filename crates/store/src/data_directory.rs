@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(asked.map(|name| data.path(name)), expected.map(PathBuf::from));
     }
 
-    /// The node goes on without these three if it cannot write them.
+    /// The node goes on without these files if it cannot write them.
     #[test]
     fn the_node_needs_to_write_nothing_beside_the_lock() {
         let beside_lock = TABLE.iter().filter(|row| {
@@ -82,7 +82,7 @@ mod tests {
         });
         assert_eq!(
             Vec::from_iter(beside_lock.map(|row| row.name)),
-            [names::FEE_OVERRIDES, names::SIGNING_HISTORY, names::LAST_START]
+            [names::FEE_OVERRIDES, names::VC_CONFIG, names::SIGNING_HISTORY, names::LAST_START]
         );
     }
 }

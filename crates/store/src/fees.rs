@@ -159,6 +159,12 @@ pub(crate) fn default_gas_limit_in_lock(lock: &Lock) -> Option<u64> {
     Some(registration.message.gas_limit)
 }
 
+/// Whether a registered gas limit gives way to the network's schedule. If it equals Phalanx's default or the lock's default, assume that
+/// the operators did not choose it.
+pub(crate) fn follows_schedule(registered: u64, lock_default: Option<u64>) -> bool {
+    registered == DEFAULT_GAS_LIMIT || Some(registered) == lock_default
+}
+
 /// The fee recipients that the node used most recently. A validator is listed only if its recipient was changed after the cluster was
 /// created.
 ///

@@ -11,6 +11,7 @@
 //! | the cluster and its chain | [`cluster_files`], [`chain_file`], [`clock`] |
 //! | the slashing ledger | [`ledger_setup`], [`ledger_control`] |
 //! | what a node remembers for its next start | [`backups`], [`exits`], [`selections`], [`peer_watermarks`], [`fees`] |
+//! | the validator client's settings | [`proposer_config`] |
 //!
 //! **Never here:** a connection to a peer or a beacon node. The rules of what may be signed are in `slashing`. The ledger's tables and the
 //! format of keystores are in `custody`.
@@ -52,6 +53,7 @@ mod node_state;
 pub mod parcels;
 pub mod peer_watermarks;
 pub mod prohibitions;
+pub mod proposer_config;
 #[cfg(test)]
 mod read_back;
 pub mod recovery;

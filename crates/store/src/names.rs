@@ -39,6 +39,9 @@ table! {
     /// The builder registrations that replace those in the lock. Charon uses the same name.
     pub FEE_OVERRIDES = "builder_registrations_overrides.json":
         place: Flag, shape: File, writer: Both, backup: Built(since_format: 1), switch: Stays, access: Write;
+    /// The directory with the settings for an external validator client. Charon uses the same name. Only the keeper writes there.
+    pub VC_CONFIG = "vc-config":
+        place: Flag, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Closed;
     /// The slashing ledger.
     pub LEDGER = "slashing-ledger.sqlite":
         place: Flag, shape: File, writer: Both, backup: Rebuilt, switch: Replaced, access: Closed;
@@ -238,6 +241,9 @@ pub const SUGGESTION: &str = "suggestion";
 pub(crate) const DRAFT: &str = ".phalanx.draft";
 
 // Temporary files, and files inside the directories listed above.
+
+/// The fee recipients, gas limits and builders for an external validator client.
+pub const PROPOSER_CONFIG: &str = "vc-config/proposer-config.json";
 
 /// The secret recovery key of the restored backup.
 pub const RECOVERY_SECRET: &str = "recovery/secret";

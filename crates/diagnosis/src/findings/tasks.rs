@@ -47,6 +47,7 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
             step,
         ));
     }
+    tasks.extend(super::proposer_config::restart(facts));
     tasks.extend(ignored_settings(&facts.ignored_settings));
     tasks
 }

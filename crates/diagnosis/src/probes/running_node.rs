@@ -169,7 +169,10 @@ impl RunningNode {
         }
 
         for trouble in &verdict.troubles {
-            findings.push(Finding::probed("trouble", trouble.level.min(worst), in_one_line(trouble)));
+            let finding = Finding::probed("trouble", trouble.level.min(worst), in_one_line(trouble));
+            // The command checks the proposer config itself unless the node has reported it.
+            let key = if trouble.key == Subject::ProposerConfig { trouble.key } else { finding.key };
+            findings.push(Finding { key, ..finding });
         }
         for task in verdict.tasks.iter().flatten() {
             findings.push(Finding::probed("to do", Level::Poor, &task.remedy));

@@ -57,6 +57,10 @@ pub enum Subject {
     Backup,
     /// Lines of the settings are unknown or invalid.
     Settings,
+    /// The validator client's proposer config differs from the cluster's settings.
+    ProposerConfig,
+    /// The validator client needs a restart to read its new proposer config.
+    ClientRestart,
     /// A validator lacks its deposit.
     Deposit,
     /// A validator that has exited still serves in a sync committee.
@@ -91,7 +95,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 59] {
+fn names(position: usize) -> [(Subject, &'static str); 61] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -117,6 +121,8 @@ fn names(position: usize) -> [(Subject, &'static str); 59] {
         (Subject::Approval, "approval"),
         (Subject::Backup, "backup"),
         (Subject::Settings, "settings"),
+        (Subject::ProposerConfig, "proposer_config"),
+        (Subject::ClientRestart, "client_restart"),
         (Subject::Deposit, "deposit"),
         (Subject::SyncCommittee, "sync_committee"),
         (Subject::Peer(position), "node"),

@@ -386,6 +386,27 @@ fn an_ignored_setting_is_shown_and_leaves_the_verdict_good() {
 }
 
 #[test]
+fn a_proposer_config_mismatch_is_a_trouble_and_an_update_is_only_a_task() {
+    use crate::facts::ProposerConfigState;
+
+    let mut facts = healthy(4);
+    facts.proposer_config =
+        ProposerConfigState::Problem { cause: "it differs".into(), help: "delete it".into() };
+    let verdict = diagnose(&facts);
+    assert_eq!(verdict.level, Level::Poor);
+    assert_eq!(String::from(verdict.troubles[0].key), "proposer_config");
+    assert_eq!(verdict.advice, ["It differs. Delete it."]);
+
+    facts.proposer_config = ProposerConfigState::Rewritten;
+    let verdict = diagnose(&facts);
+    assert_eq!(verdict.level, Level::Good);
+    assert_eq!(
+        Vec::from_iter(verdict.tasks.iter().flatten().map(|task| task.key.name())),
+        ["client_restart"]
+    );
+}
+
+#[test]
 fn without_rewards_many_attestations_show_a_steady_loss() {
     let with_epochs = |epochs| {
         shown(4, |facts| {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cluster::{GroupKey, Lock, NodeKey};
 use serde::{Deserialize, Serialize};
 
+use super::proposer_config::{NodeFacts, Outcome};
 use super::startup_checks::StartupChecks;
 use crate::RestartReason;
 use crate::error::Failure;
@@ -41,6 +42,8 @@ pub(crate) enum Request {
     DecryptFirst(Vec<GroupKey>),
     /// Store this content of `chain.json`.
     StoreChain(String),
+    /// Write or check the validator client's proposer config.
+    UpdateProposerConfig(NodeFacts),
     /// Encrypt the current key shares as a parcel for these recovery keys.
     Seal(Vec<String>),
     /// Delete the former key shares.
@@ -70,6 +73,7 @@ pub(crate) enum Answer {
     /// The answer to [`Request::Custody`], or `None` if the ledger is closed.
     Custody(Option<custody::request::Answer>),
     StartupChecks(StartupChecks),
+    ProposerConfig(Outcome),
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The node's key shares, encrypted for its backups, as JSON.
     Parcel(String),

@@ -214,6 +214,14 @@ impl Parts<'_> {
             "the task that remembers failures",
             status::attempts::keep(chain.clone(), identity, self.membership.me, self.config.data.clone()),
         );
+        tasks.spawn(
+            "the task that updates the proposer config",
+            status::proposer_config::follow(
+                chain.clone(),
+                self.keeper.clone(),
+                self.config.relies_on_validator_client(),
+            ),
+        );
         let turns = chain.clone();
         tasks.spawn(
             "the task that follows the fork schedule",

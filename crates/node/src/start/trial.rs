@@ -9,11 +9,13 @@ use net::peers::ListenError;
 use store::chain_file::ChainFile;
 use store::cluster_files::Membership;
 use store::ledger_setup;
+use store::proposer_config::Problem;
 use tokio_util::sync::CancellationToken;
 
 use super::{Setup, check_settings};
 use crate::changes::switch;
 use crate::keeper::keystores::Keystores;
+use crate::keeper::proposer_config::check_proposer_config;
 use crate::keeper::{begins_after_charon, read_files};
 use crate::{Config, Error};
 
@@ -60,6 +62,9 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
         ledger_setup::try_ledger(data, lock, network)?;
     }
     store::ends::read(data, lock, &membership.key)?;
+    if let Some(Problem { cause, help }) = check_proposer_config(&config) {
+        tracing::warn!(topic = "vapi", cause, help, "Proposer config does not match the cluster");
+    }
     for address in config.p2p_udp_addresses.iter().map(trial_address) {
         UdpSocket::bind(address).map_err(|cause| ListenError {
             what: "peers",

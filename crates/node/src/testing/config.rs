@@ -30,6 +30,7 @@ pub(crate) fn at(place: &Path) -> Config {
         doppelganger_epochs: 2,
         validator_api_address: Some(anywhere),
         validator_api_tls: None,
+        proposer_config_file: None,
         full_blocks: false,
         monitoring_address: anywhere,
         alerts: telemetry::alerts::Config::default(),

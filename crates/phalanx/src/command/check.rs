@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use cluster::words::count;
+use diagnosis::findings::of_proposer_config;
 use diagnosis::probes::member::Confinement;
 use diagnosis::status::{Finding, Level, Subject};
 use serde::Serialize;
@@ -23,6 +24,7 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         && matches!(node.lock_file.try_exists(), Ok(false))
         && !node.data_dir.join(store::names::CONFIGURATION).exists();
     let config = super::run::config(&arguments.run, telemetry::logging::Counters::default())?;
+    let proposer_config = node::check_proposer_config(&config);
     let config = of_node(config, arguments.uplink_mbit);
     let runtime = runtime()?;
     let findings = if has_yet_to_join {
@@ -34,6 +36,9 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         let (mut findings, exit_files) =
             runtime.block_on(terminal::waiting_for("beacon nodes, signers or peers", both));
         findings.extend(exit_files);
+        if !findings.iter().any(|finding| finding.key == Subject::ProposerConfig) {
+            findings.extend(proposer_config.map(|problem| of_proposer_config(&problem.cause, &problem.help)));
+        }
         findings
     };
 

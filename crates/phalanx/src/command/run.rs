@@ -217,6 +217,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
         doppelganger_epochs: arguments.doppelganger_epochs,
         validator_api_address: validator_api.address(),
         validator_api_tls: validator_api.tls(),
+        proposer_config_file: arguments.proposer_config_file.clone(),
         full_blocks: arguments.full_blocks,
         monitoring_address: arguments.monitoring_address,
         alerts: arguments.alerts.config()?,

@@ -14,6 +14,7 @@ use super::{Origin, Setting, Settings, is_named};
 use crate::arguments::values::{ip_address, listen_address};
 
 const NO_TRACES: &str = "there are no traces: phalanx replay shows each step of a duty";
+const TRUST_PER_BUILDER: &str = "trust is set for each builder: see phalanx suggest builders";
 
 /// Flags of Charon's `run` that Phalanx accepts and ignores, so that existing compose files still work.
 pub(crate) const IGNORED: &[(&str, &str)] = &[
@@ -38,6 +39,12 @@ pub(crate) const IGNORED: &[(&str, &str)] = &[
     ("publish-timeout", "there is no central service"),
     ("graffiti-disable-client-append", "nothing is appended to the graffiti"),
     ("proc-directory", "phalanx check examines what the node needs"),
+    ("builder-max-execution-payment", TRUST_PER_BUILDER),
+    ("proposer-config-builder-max-execution-payment", TRUST_PER_BUILDER),
+    ("proposer-config-builder-urls", "use --builder-urls, or phalanx suggest builders"),
+    ("proposer-config-builder-min-bid", "use --builder-min-bid"),
+    ("proposer-config-builder-boost-factor", "use --builder-boost-factor"),
+    ("proposer-config-gas-limit", "the cluster chooses it: see phalanx suggest fee-recipient"),
     ("synthetic-block-proposals", "there are no synthetic duties: see phalanx devnet"),
     ("simnet-slot-duration", "there is no simnet: see phalanx devnet"),
     ("simnet-validator-keys-dir", "there is no simnet: see phalanx devnet"),
@@ -303,7 +310,7 @@ fn command_with(command: &Command, name: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// The flags of `charon run` in v1.11.
+    /// The flags of `charon run` in v1.11, and those that 2.0 adds.
     const OF_CHARON: &str = "beacon-node-endpoints beacon-node-headers beacon-node-submit-timeout beacon-node-timeout \
         builder-api consensus-protocol debug-address execution-client-rpc-endpoint fallback-beacon-node-endpoints \
         feature-set feature-set-disable feature-set-enable fetch-feerecipient-updates graffiti \
@@ -314,7 +321,8 @@ mod tests {
         proc-directory publish-address publish-timeout simnet-beacon-mock simnet-beacon-mock-fuzz \
         simnet-slot-duration simnet-validator-keys-dir simnet-validator-mock synthetic-block-proposals \
         testnet-capella-hard-fork testnet-chain-id testnet-fork-version testnet-genesis-timestamp testnet-name \
-        validator-api-address vc-tls-cert-file vc-tls-key-file";
+        validator-api-address vc-tls-cert-file vc-tls-key-file \
+        builder-boost-factor builder-max-execution-payment builder-min-bid builder-urls proposer-config-file";
 
     #[test]
     fn every_flag_of_charons_run_is_taken_or_ignored_with_a_word() {

@@ -39,6 +39,7 @@ mod pace;
 mod packaging;
 mod process;
 mod program;
+mod proposer_config;
 mod questions;
 mod rehearsal;
 mod relay;

@@ -96,8 +96,7 @@ impl PreferenceStore {
     /// registered limit. But if that limit is only a default, blocks use the network's `scheduled` limit.
     pub fn gas_limits(&self, key: &GroupKey, changed: Option<u64>, scheduled: Option<u64>) -> GasLimits {
         let registered = changed.or(self.0.in_lock.get(key).copied()).unwrap_or(DEFAULT_GAS_LIMIT);
-        // If the registered limit equals Phalanx's default or the lock's default, assume that the operators did not choose it.
-        let is_default = registered == DEFAULT_GAS_LIMIT || Some(registered) == self.0.lock_default_gas_limit;
+        let is_default = fees::follows_schedule(registered, self.0.lock_default_gas_limit);
         let wanted = if is_default { scheduled.unwrap_or(registered) } else { registered };
         GasLimits { registered, wanted }
     }

@@ -299,6 +299,8 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Exit, _) => with(&key, "").after(epoch_s),
         // Only the operator ends it, so its end is no news.
         (Subject::Backup, _) => with(&key, "").after(3_600),
+        (Subject::ClientRestart, _) => with(&key, ""),
+        (Subject::ProposerConfig, _) => with(&key, "The proposer config matches the cluster again"),
         // A message about a failing receiver would mostly go to that receiver.
         (
             Subject::Risk(Risk::AlertUndelivered(_))

@@ -1,0 +1,251 @@
+//! Keeps the validator client's proposer config up to date (`store::proposer_config`).
+//!
+//! Programs that hold key shares parse this file, so the confined node must not write it. The node only says when to look. The keeper
+//! takes the fee recipients from the lock, and from registrations whose signatures it has verified itself.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+
+use cluster::{GroupKey, Lock};
+use eth::{Epoch, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, Root, SignedValidatorRegistration, Spec};
+use serde::{Deserialize, Serialize};
+use store::chain_file::ChainFile;
+use store::clock::{EpochClock, unix_now};
+use store::proposer_config::{self, Existing, Problem, Settings};
+use store::{cluster_files, fees, names};
+
+use crate::Config;
+
+/// What only the running node knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeFacts {
+    /// Whether an external validator client signs for the node.
+    pub(crate) has_client: bool,
+    /// See [`scheduled_gas_limit`].
+    pub(crate) scheduled_gas_limit: Option<u64>,
+}
+
+/// The result of an update.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Outcome {
+    /// Whether this update replaced earlier content, which a running client still uses.
+    pub(crate) is_rewritten: bool,
+    pub(crate) problem: Option<Problem>,
+}
+
+/// The gas limit that a client has to sign for its next proposer preferences. A client reads the file only at its start, so before the
+/// fork this is already the limit for Gloas.
+pub(crate) fn scheduled_gas_limit(spec: &Spec, schedule: &GasLimitSchedule) -> Option<u64> {
+    let next_epoch = Epoch(EpochClock::of(spec).current_epoch().0.saturating_add(1));
+    schedule.at(next_epoch.max(diagnosis::gloas::first_epoch(spec)?))
+}
+
+/// Returns what is wrong with a proposer config that the node would not overwrite. Writes nothing. Unusable cluster files give `None`,
+/// because other checks report them.
+pub fn check_proposer_config(config: &Config) -> Option<Problem> {
+    let path = config.proposer_config_path();
+    let existing = proposer_config::read(&path);
+    if matches!(existing, Existing::Missing | Existing::Ours(_)) {
+        return None;
+    }
+
+    let lock = Arc::new(cluster_files::load_lock(config.data.lock()).ok()?);
+    let key = cluster_files::load_key(&config.private_key_file).ok()?;
+    let position = usize::from(lock.share_index(&key.public_key()).ok()?.number()) - 1;
+    let mut writer = Writer::new(config.clone(), &lock, position);
+
+    let facts = writer
+        .facts_from_files()
+        .unwrap_or(NodeFacts { has_client: config.relies_on_validator_client(), scheduled_gas_limit: None });
+    writer.load_settings(facts.scheduled_gas_limit)?.problem_with(&existing, &path, facts.has_client)
+}
+
+/// Changes whenever a file is replaced or modified.
+type Stamp = Option<(u64, u64, i64, i64)>;
+
+fn stamp(path: &Path) -> Stamp {
+    let file = fs::metadata(path).or_else(|_| fs::symlink_metadata(path)).ok()?;
+    Some((file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
+}
+
+/// Everything from which the settings can change while the node runs. A new lock restarts the node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Inputs {
+    registrations: Stamp,
+    builders: Stamp,
+    scheduled_gas_limit: Option<u64>,
+}
+
+/// Writes or checks the file for one run of the node. Its methods block.
+pub(crate) struct Writer {
+    config: Config,
+    /// Weak for the same reason as the keeper's own reference.
+    lock: Weak<Lock>,
+    lock_hash: Root,
+    network: eth::Version,
+    /// This operator's position in the lock.
+    position: usize,
+    /// The verified fee changes. As in the node, they stay in effect if their file is lost.
+    changed: BTreeMap<GroupKey, SignedValidatorRegistration>,
+    /// When the next future-dated registration takes effect, in Unix seconds.
+    next_due: Option<u64>,
+    settings: Option<(Inputs, Settings)>,
+    /// The file's stamp and `has_client` at the last update, unless that update has to be retried.
+    checked: Option<(Stamp, bool)>,
+    problem: Option<Problem>,
+    has_logged_write_error: bool,
+}
+
+impl Writer {
+    pub(crate) fn new(config: Config, lock: &Arc<Lock>, position: usize) -> Writer {
+        Writer {
+            config,
+            lock: Arc::downgrade(lock),
+            lock_hash: lock.lock_hash,
+            network: lock.definition.fork_version,
+            position,
+            changed: BTreeMap::new(),
+            next_due: None,
+            settings: None,
+            checked: None,
+            problem: None,
+            has_logged_write_error: false,
+        }
+    }
+
+    /// Creates a missing file before any beacon node has answered. Obol's start scripts wait only two minutes for it.
+    pub(crate) fn create_early(&mut self) {
+        if self.config.relies_on_validator_client()
+            && stamp(&self.config.proposer_config_path()).is_none()
+            && let Some(facts) = self.facts_from_files()
+        {
+            self.update(facts);
+        }
+    }
+
+    /// Writes the file if it is missing or outdated, or else checks it. If nothing has changed, this reads only file metadata.
+    pub(crate) fn update(&mut self, facts: NodeFacts) -> Outcome {
+        let path = self.config.proposer_config_path();
+        let has_client = facts.has_client && self.config.validator_api_address.is_some();
+        let state = (stamp(&path), has_client);
+        if state == (None, false) {
+            self.checked = None;
+            self.problem = None;
+            return Outcome::default();
+        }
+
+        self.refresh_settings(facts.scheduled_gas_limit.filter(|limit| PLAUSIBLE_GAS_LIMITS.contains(limit)));
+        let Some((_, settings)) = self.settings.as_ref().filter(|_| self.checked != Some(state)) else {
+            return Outcome { is_rewritten: false, problem: self.problem.clone() };
+        };
+        self.checked = Some(state);
+
+        let existing = proposer_config::read(&path);
+        let json = settings.to_json();
+        let needs_write = match &existing {
+            Existing::Missing => has_client,
+            Existing::Ours(content) => has_client && *content != json,
+            Existing::Foreign(_) | Existing::Unreadable(_) => false,
+        };
+        if needs_write {
+            return self.write(&path, &json);
+        }
+
+        let problem = settings.problem_with(&existing, &path, has_client);
+        if let Some(Problem { cause, help }) = problem.as_ref().filter(|_| problem != self.problem) {
+            tracing::warn!(topic = "vapi", cause, help, "Proposer config does not match the cluster");
+        }
+        self.problem.clone_from(&problem);
+        Outcome { is_rewritten: false, problem }
+    }
+
+    fn write(&mut self, file: &Path, json: &[u8]) -> Outcome {
+        let path = file.display();
+        // A deleted file counts too, because the client has read it.
+        let is_rewritten = file.exists() || self.problem.is_some();
+
+        let Err(error) = proposer_config::write(file, json) else {
+            if is_rewritten {
+                tracing::warn!(topic = "vapi", %path, "Updated proposer config; restart the validator client");
+            } else {
+                tracing::info!(topic = "vapi", %path, "Wrote proposer config");
+            }
+            self.problem = None;
+            self.has_logged_write_error = false;
+            return Outcome { is_rewritten, problem: None };
+        };
+
+        self.checked = None;
+        let help = "make its directory writable for the node, or set --proposer-config-file";
+        if !std::mem::replace(&mut self.has_logged_write_error, true) {
+            tracing::warn!(topic = "vapi", %path, %error, help, "Cannot write proposer config");
+        }
+
+        // The lock's directory may be read-only on purpose. That is a problem only if there is a sign that a client expects the file.
+        let is_expected =
+            self.config.proposer_config_file.is_some() || file.parent().is_some_and(Path::is_dir);
+        self.problem = is_expected.then(|| Problem {
+            cause: format!("cannot write {path}, so the validator client may use an outdated fee recipient"),
+            help: help.to_owned(),
+        });
+        Outcome { is_rewritten: false, problem: self.problem.clone() }
+    }
+
+    /// `None` if the chain's constants are neither built in nor stored.
+    fn facts_from_files(&self) -> Option<NodeFacts> {
+        let spec = ChainFile::of(&self.config.data).known(self.network).ok()??.spec;
+        Some(NodeFacts {
+            has_client: self.config.relies_on_validator_client(),
+            scheduled_gas_limit: scheduled_gas_limit(&spec, &spec.gas_limit_schedule),
+        })
+    }
+
+    fn refresh_settings(&mut self, scheduled_gas_limit: Option<u64>) {
+        let inputs = Inputs {
+            registrations: stamp(&self.config.overrides_file),
+            builders: stamp(&self.config.data.path(names::BUILDERS)),
+            scheduled_gas_limit,
+        };
+        let is_current = self.settings.as_ref().is_some_and(|(used, _)| *used == inputs)
+            && self.next_due.is_none_or(|due| unix_now() < due);
+
+        if !is_current && let Some(settings) = self.load_settings(scheduled_gas_limit) {
+            self.settings = Some((inputs, settings));
+            self.checked = None;
+        }
+    }
+
+    /// `None` if the lock cannot be read or has been replaced, in which case the node is about to restart.
+    fn load_settings(&mut self, scheduled_gas_limit: Option<u64>) -> Option<Settings> {
+        let config = &self.config;
+        let reread = || cluster_files::load_lock(config.data.lock()).ok().map(Arc::new);
+        let lock = self.lock.upgrade().or_else(reread).filter(|lock| lock.lock_hash == self.lock_hash)?;
+
+        // The node reports a damaged file and invalid registrations, and ignores them too.
+        let mut registrations = fees::read(&config.overrides_file).unwrap_or_default();
+        registrations.retain(|new| {
+            let known = self.changed.get(&GroupKey(new.message.pubkey));
+            known.is_none_or(|known| known.message.timestamp < new.message.timestamp)
+        });
+        self.next_due = None;
+        if !registrations.is_empty() {
+            let keys = cluster_files::key_table(&lock, config.data.lock()).ok()?;
+            let effective = fees::effective(&lock, &keys, registrations, unix_now());
+            self.next_due = effective.early.iter().map(|early| early.message.timestamp).min();
+            self.changed.extend(effective.changed);
+        }
+
+        Some(Settings {
+            validators: proposer_config::validators(&lock, self.position, &self.changed, scheduled_gas_limit),
+            builders: store::builders::read(&config.data).with_own(&config.own_builders),
+            min_bid: config.builder_min_bid,
+            boost_factor: config.builder_boost_factor.unwrap_or(100),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

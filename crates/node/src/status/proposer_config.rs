@@ -1,0 +1,47 @@
+//! Has the keeper update the validator client's proposer config, and shows the result in the status.
+
+use std::time::Duration;
+
+use diagnosis::facts::ProposerConfigState;
+use tokio::time::Instant;
+
+use crate::chain::ChainClient;
+use crate::keeper::link::Link;
+use crate::keeper::proposer_config::{NodeFacts, scheduled_gas_limit};
+use crate::keeper::request::{Answer, Request};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long the status asks for a restart of the client. The node cannot see that restart, but `gloas::client` keeps reporting a client
+/// that sends outdated settings.
+const RESTART_REMINDER: Duration = Duration::from_secs(3_600);
+
+/// Runs until the task is aborted.
+pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: bool) {
+    let spec = &chain.config.spec;
+    let mut rewritten_at = None;
+
+    loop {
+        // A client may also sign beside the node's own signers.
+        let has_client = relies_on_client || chain.state.client_evidence.lock().has_sent_settings;
+        let scheduled_gas_limit = scheduled_gas_limit(spec, &chain.config.preferences.schedule());
+        let request = Request::UpdateProposerConfig(NodeFacts { has_client, scheduled_gas_limit });
+
+        if let Ok(Answer::ProposerConfig(outcome)) = keeper.ask(request).await {
+            // Without Gloas, the node overrides all of the client's proposer settings.
+            if outcome.is_rewritten && diagnosis::gloas::first_epoch(spec).is_some() {
+                rewritten_at = Some(Instant::now());
+            }
+            let state = match outcome.problem {
+                Some(problem) => ProposerConfigState::Problem { cause: problem.cause, help: problem.help },
+                None if rewritten_at.is_some_and(|at| at.elapsed() < RESTART_REMINDER) => {
+                    ProposerConfigState::Rewritten
+                }
+                None => ProposerConfigState::Fine,
+            };
+            chain.config.status.update(|observed| observed.proposer_config = state);
+        }
+
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
