@@ -5,6 +5,9 @@
 #   VALIDATORS, SLOTS  validators of the cluster, and slots of a run (default: 16, 60)
 #   EPOCH              slots of an epoch (default: 8; 32 in compare)
 #   SIZES              numbers of validators that compare runs with (default: 64 200 500)
+#   SYNC               sync committee duties in compare: none, as for most mainnet clusters (default); or nearly all validators, each
+#                      in one subcommittee (one) or in several (several)
+#   LOG_LEVEL          log level of both programs in compare (default: info)
 #   EXTRA              more flags of phalanx devnet, such as --slot-ms 12000 for other slots than of 6 s; Charon takes whole seconds
 #   PORT               Charon's relay listens on this port and the next (default: 3641)
 #   PHALANX, DIR       the program under test, and a new directory for files and logs
@@ -27,7 +30,8 @@ trap 'kill $relay 2>/dev/null || true' EXIT
 
 files="--lock-file {dir}/cluster-lock.json --private-key-file {dir}/charon-enr-private-key"
 services="--beacon-node-endpoints {beacon-node} --validator-api-address {validator-api} --monitoring-address {monitoring}"
-charon="$CHARON run $files $services --p2p-relays {relay} --nickname charon{node} --log-level debug"
+charon_run="$CHARON run $files $services --p2p-relays {relay} --nickname charon{node}"
+charon="$charon_run --log-level debug"
 
 # Charon knows the containers of the mainnet preset only. Short epochs show finality and sources above zero in minutes.
 course() { # RUN FLAGS…
@@ -62,13 +66,17 @@ start_relay() {
 # What a node of each program uses in the same cluster, and how fast clusters are that can sign with one program alone. With
 # mainnet's epochs.
 compare() {
-  local epoch=${EPOCH:-32} each size
+  local epoch=${EPOCH:-32} sync=${SYNC:-none} level=${LOG_LEVEL:-info} several=0 each size
+  local charon="$charon_run --log-level $level"
+  [[ $sync =~ ^(none|one|several)$ ]] || { echo "SYNC must be none, one or several" >&2; exit 2; }
   local -A foreign=([mixed]="2,3" [charon]="1,2,3")
   for size in ${SIZES:-64 200 500}; do
     for each in mixed phalanx charon; do
-      local -a flags=()
-      [ "$each" = phalanx ] || flags=(--foreign "${foreign[$each]}=$charon --p2p-tcp-address {p2p}")
-      validators=$size several=$size course "$size-$each" "${flags[@]}" > "$dir/$size-$each.out"
+      local -a flags=(--log-level "$level")
+      [ "$sync" != none ] || flags+=(--no-sync-duties)
+      [ "$sync" != several ] || several=$size
+      [ "$each" = phalanx ] || flags+=(--foreign "${foreign[$each]}=$charon --p2p-tcp-address {p2p}")
+      validators=$size course "$size-$each" "${flags[@]}" > "$dir/$size-$each.out"
       cat "$dir/$size-$each.out"
     done
   done

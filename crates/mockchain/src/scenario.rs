@@ -31,6 +31,8 @@ pub struct Scenario {
     /// The first validator that sits in a single sync subcommittee, as nearly all do on a large network. Those before it may sit in
     /// several, and without it all may.
     pub one_subcommittee_from: Option<ValidatorIndex>,
+    /// Beacon nodes report no sync committee duties, as for most clusters on a large network at most times.
+    pub hides_sync_duties: bool,
     /// Slots of an epoch, if not those of the preset.
     pub slots_per_epoch: Option<u64>,
     /// A fork after genesis.
@@ -73,6 +75,7 @@ impl Default for Scenario {
             reorg: None,
             last_justified: None,
             one_subcommittee_from: None,
+            hides_sync_duties: false,
             slots_per_epoch: None,
             fork: None,
             is_rehearsal: false,

@@ -48,6 +48,7 @@ pub(super) struct Embedded {
     builder: bool,
     /// The slot whose block the scenario's reorg drops.
     left_behind: Option<Slot>,
+    has_sync_duties: bool,
     exits: BTreeMap<Slot, Vec<ValidatorIndex>>,
     contributors: BTreeMap<Slot, BTreeMap<SubcommitteeIndex, BTreeSet<ValidatorIndex>>>,
 }
@@ -104,6 +105,7 @@ impl Embedded {
                 reorg: options.reorg.map(|at| Reorg { at, depth: 1 }),
                 last_justified: options.last_justified,
                 one_subcommittee_from: options.one_subcommittee_from,
+                hides_sync_duties: options.no_sync_duties,
                 slots_per_epoch: options.slots_per_epoch,
                 fork: options.fork,
                 ..Scenario::default()
@@ -132,6 +134,7 @@ impl Embedded {
         let (exits, contributors) = (BTreeMap::new(), BTreeMap::new());
         let secrets = files.secrets();
         Ok(Embedded {
+            has_sync_duties: !options.no_sync_duties,
             chain,
             beacon_nodes,
             load,
@@ -196,6 +199,10 @@ impl Embedded {
 
     /// Computes the contributors of the slot. Large committees take a while, so it runs in a worker thread.
     pub(super) async fn find_contributors(&mut self, slot: Slot) {
+        if !self.has_sync_duties {
+            return;
+        }
+
         let (spec, seats) = (self.spec.clone(), self.chain.sync_committee(slot));
         let secrets = Arc::clone(&self.secrets);
         let work = move || selected::contributors(&spec, slot, &seats, &secrets);
@@ -212,7 +219,9 @@ impl Embedded {
         let outcome = self.chain.slot(slot);
         let mut due = Vec::new();
         self.add_votes(slot, &outcome, &mut due);
-        self.add_sync(slot, &outcome, &mut due);
+        if self.has_sync_duties {
+            self.add_sync(slot, &outcome, &mut due);
+        }
         self.add_registrations(slot, &mut due);
         self.add_exits(slot, &mut due);
         self.add_payload(slot, &outcome, &mut due);

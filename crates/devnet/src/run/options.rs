@@ -70,6 +70,8 @@ pub struct Options {
     pub last_justified: Option<eth::Epoch>,
     /// The first validator that sits in a single sync subcommittee of the embedded chain.
     pub one_subcommittee_from: Option<ValidatorIndex>,
+    /// Whether the embedded chain assigns no sync committee duties.
+    pub no_sync_duties: bool,
     /// The slot in which the replacement of the last operator begins.
     pub replace: Option<Slot>,
     /// Validators that exit, with the slot in which the exit is submitted.
@@ -115,6 +117,7 @@ impl Options {
             reorg: None,
             last_justified: None,
             one_subcommittee_from: None,
+            no_sync_duties: false,
             replace: None,
             exits: Vec::new(),
             dir: None,

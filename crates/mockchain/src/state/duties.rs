@@ -81,6 +81,10 @@ impl ChainState {
         let period = self.spec.epochs_per_sync_committee_period;
         let last = Epoch((now.0 / period + 2) * period - 1);
         check_between(Epoch(now.0.saturating_sub(EPOCHS_KEPT)), epoch, last)?;
+        if self.scenario.hides_sync_duties {
+            return Ok(Vec::new());
+        }
+
         let committee = self.schedule.sync_committee(epoch);
         let duty = |index: &ValidatorIndex| {
             let validator_sync_committee_indices = committee.seats_of(*index);

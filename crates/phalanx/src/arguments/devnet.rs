@@ -86,6 +86,9 @@ pub(crate) struct Devnet {
     /// several]
     #[arg(long, value_name = "VALIDATOR", conflicts_with = "beacon_node", help_heading = "Course")]
     pub(crate) one_subcommittee_from: Option<u64>,
+    /// Assign no sync committee duties, as for most mainnet clusters at most times
+    #[arg(long, conflicts_with = "beacon_node", help_heading = "Course")]
+    pub(crate) no_sync_duties: bool,
 
     /// The round trip between two nodes
     #[arg(long, value_name = "MS", help_heading = "Distance")]

@@ -111,6 +111,7 @@ fn options(arguments: Devnet) -> anyhow::Result<Options> {
     options.reorg = arguments.reorg.map(Slot);
     options.last_justified = arguments.last_justified.map(Epoch);
     options.one_subcommittee_from = arguments.one_subcommittee_from.map(ValidatorIndex);
+    options.no_sync_duties = arguments.no_sync_duties;
     options.replace = arguments.replace.map(Slot);
     options.slot_ms = arguments.slot_ms.unwrap_or_else(|| options.good_slot_ms());
     options.pace_factor = arguments.pace_factor;
