@@ -133,7 +133,8 @@ pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, Explana
         Color::Disable => false,
     };
     // When debugging, repeated lines matter too.
-    let tells_all = ["debug", "trace"].contains(&options.level.to_ascii_lowercase().as_str());
+    let level = options.level.trim_end_matches(MISSED_DUTIES).to_ascii_lowercase();
+    let tells_all = ["debug", "trace"].contains(&level.as_str());
     let lines = |writer: Arc<Output>, ansi: bool| -> Box<dyn Layer<Registered> + Send + Sync> {
         let lines = layer::layer().with_writer(writer);
         let lines: Box<dyn Layer<Registered> + Send + Sync> = match options.format {
@@ -238,9 +239,17 @@ pub fn check_level(level: &str) -> Result<(), String> {
     filter(level).map(drop)
 }
 
+/// The suffix of a log level that adds a line for every missed duty, including those whose warning is suppressed as a repeat.
+const MISSED_DUTIES: &str = ",missed_duty=debug";
+
 /// Makes a filter from a level. Libraries log only errors, unless the operator names them; `yamux` logs an error
 /// whenever a peer disconnects.
 fn filter(level: &str) -> Result<EnvFilter, String> {
+    // This directive adds to any level. Other directives replace the defaults of a plain level.
+    let (level, missed_duties) = match level.strip_suffix(MISSED_DUTIES) {
+        Some(level) => (level, MISSED_DUTIES),
+        None => (level, ""),
+    };
     let lower = level.to_ascii_lowercase();
     let is_plain = ["trace", "debug", "info", "warn", "error"].contains(&lower.as_str());
     let crates = [
@@ -283,7 +292,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
         });
         parts.collect::<String>() + level
     };
-    EnvFilter::try_new(&directives).map_err(|error| format!("--log-level {level:?}: {error}"))
+    EnvFilter::try_new(directives + missed_duties).map_err(|error| format!("--log-level {level:?}: {error}"))
 }
 
 /// Checks that the log could be written to this file, without making it: a file of another user could lock the node out.
@@ -456,6 +465,14 @@ mod tests {
         for level in ["node=loud", "warning", "verbose", "net=debug,warning"] {
             let refused = filter(level).expect_err(level);
             assert!(refused.contains("--log-level"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn the_directive_for_missed_duties_keeps_the_defaults_of_a_plain_level() {
+        let directives = filter("info,missed_duty=debug").expect("a filter").to_string();
+        for expected in ["missed_duty=debug", "node=info", "libp2p=error"] {
+            assert!(directives.split(',').any(|directive| directive == expected), "{directives}");
         }
     }
 

@@ -230,6 +230,13 @@ fn of_ledger(refusal: Option<&Refusal>) -> (Option<&'static str>, Option<String>
 fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_itself: bool) {
     let DutyReport { duty, key, missed, refusal, participants, .. } = report;
     let operators: Vec<u8> = participants.iter().map(|share| share.number() - 1).collect();
+
+    // The log suppresses repeated warnings, but the devnet needs the reason for each miss.
+    if let Some(reason) = missed {
+        let step = reason.step().name();
+        tracing::debug!(target: "missed_duty", %duty, %key, step, reason = reason.code(), "Missed duty");
+    }
+
     match missed {
         None => done(duty, key, &operators),
         Some(Reason::StartedLate)

@@ -363,7 +363,7 @@ impl Surroundings<'_> {
             ("--validator-api-address", self.validator_api.to_string()),
             ("--monitoring-address", self.monitoring.to_string()),
             ("--nickname", format!("node{}", self.index)),
-            ("--log-level", self.options.log_level.clone()),
+            ("--log-level", super::reasons::log_level(&self.options.log_level)),
         ];
         let mut flags = Vec::from(flags);
         if !self.options.relay_only {

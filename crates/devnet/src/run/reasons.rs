@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
 use cluster::GroupKey;
+use duty::{Duty, DutyKind};
 
 use super::nodes::Nodes;
 use super::observed_chain::ObservedChain;
@@ -16,8 +17,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest wait for the nodes to log the reasons.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The log message for a missed duty.
-const LINE: &str = "duty missed";
+/// The log messages for a missed duty. Releases up to 0.7.0 have only the second, a warning whose repeats are suppressed.
+const MESSAGES: [&str; 2] = ["Missed duty", "duty missed"];
+
+/// A node reports a miss when the duty expires, which for an attestation is an epoch later.
+const NO_REASON: &str =
+    "no Phalanx node reported it: none was running and expected the duty, or the duty had not expired yet";
 
 /// No node logs a reason for such a block, since it was published.
 const LATE_BLOCK: &str = "it arrived after attestations were due, so a real chain would orphan it";
@@ -30,6 +35,15 @@ struct Reasons {
 
 /// The nodes that gave a reason, by its code and step.
 type Given = BTreeMap<String, BTreeSet<usize>>;
+
+/// The `--log-level` with which a node logs at `level`, and also logs every missed duty.
+pub(super) fn log_level(level: &str) -> String {
+    // These levels suppress nothing, but earlier releases recognise them only without a suffix.
+    if ["debug", "trace"].contains(&level.to_ascii_lowercase().as_str()) {
+        return level.to_owned();
+    }
+    format!("{level},missed_duty=debug")
+}
 
 /// Returns the reasons for each missed duty. A node logs the reason when the duty expires, for some duties an
 /// epoch later, so this waits for a limited time.
@@ -114,7 +128,7 @@ fn read(nodes: &Nodes) -> Reasons {
 impl Reasons {
     /// Describes why a duty of a validator was missed.
     fn of(&self, missed: &Missed, key: Option<GroupKey>) -> String {
-        let Some(given) = self.given(missed, key) else { return "no node has logged a reason".to_owned() };
+        let Some(given) = self.given(missed, key) else { return NO_REASON.to_owned() };
         let reason = |(code, nodes): (&String, &BTreeSet<usize>)| {
             let nodes: Vec<String> = nodes.iter().map(usize::to_string).collect();
             format!("{code} (node {})", nodes.join(", "))
@@ -123,11 +137,19 @@ impl Reasons {
     }
 
     fn given(&self, missed: &Missed, key: Option<GroupKey>) -> Option<&Given> {
-        self.by_duty.get(&(missed.duty.to_string(), key?.to_string()))
+        let key = key?.to_string();
+        let of_kind = |kind| self.by_duty.get(&(Duty::new(missed.duty.slot, kind).to_string(), key.clone()));
+
+        // Without the selection proof, a node does not know that the validator had to aggregate.
+        of_kind(missed.duty.kind).or_else(|| match missed.duty.kind {
+            DutyKind::Aggregator => of_kind(DutyKind::PrepareAggregator),
+            DutyKind::SyncContribution => of_kind(DutyKind::PrepareSyncContribution),
+            _ => None,
+        })
     }
 
     fn add(&mut self, node: usize, line: &str) {
-        if !line.contains(LINE) {
+        if !MESSAGES.iter().any(|message| line.contains(message)) {
             return;
         }
         let fields = ["duty", "key", "step", "reason"].map(|name| field(line, name));
@@ -145,7 +167,6 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use duty::{Duty, DutyKind};
     use eth::{PublicKeyBytes, Slot};
 
     use super::*;
@@ -167,6 +188,11 @@ mod tests {
         let missed = |slot| Missed { duty: Duty::new(Slot(slot), DutyKind::Aggregator), validator: None };
         let told = reasons.of(&missed(9), Some(key));
         assert_eq!(told, "partials_missing at step agree (node 1); undecided at step agree (node 0, 2)");
-        assert_eq!(reasons.of(&missed(8), Some(key)), "no node has logged a reason");
+        assert_eq!(reasons.of(&missed(8), Some(key)), NO_REASON);
+
+        let selection =
+            format!("DEBUG Missed duty duty=8/prepare_aggregator key={key} step=\"sign\" reason=\"x\"");
+        reasons.add(3, &selection);
+        assert_eq!(reasons.of(&missed(8), Some(key)), "x at step sign (node 3)");
     }
 }

@@ -212,9 +212,13 @@ impl Report {
 
     /// All problems for programs, with a line for each missed duty. One line stands for all that a busy machine explains.
     fn problem_lines(&self) -> Vec<String> {
+        const MAX_LINES: usize = 64;
+
         let mut missed = Vec::from_iter(self.overload.as_ref().map(Overload::to_string));
-        missed.extend(self.unexplained_misses().map(|(missed, cause)| reasons::words(missed, cause)));
-        missed.extend(self.unnamed_misses());
+        let named = Vec::from_iter(self.unexplained_misses().take(MAX_LINES));
+        let explained = self.overload.as_ref().map_or(0, |overload| overload.missed);
+        missed.extend(named.iter().map(|(missed, cause)| reasons::words(missed, cause)));
+        missed.extend(self.unnamed_misses(named.len() as u64 + explained));
         for (slot, bits) in self.unexplained_sync_gaps() {
             missed.push(format!("slot {slot}: {bits} sync committee signatures included"));
         }
@@ -223,8 +227,9 @@ impl Report {
 
     /// The problems for people, with a line for each cause of missed duties. The report's first line tells of a busy machine.
     fn grouped_problem_lines(&self) -> Vec<String> {
-        let mut missed = reasons::lines_by_cause(self.unexplained_misses());
-        missed.extend(self.unnamed_misses());
+        // A busy machine can hide a bug, so the nodes' reasons are shown for its slots too.
+        let mut missed = reasons::lines_by_cause(self.tally.missed.iter().zip(&self.missed));
+        missed.extend(self.unnamed_misses(self.missed.len() as u64));
         let gaps: Vec<String> = self.unexplained_sync_gaps().map(|(slot, _)| slot.to_string()).collect();
         if !gaps.is_empty() {
             missed.push(format!("blocks lack sync committee signatures of these slots: {}", gaps.join(", ")));
@@ -245,10 +250,8 @@ impl Report {
         self.tally.sync_gaps.iter().filter(|(slot, _)| !self.is_explained(*slot))
     }
 
-    /// The line for the missed duties whose reasons were not looked up.
-    fn unnamed_misses(&self) -> Option<String> {
-        let explained = self.overload.as_ref().map_or(0, |overload| overload.missed);
-        let accounted = self.unexplained_misses().count() as u64 + explained;
+    /// The line for the missed duties beyond those that other lines account for.
+    fn unnamed_misses(&self, accounted: u64) -> Option<String> {
         match self.tally.missed_count().saturating_sub(accounted) {
             0 => None,
             unnamed => Some(format!("and {unnamed} more missed duties")),

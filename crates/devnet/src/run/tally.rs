@@ -9,8 +9,10 @@ use mockchain::WrongVotes;
 use super::latency::Latencies;
 use super::record::{Due, Fraction, Record};
 
-/// Missed duties named in the report.
-const MISSED_KEPT: usize = 64;
+/// The most missed duties whose reasons the report looks up.
+const MISSED_KEPT: usize = 100_000;
+/// The most slots with missing sync committee signatures that the report names.
+const SYNC_GAPS_KEPT: usize = 64;
 
 /// The results of a type of duty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -142,7 +144,7 @@ impl Tally {
         }
         if let Some(bits) = record.sync_bits {
             self.sync_bits.add(bits);
-            if !bits.is_whole() && self.sync_gaps.len() < MISSED_KEPT {
+            if !bits.is_whole() && self.sync_gaps.len() < SYNC_GAPS_KEPT {
                 self.sync_gaps.push((slot, bits));
             }
         }

@@ -154,6 +154,7 @@ fn an_overload_replaces_the_duties_that_it_explains_and_hides_nothing_else() {
     );
     assert!(report.to_string().contains("\nslashable          1\n"));
     assert!(report.to_string().starts_with("! this machine is too busy for slots of 2000 ms"));
+    assert!(report.to_string().contains("! slot 3: attester of validator 1 missed: first of slot 3\n"));
     assert!(!report.is_clean());
 }
 
