@@ -148,15 +148,28 @@ pub fn relays(sources: &[crate::RelaySource]) -> crate::RelayConfig {
     crate::RelayConfig { sources: sources.to_vec(), tls }
 }
 
+/// The default relays of `charon run`. Phalanx contacts them only if the operator names them.
+const CHARON_RELAYS: &str = "https://0.relay.obol.tech,https://1.relay.obol.tech,https://2.relay.obol.dev";
+
 /// Warns of peers that this node cannot dial, if it has no relay either. If they dial this node, all is well.
 pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: bool) {
     if has_relays {
         return;
     }
+
+    let mut has_unknown_peer = false;
     for peer in peers.iter().filter(|peer| peer.index != me && peer.addresses.is_empty()) {
         tracing::warn!(
             topic = "p2p", peer = OperatorName::at(peer.index.0).to_string(), index = %peer.index,
             "this node knows no address of the peer and waits until they meet. Set one with --p2p-peers, or a P2P relay with --p2p-relays"
+        );
+        has_unknown_peer = true;
+    }
+
+    if has_unknown_peer {
+        tracing::warn!(
+            topic = "p2p",
+            "No P2P relay configured. If your peers use Charon's default relays, add --p2p-relays {CHARON_RELAYS}"
         );
     }
 }
