@@ -51,7 +51,8 @@ impl Pursuit<'_> {
         F: Future<Output = Result<T, E>>,
     {
         let mut main = pin!(main);
-        // A companion stays open when the next one is sent, because it may only be slow.
+        // A hedge stays open when the next one is sent, because it may only be slow. An overtaken one is cancelled, or hanging hedges
+        // would fill all connections.
         let mut companions = FuturesUnordered::<F>::new();
         let note_companions_answer =
             |_: &T| self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
@@ -74,7 +75,12 @@ impl Pursuit<'_> {
                     Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_refused_companion(self.id),
                     Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
                 },
-                true = self.wait_for(repetition::Party::next_companion) => companions.push(companion()),
+                next @ (Next::Send | Next::Replace) = self.wait_for(repetition::Party::next_companion) => {
+                    if next == Next::Replace {
+                        companions.clear();
+                    }
+                    companions.push(companion());
+                }
             }
         }
     }
@@ -87,16 +93,15 @@ impl Pursuit<'_> {
     /// Notes a failure that may pass, and waits until the next try is due. Returns false if there is none.
     pub async fn wait_for_next_try(&self, retry_after: Option<Duration>) -> bool {
         self.party.rule.lock().note_failure(self.id, retry_after, self.now());
-        self.wait_for(repetition::Party::next_try).await
+        self.wait_for(repetition::Party::next_try).await != Next::Never
     }
 
-    async fn wait_for(&self, next: fn(&mut repetition::Party, RequestId, Duration) -> Next) -> bool {
+    async fn wait_for(&self, next: fn(&mut repetition::Party, RequestId, Duration) -> Next) -> Next {
         loop {
             let next = next(&mut self.party.rule.lock(), self.id, self.now());
             match next {
-                Next::Send => return true,
-                Next::Never => return false,
                 Next::WaitUntil(moment) => sleep_until(self.party.started + moment).await,
+                decision => return decision,
             }
         }
     }
@@ -169,7 +174,12 @@ mod tests {
                     has_main_ended.notify_one();
                     of_main
                 };
+                let sent = AtomicUsize::new(0);
                 let companion = || async {
+                    // Further hedges follow at once, and are rejected as duplicates.
+                    if sent.fetch_add(1, Ordering::Relaxed) > 0 {
+                        return Err(3);
+                    }
                     is_companion_sent.notify_one();
                     if does_main_end_first {
                         has_main_ended.notified().await;
@@ -179,5 +189,23 @@ mod tests {
                 assert_eq!(Party::default().pursue(TERMS).ask(main, companion, |_| true).await, expected);
             }
         }
+    }
+
+    #[tokio::test]
+    async fn an_overtaken_hedge_gives_its_connection_to_the_next_one() {
+        let party = Party::default();
+        let terms = Terms { priority: Priority::Usual, ..TERMS };
+        let connection = tokio::sync::Mutex::new(());
+        let sent = AtomicUsize::new(0);
+        let hedge = || async {
+            let _connection = connection.lock().await;
+            if sent.fetch_add(1, Ordering::Relaxed) == 0 {
+                party.pursue(terms).note_answer();
+                std::future::pending::<()>().await;
+            }
+            Ok::<_, ()>(7)
+        };
+
+        assert_eq!(party.pursue(terms).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
     }
 }

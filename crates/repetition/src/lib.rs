@@ -1,7 +1,7 @@
 //! The rule for repeating a request to a signer or a beacon node (docs/protocol/repetitions.md).
 //!
-//! - An *unanswered* request may still be in a queue. It stays open, and gets at most one *companion* at a time: the same request on
-//!   another connection. A companion can supply an answer, but never a failure.
+//! - A *pending* request may just be queued, so it is never cancelled. If it seems lost, it is hedged: a copy (its *companion*) is sent
+//!   on another connection. A copy can supply the response, but never a failure.
 //! - A *failed* request is tried afresh until its answer loses its value, after [`Pauses`] that shrink with the time that remains.
 //! - Both kinds of repetitions draw on the budget of the [`Party`] that is asked.
 //!

@@ -43,6 +43,8 @@ pub enum Try {
 pub enum Next {
     /// Send it now. The budget has paid for it.
     Send,
+    /// Like `Send`, and cancel the request's earlier hedged copies, which count as failed.
+    Replace,
     /// Ask the rule again at this moment.
     WaitUntil(Duration),
     /// Send none.
@@ -69,9 +71,9 @@ struct Request {
     is_known_to_party: bool,
     /// Whether it has found no open request of its kind.
     was_alone: bool,
-    /// When a request of its kind that was sent later was first answered.
-    overtaken_at: Option<Duration>,
     failures: u32,
+    /// How many hedged copies were sent.
+    hedges: u32,
     /// The end of the pause after the latest failure.
     paused_until: Duration,
 }
@@ -81,6 +83,14 @@ struct Sent {
     at: Duration,
     /// Its place among all tries.
     number: u64,
+    /// When a request of its kind that was sent later was first answered.
+    overtaken_at: Option<Duration>,
+}
+
+impl Sent {
+    fn new(at: Duration, number: u64) -> Sent {
+        Sent { at, number, overtaken_at: None }
+    }
 }
 
 impl Party {
@@ -93,66 +103,57 @@ impl Party {
         let request = Request {
             terms,
             until: now.saturating_add(terms.lifetime),
-            main: Sent { at: now, number: self.tries },
+            main: Sent::new(now, self.tries),
             companion: None,
             is_known_to_party: false,
             was_alone: self.requests.values().rev().all(|other| other.terms.kind != terms.kind),
-            overtaken_at: None,
             failures: 0,
+            hedges: 0,
             paused_until: now,
         };
         self.requests.insert(id, request);
         id
     }
 
-    /// Whether an unanswered request gets its companion now.
+    /// Whether to hedge a pending request now.
     ///
-    /// While the party works through earlier requests, this one is in its queue, and a companion would only lengthen that. The request
-    /// seems lost if a later one has overtaken it, or if the answers have stopped. A block has no time for such evidence.
+    /// While the endpoint works through earlier requests, this one is in its queue, and a hedge would only lengthen that. The latest copy
+    /// counts as lost if a later request has overtaken it, or if the responses have stopped. A block has no time for such evidence, so it
+    /// is hedged at a fixed interval.
     pub fn next_companion(&mut self, id: RequestId, now: Duration) -> Next {
-        let may_add_companion = self.may_add_companion(id);
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.terms.kind).or_default();
-        if now >= request.until {
+        if now >= request.until || request.is_known_to_party {
             return Next::Never;
         }
 
-        let earliest = match request.companion {
-            None => request.main.at + request.terms.patience,
-            Some(last) if may_add_companion => last.at + 2 * last.at.saturating_sub(request.main.at),
-            Some(_) => return Next::Never,
-        };
-        let patience = request.terms.patience.max(queue.longest_gap * 3 / 2);
-        let due = match (request.terms.priority, request.overtaken_at) {
-            (Priority::Block, _) => earliest,
-            (Priority::Usual, Some(overtaken_at)) => overtaken_at + patience,
+        let Terms { priority, patience, .. } = request.terms;
+        let latest = request.companion.unwrap_or(request.main);
+        let earliest = latest.at + patience;
+        if now < earliest {
+            return Next::WaitUntil(earliest);
+        }
+
+        let timeout = patience.max(queue.longest_gap * 3 / 2);
+        let (due, next) = match (priority, latest.overtaken_at) {
+            (Priority::Block, _) => (earliest, Next::Send),
+            (Priority::Usual, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
             (Priority::Usual, None) => {
-                (request.main.at.max(queue.answered_at) + patience).max(queue.next_companion_at)
+                ((latest.at.max(queue.answered_at) + timeout).max(queue.next_companion_at), Next::Send)
             }
         };
-        if now < due.max(earliest).max(request.paused_until)
-            || !self.budget.spend(request.terms.priority, request.failures == 0, now)
-        {
-            return Next::WaitUntil(if now < earliest { earliest } else { now + LOOK_AGAIN });
+        let is_first = request.failures == 0 && request.hedges == 0;
+        if now < due.max(request.paused_until) || !self.budget.spend(priority, is_first, now) {
+            return Next::WaitUntil(now + LOOK_AGAIN);
         }
 
         self.tries += 1;
-        request.companion = Some(Sent { at: now, number: self.tries });
-        queue.note_companion(now);
-        Next::Send
-    }
-
-    /// Whether another companion may go beside one that stays unanswered. That is right for a block, and for a request that delays no other.
-    fn may_add_companion(&self, id: RequestId) -> bool {
-        let request = &self.requests[&id];
-        if request.is_known_to_party {
-            return false;
+        request.companion = Some(Sent::new(now, self.tries));
+        request.hedges += 1;
+        if next == Next::Send {
+            queue.note_companion(now);
         }
-        let is_rival = |(other_id, other): (&RequestId, &Request)| {
-            *other_id != id && other.terms.kind == request.terms.kind
-        };
-        request.terms.priority == Priority::Block
-            || (request.was_alone && !self.requests.iter().any(is_rival))
+        next
     }
 
     /// Notes that the companion was refused as a duplicate. The party has the main try then, so no further companion can help.
@@ -168,13 +169,18 @@ impl Party {
             (Try::Companion, Some(companion)) => companion,
             _ => request.main,
         };
-        self.budget.refund(priority, request.failures + u32::from(by == Try::Companion));
-        self.queues.entry(kind).or_default().note_answer(sent.at, request.was_alone, now);
+        let useful_hedges = if by == Try::Companion { request.hedges } else { 0 };
+        self.budget.refund(priority, request.failures + useful_hedges);
+        let queue = self.queues.entry(kind).or_default();
+        queue.note_answer(sent.at, request.was_alone, now);
+        if by == Try::Companion {
+            queue.note_lost_request();
+        }
 
-        for other in self.requests.values_mut() {
-            if other.terms.kind == kind && other.main.number < sent.number {
-                other.overtaken_at.get_or_insert(now);
-            }
+        let of_kind = self.requests.values_mut().filter(|other| other.terms.kind == kind);
+        let copies = of_kind.flat_map(|other| std::iter::once(&mut other.main).chain(&mut other.companion));
+        for earlier in copies.filter(|copy| copy.number < sent.number) {
+            earlier.overtaken_at.get_or_insert(now);
         }
     }
 
@@ -232,10 +238,9 @@ impl Party {
             *next_try_at = now + pauses.fit(lifetime.saturating_sub(left) / 2, left);
         }
         self.tries += 1;
-        request.main = Sent { at: now, number: self.tries };
+        request.main = Sent::new(now, self.tries);
         request.companion = None;
         request.is_known_to_party = false;
-        request.overtaken_at = None;
         Next::Send
     }
 

@@ -57,6 +57,6 @@ mod tests {
         let seconds = Duration::from_secs;
         let pause =
             |(asked, left)| with_retry_after(seconds(1), Some(seconds(asked)), seconds(left)).as_secs();
-        assert_eq!([(0, 8), (5, 8), (9, 8), (86_400, 999)].map(pause), [1, 5, 4, 30]);
+        assert_eq!([(0, 8), (5, 8), (8, 8), (9, 8), (86_400, 999)].map(pause), [1, 5, 4, 4, 30]);
     }
 }

@@ -10,6 +10,9 @@ const LONGEST_SILENT_PAUSE: Duration = Duration::from_secs(12);
 /// The first of those pauses lasts as long as so many answers, so that the companions add little to a stalled party's work.
 const ANSWERS_PER_SILENT_PAUSE: u32 = 30;
 
+/// After an endpoint has lost a request, a silence more likely means further losses than a stall. So many pauses then do not double.
+const STEADY_PAUSES_AFTER_LOSS: u32 = 8;
+
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub(crate) answered_at: Duration,
@@ -19,6 +22,8 @@ pub(crate) struct Queue {
     pub(crate) next_companion_at: Duration,
     /// The pause after the next companion. `None` until an answer has shown how quick the party is.
     silent_pause: Option<Duration>,
+    /// How many more of those pauses stay at their length.
+    steady_pauses: u32,
     /// While requests fail, they take turns, and the next try comes at this moment.
     pub(crate) next_try_at: Option<Duration>,
 }
@@ -34,9 +39,18 @@ impl Queue {
         self.next_try_at = None;
     }
 
+    /// Notes that a hedge got the response while the original request was still pending.
+    pub(crate) fn note_lost_request(&mut self) {
+        self.steady_pauses = STEADY_PAUSES_AFTER_LOSS;
+    }
+
     pub(crate) fn note_companion(&mut self, now: Duration) {
         let pause = self.silent_pause.unwrap_or(Duration::MAX).min(LONGEST_SILENT_PAUSE);
         self.next_companion_at = now + pause;
-        self.silent_pause = Some(2 * pause);
+
+        match self.steady_pauses.checked_sub(1) {
+            Some(left) => self.steady_pauses = left,
+            None => self.silent_pause = Some(2 * pause),
+        }
     }
 }

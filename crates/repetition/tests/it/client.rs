@@ -150,7 +150,7 @@ impl Client {
                 }
             };
             match next {
-                Next::Send => {
+                Next::Send | Next::Replace => {
                     self.server.take(*message, if open.has_failed { Try::Main } else { Try::Companion }, now);
                     open.has_failed = false;
                 }

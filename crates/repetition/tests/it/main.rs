@@ -3,3 +3,4 @@
 mod client;
 mod properties;
 mod server;
+mod timing;

@@ -103,9 +103,40 @@ fn lost_requests_and_an_outage_cost_no_duty_with_few_validators_or_many() {
 }
 
 #[test]
-fn a_blackout_of_a_quick_party_costs_only_the_request_whose_companion_is_lost_too() {
+fn a_short_blackout_of_a_quick_endpoint_costs_no_duty() {
     let habits = Habits { blackout: SLOT_MS..SLOT_MS + 800, ..Habits::default() };
-    assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).answers.len(), 1_023);
+    assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).answers.len(), 1_024);
+}
+
+/// Half of all copies hang, so a signature takes two requests on average.
+#[test]
+fn a_hanging_replica_costs_few_duties_and_no_needless_requests() {
+    for (messages, seeds) in [(1, 16), (4, 8), (OF_1000_VALIDATORS, 2), (10 * OF_1000_VALIDATORS, 1)] {
+        let (mut due, mut signed, mut requests) = (0, 0, 0);
+        for seed in 0..seeds {
+            let world = quick(Habits { hanging_replica: Some(seed), ..Habits::default() }, messages);
+            let outcome = world.run(Way::Rule);
+            due += world.slots as usize * messages;
+            signed += outcome.answers.len();
+            requests += outcome.requests;
+        }
+
+        assert!(100 * signed >= 98 * due, "{signed} of {due} with {messages} per slot");
+        assert!(10 * requests <= 22 * due, "{requests} requests for {due}");
+    }
+}
+
+#[test]
+fn a_busy_endpoint_with_a_hanging_replica_signs_no_less_than_without_hedging() {
+    for seed in (1..SEEDS).step_by(2) {
+        let mut world = seeded(seed);
+        world.habits.hanging_replica = Some(seed);
+        world.slots = 4;
+
+        // The two runs draw different replicas for a message, so only the totals are comparable.
+        let (once, rule) = (world.run(Way::Once), world.run(Way::Rule));
+        assert!(rule.answers.len() >= once.answers.len(), "{world:?}");
+    }
 }
 
 #[test]

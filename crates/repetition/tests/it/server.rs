@@ -19,6 +19,8 @@ pub(crate) struct Habits {
     pub(crate) blackout: Range<u64>,
     /// It fails one request in so many, like a balancer with a dead replica.
     pub(crate) fails_one_in: Option<usize>,
+    /// It never responds to half of the requests, chosen with this seed, like a balancer with a hanging replica.
+    pub(crate) hanging_replica: Option<u64>,
     /// The messages whose first request never arrives.
     pub(crate) lost: BTreeSet<usize>,
     /// The messages for which it always fails.
@@ -39,17 +41,20 @@ pub(crate) struct Server {
     queue: VecDeque<(usize, Try, u64)>,
     seen: BTreeSet<usize>,
     replies: Vec<(usize, Try, Reply)>,
+    balancer: Option<fastrand::Rng>,
     pub(crate) requests: usize,
 }
 
 impl Server {
     pub(crate) fn new(habits: Habits) -> Server {
-        Server { habits, ..Server::default() }
+        let balancer = habits.hanging_replica.map(fastrand::Rng::with_seed);
+        Server { habits, balancer, ..Server::default() }
     }
 
     pub(crate) fn take(&mut self, message: usize, copy: Try, now: u64) {
         self.requests += 1;
-        if self.habits.lost.remove(&message) || self.habits.blackout.contains(&now) {
+        let hangs = self.balancer.as_mut().is_some_and(fastrand::Rng::bool);
+        if hangs || self.habits.lost.remove(&message) || self.habits.blackout.contains(&now) {
             return;
         }
 
