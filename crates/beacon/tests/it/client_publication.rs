@@ -208,6 +208,28 @@ async fn an_empty_202_for_a_builders_block_means_that_the_relay_has_it() {
 }
 
 #[tokio::test]
+async fn a_server_error_keeps_the_validation_if_it_is_the_usual_one_or_the_block_is_a_duplicate() {
+    for (level, message, posts) in [
+        (BroadcastValidation::Gossip, "no", 2),
+        (BroadcastValidation::Consensus, "block is already known", 1),
+    ] {
+        let node =
+            Node::start(answering(vec![(StatusCode::INTERNAL_SERVER_ERROR, message), (StatusCode::OK, "")]))
+                .await;
+        let client = client([node.url()]);
+        client.request_validation(Slot(9), Some(level));
+        client.submit_block(&block(), soon()).await.expect("the block is published");
+
+        let mut asked = node.asked();
+        asked.retain(|line| line.starts_with("POST"));
+        assert_eq!(
+            asked,
+            vec![format!("POST /eth/v2/beacon/blocks?broadcast_validation={}", level.name()); posts]
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_strict_validation_is_dropped_if_the_beacon_node_cannot_do_it_but_not_if_the_block_fails_it() {
     let strict = "POST /eth/v2/beacon/blocks?broadcast_validation=consensus";
     for (status, second) in
