@@ -1,7 +1,8 @@
 //! What all HTTP connections of the node share: whose certificates are accepted, how a client is configured, and why a request
 //! failed.
 //!
-//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them. [`pursuit`] repeats requests.
+//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them. [`pursuit`] repeats requests, and
+//! [`dns`] resolves host names.
 //!
 //! **Never here:** an address or the meaning of a response. The crates that talk to beacon nodes, signers and relays have those.
 
@@ -10,6 +11,7 @@
 
 mod backoff;
 mod certificates;
+pub mod dns;
 pub mod execution;
 pub mod proxy;
 pub mod pursuit;
@@ -36,6 +38,7 @@ pub fn client(tls: Option<ClientConfig>) -> ClientBuilder {
         .tls_backend_preconfigured(tls.unwrap_or_else(certificates::trusting_none))
         .redirect(Policy::none())
         .no_proxy()
+        .dns_resolver(dns::for_http())
         .user_agent(concat!("phalanx/", env!("CARGO_PKG_VERSION")))
 }
 

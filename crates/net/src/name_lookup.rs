@@ -1,20 +1,22 @@
 //! Dials host names. Each dial asks the system's resolver, as requests to beacon nodes do. So a node needs no name server to start,
-//! and a corrected `/etc/hosts` or `/etc/resolv.conf` counts at the next dial.
+//! and a corrected `/etc/hosts` or `/etc/resolv.conf` counts at the next dial. A slow or failed lookup falls back to the name's last good
+//! addresses.
 
 use std::io;
-use std::net::{IpAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
+use https::dns::Resolver;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{Boxed, DialOpts, ListenerId, TransportEvent};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId, Transport, TransportError, dns};
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, oneshot};
 
 /// What the error of a failed lookup begins with. The layers of libp2p above keep only an error's text.
 pub(crate) const UNRESOLVED: &str = "the name cannot be resolved";
@@ -22,8 +24,9 @@ pub(crate) const UNRESOLVED: &str = "the name cannot be resolved";
 /// The most addresses of one name that are dialled.
 const ADDRESSES: usize = 16;
 
-/// Lookups that may run at once. Each has a thread, and cannot be cancelled while a name server is silent.
-static LOOKUPS: Semaphore = Semaphore::const_new(64);
+/// Peers choose their names, so these must not share a table with the names of beacon nodes and signers. Dynamic addresses change often,
+/// and a dial to an old one is slow to fail, so the wait for a fresh lookup is longer than for those.
+static RESOLVER: LazyLock<Resolver> = LazyLock::new(|| Resolver::new(Duration::from_secs(2)));
 
 type Connection = (PeerId, StreamMuxerBox);
 
@@ -106,16 +109,8 @@ impl Transport for WithNames {
 
 /// The addresses of a name, those of IPv4 first.
 async fn look_up(name: String) -> io::Result<Vec<IpAddr>> {
-    let permit = LOOKUPS.acquire().await.map_err(unresolved)?;
-    let (sender, answer) = oneshot::channel();
-    // Not one of the runtime's threads: duties need those, and the end of the process would wait for them.
-    std::thread::Builder::new().name("lookup".to_owned()).spawn(move || {
-        // The dial may have been given up.
-        let _ = sender.send((name.as_str(), 0).to_socket_addrs());
-        drop(permit);
-    })?;
-    let sockets = answer.await.map_err(unresolved)?.map_err(unresolved)?;
-    let mut addresses: Vec<IpAddr> = sockets.map(|socket| socket.ip()).collect();
+    let sockets = RESOLVER.addresses(&name).await.map_err(unresolved)?;
+    let mut addresses: Vec<IpAddr> = sockets.iter().map(|socket| socket.ip()).collect();
     addresses.sort_by_key(IpAddr::is_ipv6);
     Ok(addresses)
 }

@@ -134,6 +134,13 @@ impl Endpoint {
         }
     }
 
+    /// Waits for the first DNS lookup of the endpoint's name. A proxy resolves names itself.
+    pub(crate) async fn await_first_lookup(&self) {
+        if !https::proxy::is_enabled() {
+            Box::pin(https::dns::await_first_lookup(&self.url)).await;
+        }
+    }
+
     /// Sends a request and reads the answer. The caller sets the time limit; the size limit is the call's.
     ///
     /// Retries once if the connection breaks, because a beacon node may close a reused connection at any time. All requests may

@@ -95,6 +95,7 @@ impl Client {
     }
 
     async fn ask_within(&self, limit: Duration, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+        endpoint.await_first_lookup().await;
         timeout(limit, self.ask(endpoint, call)).await.unwrap_or(Err(Problem::TimedOut(limit)))
     }
 

@@ -18,6 +18,9 @@ use super::Config;
 /// Longest wait for a peer's port.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Longest wait for the DNS lookup of a peer. A dead first name server alone costs 5 s.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
+
 pub(super) fn port(config: &Config, node_runs: bool) -> Port {
     let addresses = config.p2p_tcp_addresses.iter().chain(&config.p2p_udp_addresses).copied().collect();
     if node_runs {
@@ -64,7 +67,7 @@ async fn dial(peer: &net::PeerConfig) -> Reach {
 
     let mut has_resolved = false;
     for address in &addresses {
-        let Ok(Ok(sockets)) = timeout(CONNECT_TIMEOUT, lookup_host(address)).await else { continue };
+        let Ok(Ok(sockets)) = timeout(LOOKUP_TIMEOUT, lookup_host(address)).await else { continue };
         has_resolved = true;
 
         let sockets = sockets.collect::<Vec<_>>();

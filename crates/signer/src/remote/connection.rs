@@ -139,6 +139,8 @@ impl Connection {
     ) -> Result<Answer, SignerError> {
         let places = if reuse == Reuse::Kept { &self.places } else { &self.places_for_new };
         let _place = places.acquire().await;
+        https::dns::await_first_lookup(&self.config.url).await;
+
         let request = request.header(ACCEPT, JSON);
         let again = request.try_clone();
         let mut response = request.send().await;
