@@ -19,6 +19,8 @@ use rustls::{
     RootCertStore, SignatureScheme, WantsVerifier,
 };
 
+use crate::system_roots::{reloaded_certificates, system_certificates};
+
 /// What an operator can do about a refused certificate.
 pub const CERTIFICATE_REMEDY: &str = "renew it, or have this machine trust it or the authority that signed it (see docs/operate/beacon-nodes.md)";
 
@@ -27,27 +29,8 @@ pub const CERTIFICATE_REMEDY: &str = "renew it, or have this machine trust it or
 /// # Errors
 /// When the system has no root certificates.
 pub fn client_tls() -> Result<ClientConfig, String> {
-    client_tls_trusting(system_certificates())
-}
-
-static KEPT: std::sync::OnceLock<Vec<CertificateDer<'static>>> = std::sync::OnceLock::new();
-
-/// Reads the system's root certificates for the life of a process that is about to lose its access to files.
-pub fn keep_system_certificates() {
-    let found = system_certificates();
-    KEPT.get_or_init(|| found);
-}
-
-/// The system's root certificates, read from its files (`SSL_CERT_FILE` and `SSL_CERT_DIR` name other places).
-pub fn system_certificates() -> Vec<CertificateDer<'static>> {
-    if let Some(kept) = KEPT.get() {
-        return kept.clone();
-    }
-    let found = rustls_native_certs::load_native_certs();
-    for error in &found.errors {
-        tracing::debug!("Some root certificates cannot be read: {error}");
-    }
-    found.certs
+    let config = config_trusting_system().ok_or("the system has no root certificates")?;
+    Ok(config.with_no_client_auth())
 }
 
 /// Like [`client_tls`], but trusts only these certificates.
@@ -64,12 +47,19 @@ pub fn client_tls_trusting(trusted: Vec<CertificateDer<'static>>) -> Result<Clie
 pub fn config_trusting(
     trusted: Vec<CertificateDer<'static>>,
 ) -> Option<ConfigBuilder<ClientConfig, WantsClientCert>> {
-    let mut roots = RootCertStore::empty();
-    // A system's store may contain some certificates that cannot be parsed.
-    roots.add_parsable_certificates(trusted.iter().cloned());
-    let provider = Arc::new(ring::default_provider());
-    let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
-    let verifier = Arc::new(Servers { trusted, inner });
+    config_with(trusted, None)
+}
+
+/// Like [`config_trusting`], with the system's root certificates. It reloads them when it does not accept a server's certificate.
+pub fn config_trusting_system() -> Option<ConfigBuilder<ClientConfig, WantsClientCert>> {
+    config_with(system_certificates(), Some(reloaded_certificates))
+}
+
+fn config_with(
+    trusted: Vec<CertificateDer<'static>>,
+    reload: Option<Reload>,
+) -> Option<ConfigBuilder<ClientConfig, WantsClientCert>> {
+    let verifier = Arc::new(Servers { roots: Roots::new(trusted)?, reload });
     Some(builder().dangerous().with_custom_certificate_verifier(verifier))
 }
 
@@ -139,11 +129,34 @@ fn is_trusted_itself(
         && trusted.iter().any(|one| one.as_ref() == certificate.as_ref())
 }
 
+/// Returns the certificates that are on disk now.
+type Reload = fn() -> Vec<CertificateDer<'static>>;
+
+/// A set of trusted certificates.
+#[derive(Debug)]
+struct Roots {
+    trusted: Vec<CertificateDer<'static>>,
+    webpki: Arc<WebPkiServerVerifier>,
+}
+
+impl Roots {
+    /// `None` if none of the certificates is usable.
+    fn new(trusted: Vec<CertificateDer<'static>>) -> Option<Roots> {
+        let mut roots = RootCertStore::empty();
+        // A system's store may contain some certificates that cannot be parsed.
+        roots.add_parsable_certificates(trusted.iter().cloned());
+
+        let provider = Arc::new(ring::default_provider());
+        let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
+        Some(Roots { trusted, webpki })
+    }
+}
+
 /// Verifies the certificates of servers.
 #[derive(Debug)]
 struct Servers {
-    trusted: Vec<CertificateDer<'static>>,
-    inner: Arc<WebPkiServerVerifier>,
+    roots: Roots,
+    reload: Option<Reload>,
 }
 
 impl ServerCertVerifier for Servers {
@@ -155,13 +168,25 @@ impl ServerCertVerifier for Servers {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        match self.inner.verify_server_cert(certificate, intermediates, name, ocsp_response, now) {
-            Err(refusal) if is_trusted_itself(&refusal, certificate, &self.trusted) => {
+        let verify = |roots: &Roots| match roots.webpki.verify_server_cert(
+            certificate,
+            intermediates,
+            name,
+            ocsp_response,
+            now,
+        ) {
+            Err(refusal) if is_trusted_itself(&refusal, certificate, &roots.trusted) => {
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
                 Ok(ServerCertVerified::assertion())
             }
             result => result,
-        }
+        };
+
+        // The operator may have renewed the server's certificate together with the trusted ones.
+        verify(&self.roots).or_else(|error| {
+            let reloaded = self.reload.and_then(|reload| Roots::new(reload()));
+            reloaded.and_then(|roots| verify(&roots).ok()).ok_or(error)
+        })
     }
 
     fn verify_tls12_signature(
@@ -170,7 +195,7 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls12_signature(message, certificate, signed)
+        self.roots.webpki.verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -179,11 +204,11 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls13_signature(message, certificate, signed)
+        self.roots.webpki.verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
+        self.roots.webpki.supported_verify_schemes()
     }
 }
 
@@ -247,5 +272,35 @@ impl ClientCertVerifier for Clients {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.inner.supported_verify_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use parking_lot::Mutex;
+
+    use super::*;
+
+    static ON_DISK: Mutex<Vec<CertificateDer<'static>>> = Mutex::new(Vec::new());
+
+    fn self_signed() -> CertificateDer<'static> {
+        let certified = rcgen::generate_simple_self_signed(["beacon".to_owned()]).expect("a certificate");
+        certified.cert.der().clone()
+    }
+
+    #[test]
+    fn a_renewed_certificate_is_accepted_once_it_is_trusted_on_disk() {
+        let [old, renewed, foreign] = [(); 3].map(|()| self_signed());
+        let roots = Roots::new(vec![old.clone()]).expect("a usable certificate");
+        let servers = Servers { roots, reload: Some(|| ON_DISK.lock().clone()) };
+        let accepts = |certificate, name: &str| {
+            let name = ServerName::try_from(name).expect("a host name");
+            servers.verify_server_cert(certificate, &[], &name, &[], UnixTime::now()).is_ok()
+        };
+        assert!(accepts(&old, "beacon") && !accepts(&renewed, "beacon"));
+
+        ON_DISK.lock().push(renewed.clone());
+        assert!(accepts(&renewed, "beacon") && accepts(&old, "beacon"));
+        assert!(!accepts(&foreign, "beacon") && !accepts(&renewed, "other"));
     }
 }

@@ -16,6 +16,7 @@ pub mod execution;
 pub mod proxy;
 pub mod pursuit;
 mod retry_after;
+mod system_roots;
 pub mod web;
 
 use std::error::Error;
@@ -27,9 +28,10 @@ use rustls::ClientConfig;
 pub use backoff::Backoff;
 pub use certificates::{
     CERTIFICATE_REMEDY, certificate_refusal, client_tls, client_tls_trusting, client_verifier,
-    config_trusting, is_marked_as_authority, keep_system_certificates, system_certificates, tls_error,
+    config_trusting, config_trusting_system, is_marked_as_authority, tls_error,
 };
 pub use retry_after::retry_after;
+pub use system_roots::{certificate_bundles, keep_system_certificates, system_certificates};
 
 /// A client that contacts only the given server: it follows no redirects and uses no proxy. Without `tls` it accepts no
 /// server with https://.

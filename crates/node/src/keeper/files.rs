@@ -97,6 +97,9 @@ impl Files {
         for file in tls_files(config) {
             rights_by_path.insert(absolute(file), Right::Read);
         }
+        for file in https::certificate_bundles() {
+            rights_by_path.insert(absolute(&file), Right::Read);
+        }
         for file in SYSTEM_FILES {
             rights_by_path.insert(absolute(Path::new(file)), Right::Read);
         }

@@ -150,7 +150,10 @@ impl Connection {
         {
             response = again.send().await;
         }
+        // The retry then uses renewed certificates. Under TLS 1.3, a rejected client certificate may look like any broken connection.
+        let response = response.inspect_err(|_| self.renew_certificates());
         let response = response.map_err(|error| self.problem(&error))?;
+
         let status = response.status();
         let retry_after = https::retry_after(&response);
         let body = read_body(response, max_bytes).await.map_err(|error| self.problem(&error))?;

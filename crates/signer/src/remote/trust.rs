@@ -18,11 +18,11 @@ use super::RemoteSignerConfig;
 /// # Errors
 /// A file cannot be used: which, and what to do.
 pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, Explanation> {
-    let trusted = match &config.certificate_authority {
-        Some(path) => read_certificates(path)?,
-        None => https::system_certificates(),
+    let builder = match &config.certificate_authority {
+        Some(path) => https::config_trusting(read_certificates(path)?),
+        None => https::config_trusting_system(),
     };
-    let builder = https::config_trusting(trusted).ok_or(
+    let builder = builder.ok_or(
         Explanation::new("there is no certificate to trust")
             .help("name that of the signer or of its authority"),
     )?;

@@ -170,6 +170,25 @@ async fn renewed_certificates_need_no_restart() {
 }
 
 #[tokio::test]
+async fn a_failed_handshake_reloads_the_certificates_for_the_next_request() {
+    let (old, new) = (authority(), authority());
+    let server = new.signs("127.0.0.1", 3000).serve(None).await;
+    let files = Files::new();
+    let path = files.write("authority.pem", &old.certificate.pem());
+    let config = RemoteSignerConfig { certificate_authority: Some(path.clone()), ..config(&server.url) };
+    let node = RemoteSigner::new(config, &lock(1), spec()).expect("sound files");
+
+    files.write("authority.pem", &new.certificate.pem());
+    let file = std::fs::File::options().write(true).open(&path).expect("the file is there");
+    file.set_modified(std::time::SystemTime::UNIX_EPOCH).expect("a time");
+
+    // Like a request for a signature, the readiness probe does not look at the files first.
+    for status in [None, Some(200)] {
+        assert_eq!(node.test_gloas(&spec(), eth::Epoch(0)).await, signer::GloasSupport::Unknown { status });
+    }
+}
+
+#[tokio::test]
 async fn only_a_certificate_that_is_refused_is_called_so() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("https://{}", listener.local_addr().expect("an address"));
