@@ -22,6 +22,7 @@ mod restart_turn;
 mod silence;
 mod slashings;
 mod subscriptions;
+mod sync_positions;
 mod validator_status;
 mod validators;
 
@@ -117,6 +118,7 @@ pub(crate) struct ChainState {
     reorganisations: AtomicU32,
     /// The epochs of which some duties are requested or lacking.
     open_epochs: Mutex<open_epochs::OpenEpochs>,
+    sync_positions: Mutex<sync_positions::SyncPositions>,
     /// The kinds of duties whose latest answer was empty.
     kinds_without_duties: Mutex<BTreeSet<duty::DutyKind>>,
     /// The slots from the current one on in which the cluster proposes.

@@ -156,8 +156,10 @@ impl ChainClient {
                 self.note_whether_newly_empty(kind, second);
             }
         }
-        match &answer {
-            Ok(Answer::SyncMembers(members)) => self.subscribe_sync_members(epoch, members),
+        match &mut answer {
+            Ok(Answer::SyncMembers(members)) => {
+                *members = self.subscribe_sync_members(epoch, std::mem::take(members));
+            }
             Ok(_) => {}
             Err(error) if self.is_soon(epoch) && !requests.is_repeated => {
                 tracing::warn!(topic = "sched", %epoch, %kind, %error, "cannot fetch these duties of the epoch yet");

@@ -203,12 +203,19 @@ impl ChainClient {
     }
 
     /// Subscribes the cluster's members of an epoch's sync committee.
-    pub(super) fn subscribe_sync_members(&self, epoch: Epoch, members: &[SyncDuty]) {
+    ///
+    /// Returns those members, with any positions that this response has omitted.
+    pub(super) fn subscribe_sync_members(&self, epoch: Epoch, response: Vec<SyncDuty>) -> Vec<SyncDuty> {
+        let spec = &self.config.spec;
         let indices = self.known_indices();
-        let own = members.iter().filter(|member| indices.contains_key(&member.validator_index));
+        let own = response.into_iter().filter(|member| indices.contains_key(&member.validator_index));
+        let members =
+            self.state.sync_positions.lock().complete(epoch, own, spec.epoch_of(self.current_slot()), spec);
+
         self.update_wanted(|wanted| {
-            wanted.set_sync_members(next_period(epoch, &self.config.spec), own.cloned())
+            wanted.set_sync_members(next_period(epoch, spec), members.iter().cloned())
         });
+        members
     }
 
     /// Subscribes the cluster's members of the next sync committee period, if that period begins soon after the epoch. After a failure,
@@ -219,7 +226,7 @@ impl ChainClient {
             return;
         }
         match self.config.client.sync_duties(next, &validators).await {
-            Ok(members) => self.subscribe_sync_members(next, &members),
+            Ok(members) => _ = self.subscribe_sync_members(next, members),
             Err(error) => {
                 tracing::debug!(topic = "sched", %error, "cannot fetch the next sync committee yet")
             }
