@@ -33,6 +33,9 @@ pub(super) struct Endpoint {
     pub(super) status: Option<SyncStatus>,
     /// Whether the latest request for the sync status has failed.
     pub(super) has_no_status: bool,
+    /// Whether its latest status lacked execution, and so did the one before, if any. Under Gloas, a healthy beacon node may be optimistic
+    /// for a moment of each slot.
+    pub(super) keeps_lacking_execution: bool,
     /// Its latest attestation data of the present epoch and of the one before.
     votes: BTreeMap<Epoch, AttestationData>,
     /// The latest request for attestation data: its slot, and the block of that slot that had been announced by then.
@@ -82,6 +85,7 @@ impl Endpoint {
             tip: None,
             status: None,
             has_no_status: false,
+            keeps_lacking_execution: false,
             votes: BTreeMap::new(),
             asked: None,
             waiting_since: None,
@@ -115,6 +119,8 @@ impl Endpoint {
     pub(super) fn note_status(&mut self, status: Option<SyncStatus>, now: Time) {
         self.has_no_status = status.is_none();
         if let Some(told) = status {
+            self.keeps_lacking_execution =
+                told.lacks_execution && self.status.is_none_or(|previous| previous.lacks_execution);
             self.status = status;
             self.heard_at = Some(now);
             self.is_optimistic = told.lacks_execution;

@@ -371,7 +371,7 @@ impl LocalBeaconNodes {
         let observe = |(id, endpoint): (BeaconNodeId, &Endpoint)| match endpoint.status {
             _ if endpoint.is_down(self.window.slot_at(now)) => Condition::Down,
             _ if contradicted.contains(&id) => Condition::OtherFork,
-            Some(status) if status.lacks_execution => Condition::NoExecution,
+            Some(_) if endpoint.keeps_lacking_execution => Condition::NoExecution,
             Some(status) if status.is_syncing => Condition::Syncing,
             _ if lag(self.head_slot(id), expected) >= BEHIND_SLOTS => Condition::Behind,
             _ if endpoint.is_unreliable() || self.has_phantom(id, endpoint, now) => Condition::Unreliable,

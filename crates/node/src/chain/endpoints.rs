@@ -8,7 +8,7 @@
 //!
 //! With slots below twelve seconds the last two take longer than an epoch, see [`rare_pauses`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +47,9 @@ struct Outage {
 pub(super) struct Findings {
     /// The latest sync status of those that are polled; `None` if the request has failed.
     statuses: BTreeMap<usize, Option<Syncing>>,
+    /// Those whose latest status is optimistic, although the one before was not. Under Gloas, Grandine is optimistic for a moment of each
+    /// slot, so one such response changes no verdict.
+    briefly_optimistic: BTreeSet<usize>,
     /// For those that are synced, the slot since which their polls have said so.
     synced_since: BTreeMap<usize, Slot>,
     peers: BTreeMap<usize, u64>,
@@ -57,11 +60,15 @@ pub(super) struct Findings {
 impl Findings {
     /// Takes the result of a poll in this slot.
     pub(super) fn note_status(&mut self, position: usize, status: Option<Syncing>, slot: Slot) {
-        // A beacon node that has stalled may call itself synced.
-        let has_stalled = self.slots_behind_peers(position).is_some();
-        let is_synced = status
-            .as_ref()
-            .map(|told| !(told.is_syncing || told.is_optimistic || told.el_offline || has_stalled));
+        let was_verified =
+            matches!(self.statuses.get(&position), Some(Some(previous)) if !previous.is_optimistic);
+        if was_verified && status.as_ref().is_some_and(|status| status.is_optimistic) {
+            self.briefly_optimistic.insert(position);
+        } else {
+            self.briefly_optimistic.remove(&position);
+        }
+
+        let is_synced = status.as_ref().map(|status| self.is_synced(position, status));
         let previous = self.statuses.insert(position, status);
         match (is_synced, previous) {
             (Some(true), _) => _ = self.synced_since.entry(position).or_insert(slot),
@@ -69,6 +76,13 @@ impl Findings {
             (None, Some(Some(_))) => {}
             _ => _ = self.synced_since.remove(&position),
         }
+    }
+
+    fn is_synced(&self, position: usize, status: &Syncing) -> bool {
+        let stays_optimistic = status.is_optimistic && !self.briefly_optimistic.contains(&position);
+        // A beacon node that has stalled may call itself synced.
+        let has_stalled = self.slots_behind_peers(position).is_some();
+        !(status.is_syncing || stays_optimistic || status.el_offline || has_stalled)
     }
 
     /// How far the endpoint lags, if another beacon node of the cluster has a later head.
@@ -88,7 +102,7 @@ impl Findings {
         };
         let behind_peers = self.slots_behind_peers(position);
         Some(BeaconNode::Up {
-            syncing: status.is_syncing || status.is_optimistic || status.el_offline || behind_peers.is_some(),
+            syncing: !self.is_synced(position, status),
             behind: status.sync_distance.0.max(behind_peers.unwrap_or(0)),
             peers: self.peers.get(&position).copied(),
         })
@@ -124,6 +138,11 @@ impl ChainClient {
                 lacks_execution: told.is_optimistic || told.el_offline,
             });
             self.update_findings(|findings| findings.note_status(position, told, self.current_slot()));
+            // With short slots, the next poll would hit the same moment of the next slot.
+            if self.state.endpoints.lock().briefly_optimistic.contains(&position) {
+                ticks.reset_after(BETWEEN_POLLS.min(slot / 2));
+            }
+
             self.remind_of_outage(position);
             if inputs.send(Input::SyncStatus { source: id(position), status }).await.is_err() {
                 return;
@@ -310,5 +329,24 @@ mod tests {
             let asked = each(poll) + each(slot) + each(peers) + 2.0 * each(names);
             assert!(asked <= 2.0 * each(poll) + 1.0 + 1e-9, "{asked} requests an epoch at {slot:?}");
         }
+    }
+
+    #[test]
+    fn only_a_beacon_node_that_stays_optimistic_counts_as_syncing() {
+        let mut findings = Findings::default();
+        let mut poll = |is_optimistic| {
+            let (head_slot, sync_distance) = (Slot(8), Slot(0));
+            let status =
+                Syncing { head_slot, sync_distance, is_syncing: false, is_optimistic, el_offline: false };
+            findings.note_status(0, Some(status), head_slot);
+
+            let is_syncing = matches!(findings.best(&[0]), Some(BeaconNode::Up { syncing: true, .. }));
+            assert_eq!(findings.synced_since.is_empty(), is_syncing, "the doppelganger check agrees");
+            is_syncing
+        };
+
+        assert!(poll(true), "nothing shows yet that it ever verifies a block");
+        assert_eq!([false, true, false, true, false].map(&mut poll), [false; 5]);
+        assert_eq!([true, true, true, false].map(&mut poll), [false, true, true, false]);
     }
 }

@@ -1,6 +1,6 @@
 //! Asks the beacon nodes, each alone, and then all that answer at the same moment.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use beacon::client::{Client, ClientConfig};
 use diagnosis::gloas::{first_epoch, missed_announcement};
@@ -19,6 +19,9 @@ use crate::gloas::test_beacon_node;
 
 /// Requests that are measured.
 const REQUESTS: u32 = 5;
+
+/// Half of a mainnet slot. The slot length comes from the beacon node, so it needs a limit.
+const LONGEST_OPTIMISTIC_WAIT: Duration = Duration::from_secs(6);
 
 /// Also returns a client of each beacon node that has told its chain.
 pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconNodes, Vec<Client>) {
@@ -87,7 +90,7 @@ async fn ask(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, Op
         Err(error) => return (Endpoint { name, answers: Err(error.to_string()) }, None),
     };
 
-    let health = health(&client).await;
+    let health = health(&client, &spec).await;
     let proposers = client.proposer_duties(EpochClock::of(&spec).current_epoch()).await;
     // A spare's provider may charge for each byte.
     let takes_large_requests = if is_spare { None } else { client.takes_large_requests(0).await };
@@ -99,7 +102,7 @@ async fn ask(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, Op
     )
 }
 
-async fn health(client: &Client) -> Result<Health, String> {
+async fn health(client: &Client, spec: &Spec) -> Result<Health, String> {
     let version = client.version().await.ok();
 
     let began = Instant::now();
@@ -108,6 +111,13 @@ async fn health(client: &Client) -> Result<Health, String> {
         syncing = client.syncing().await.map_err(|error| error.to_string())?;
     }
     let latency = began.elapsed() / REQUESTS;
+
+    // Under Gloas, a healthy beacon node may be optimistic for a moment of each slot.
+    if syncing.is_optimistic && !syncing.is_syncing && !syncing.el_offline {
+        tokio::time::sleep(Duration::from_millis(spec.slot_duration_ms / 2).min(LONGEST_OPTIMISTIC_WAIT))
+            .await;
+        syncing = client.syncing().await.map_err(|error| error.to_string())?;
+    }
 
     let execution = client.clients_at(0).await.ok().and_then(|names| names.execution);
     Ok(Health {

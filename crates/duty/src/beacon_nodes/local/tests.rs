@@ -128,6 +128,24 @@ fn one_optimistic_status_does_not_put_the_main_beacon_node_behind_the_fallback()
 }
 
 #[test]
+fn a_beacon_node_lacks_execution_only_if_it_stays_optimistic_but_its_data_is_in_doubt_at_once() {
+    let status = |lacks_execution| Some(SyncStatus { lacks_execution, ..SyncStatus::default() });
+    for (stays_optimistic, expected) in [(false, Condition::Healthy), (true, Condition::NoExecution)] {
+        let mut local = with_fallback();
+        for slot in 1..6 {
+            local.note_status(MAIN, status(stays_optimistic), at(slot, 300));
+            responds(&mut local, MAIN, slot, Some(data(slot)));
+            local.note_status(MAIN, status(true), at(slot, 6_300));
+            local.review(None, at(slot, 9_000));
+        }
+
+        let main = local.get(MAIN).expect("it is configured");
+        assert_eq!(main.steady.condition, expected);
+        assert!(main.may_lack_verdict_on(Root([9; 32])));
+    }
+}
+
+#[test]
 fn an_optimistic_event_puts_attestation_data_in_doubt_until_the_next_good_status() {
     let mut local = with_fallback();
     announces(&mut local, MAIN, (7, 7), false);
