@@ -47,6 +47,7 @@ pub(crate) async fn watch(
     let known_keys =
         || (config.builders.list(), BuilderKeys::can_be_known(&config.spec, chain.current_slot()));
     let list = || config.builders.list();
+    let reachable_builders = builders::Reachable::default();
     let execution_client =
         || async { test_execution_client(execution_node.as_ref(), &list(), &config.spec).await };
     let payments = async {
@@ -58,7 +59,10 @@ pub(crate) async fn watch(
         join_all(beacon_nodes),
         client::watch(&chain),
         repeat(&chain, GloasTest::BuilderKeys, known_keys, || builders::test_keys(&chain)),
-        repeat(&chain, GloasTest::BuilderAnswers, list, || builders::test_answers(&chain)),
+        repeat(&chain, GloasTest::BuilderAnswers, list, || builders::test_answers(
+            &chain,
+            &reachable_builders
+        )),
         payments,
         repeat(&chain, GloasTest::ExecutionClient, list, execution_client),
     );
@@ -109,7 +113,11 @@ async fn note_real_answers(chain: &ChainClient, signer: &RemoteSigner) {
 async fn watch_beacon_node(chain: &ChainClient, position: usize) {
     let config = &chain.config;
     let signs = || {
-        (config.status.read(|state| state.fork_dissent.clone()), config.client.missing_gloas_routes(position))
+        (
+            config.status.read(|state| state.fork_dissent.clone()),
+            config.client.missing_gloas_routes(position),
+            config.client.has_accepted_preferences(position),
+        )
     };
     let test = || test_beacon_node(&config.client, position, &config.spec);
     repeat(chain, GloasTest::BeaconNode(position), signs, test).await;

@@ -10,7 +10,7 @@ use url::Url;
 
 use super::call::{Answer, Call};
 use super::config::{ClientConfig, redacted};
-use super::gloas_routes::MissingRoutes;
+use super::gloas_routes::GloasRoutes;
 use super::health::{Health, State, Warnings};
 use super::latency::Latencies;
 use super::transport::{
@@ -37,7 +37,7 @@ pub(crate) struct Endpoint {
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
     pub(super) party: https::pursuit::Party,
-    pub(super) missing_routes: MissingRoutes,
+    pub(super) gloas_routes: GloasRoutes,
     /// The names of the requests that have last worked in their plainer form.
     plainer_forms: Mutex<BTreeSet<&'static str>>,
 }
@@ -87,7 +87,7 @@ impl Endpoint {
             verified: AtomicBool::new(false),
             logged_topics: Mutex::default(),
             party: Default::default(),
-            missing_routes: MissingRoutes::default(),
+            gloas_routes: GloasRoutes::default(),
             plainer_forms: Mutex::default(),
         })
     }
@@ -169,7 +169,7 @@ impl Endpoint {
             request = request.header(*name, value);
         }
         let response = request.send().await.map_err(transport_problem)?;
-        self.missing_routes.note(call, response.status());
+        self.gloas_routes.note(call, response.status());
         if !response.status().is_success() {
             return Err(match status_problem(response).await {
                 Problem::Status { code: 503, .. } if call.may_be_early => Problem::NoBlock,

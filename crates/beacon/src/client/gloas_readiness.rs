@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::call::{Answer, Call, json_body};
-use super::gloas_routes::{BLOCKS, PREFERENCES, lacks_route, refuses_content};
+use super::gloas_routes::{BLOCKS, PREFERENCES, PROBE, lacks_route, refuses_content};
 use super::observation::HEAD_STATE;
 use super::{Client, read};
 use crate::api::MediaType;
@@ -23,6 +23,16 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Longest list of builders. It has room for about 2,000, in case a beacon node ignores the filter.
 const BUILDERS_BYTES: usize = 1 << 20;
+
+/// No beacon node has this route. It resembles the real one, so that a proxy treats both alike.
+const UNKNOWN_ROUTE: &str = "/eth/v1/validator/unknown_route/proposer_preferences";
+
+/// How an endpoint has responded to an empty list.
+enum Probed {
+    Accepted,
+    Rejected,
+    NoRoute,
+}
 
 #[derive(Deserialize)]
 struct BuilderEntry {
@@ -47,38 +57,49 @@ impl Client {
 
     /// The routes of Gloas that an endpoint did not know at their latest requests.
     pub fn missing_gloas_routes(&self, position: usize) -> BTreeSet<&'static str> {
-        self.inner.endpoints[position].missing_routes.all()
+        self.inner.endpoints[position].gloas_routes.missing()
+    }
+
+    /// Whether an endpoint has accepted real proposer preferences.
+    pub fn has_accepted_preferences(&self, position: usize) -> bool {
+        self.inner.endpoints[position].gloas_routes.has_accepted(PREFERENCES)
     }
 
     /// Brings [`Client::missing_gloas_routes`] up to date. It posts an empty list to each of them, and to the route for proposer
-    /// preferences. No beacon node builds or publishes anything for an empty list. Returns whether the endpoint has
-    /// accepted the list of preferences, which alone proves that route.
+    /// preferences. No beacon node builds or publishes anything for an empty list. Returns whether the route for preferences is proven.
     ///
     /// # Errors
     /// The endpoint fails, or gives no usable answer.
     pub async fn test_gloas_routes(&self, position: usize) -> Result<bool, Problem> {
-        let endpoint = &self.inner.endpoints[position];
-        let mut routes = endpoint.missing_routes.all();
-        routes.insert(PREFERENCES);
-
-        let mut takes_preferences = false;
-        for route in routes {
+        for route in self.missing_gloas_routes(position).into_iter().filter(|route| *route != PREFERENCES) {
             let path = if route == BLOCKS { format!("{route}0") } else { route.to_owned() };
-            let call = Call::submit(
-                &self.inner.config,
-                "gloas_routes",
-                path,
-                MediaType::Json,
-                Bytes::from_static(b"[]"),
-            );
-            match self.exchange_within(PATIENCE, endpoint, &call.with_fork(Fork::Gloas), &empty_or_json).await
-            {
-                Err(Problem::Status { code, .. }) if lacks_route(code) || refuses_content(code) => {}
-                Err(problem) => return Err(problem),
-                Ok(()) => takes_preferences |= route == PREFERENCES,
+            self.probe(position, path).await?;
+        }
+
+        let probed = self.probe(position, PREFERENCES.to_owned()).await;
+        if self.has_accepted_preferences(position) {
+            return Ok(true);
+        }
+        match probed? {
+            Probed::Accepted => Ok(true),
+            Probed::NoRoute => Ok(false),
+            // Prysm rejects an empty list with the status that Lighthouse gives for an unknown route. Prysm tells the two apart.
+            Probed::Rejected => {
+                Ok(matches!(self.probe(position, UNKNOWN_ROUTE.to_owned()).await, Ok(Probed::NoRoute)))
             }
         }
-        Ok(takes_preferences)
+    }
+
+    /// Posts an empty list.
+    async fn probe(&self, position: usize, path: String) -> Result<Probed, Problem> {
+        let call = Call::submit(&self.inner.config, PROBE, path, MediaType::Json, Bytes::from_static(b"[]"));
+        let endpoint = &self.inner.endpoints[position];
+        match self.exchange_within(PATIENCE, endpoint, &call.with_fork(Fork::Gloas), &empty_or_json).await {
+            Ok(()) => Ok(Probed::Accepted),
+            Err(Problem::Status { code, .. }) if lacks_route(code) => Ok(Probed::NoRoute),
+            Err(Problem::Status { code, .. }) if refuses_content(code) => Ok(Probed::Rejected),
+            Err(problem) => Err(problem),
+        }
     }
 
     /// Those of the keys that are builders in an endpoint's head state, and have not exited. `None` if the endpoint lacks this route,

@@ -1,6 +1,6 @@
-//! Remembers which routes of Gloas an endpoint has turned out to lack.
+//! Remembers which routes of Gloas an endpoint has turned out to have or to lack.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
@@ -19,27 +19,53 @@ const ROUTES: [&str; 4] = [
     "/eth/v1/beacon/pool/payload_attestations",
 ];
 
-/// The routes that an endpoint did not know at their latest requests.
-#[derive(Default)]
-pub(super) struct MissingRoutes(Mutex<BTreeSet<&'static str>>);
+/// The name of the requests that only probe a route.
+pub(super) const PROBE: &str = "gloas_routes";
 
-impl MissingRoutes {
+/// What an endpoint's responses have shown about each route.
+#[derive(Default)]
+pub(super) struct GloasRoutes(Mutex<BTreeMap<&'static str, Evidence>>);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Evidence {
+    /// The latest request showed that the route does not exist.
+    Missing,
+    /// The endpoint has accepted a real message there.
+    Accepted,
+}
+
+impl GloasRoutes {
     /// Takes the status with which the endpoint has answered any request.
     pub(super) fn note(&self, call: &Call, status: StatusCode) {
         if call.method != Method::POST {
             return;
         }
         let Some(route) = ROUTES.into_iter().find(|route| call.path.starts_with(route)) else { return };
+
+        let mut routes = self.0.lock();
         if lacks_route(status.as_u16()) {
-            self.0.lock().insert(route);
-        } else if status.is_success() || refuses_content(status.as_u16()) {
-            // A refusal proves no route. But the evidence that the route is missing is gone.
-            self.0.lock().remove(route);
+            routes.insert(route, Evidence::Missing);
+        } else if status.is_success() && call.name != PROBE {
+            routes.insert(route, Evidence::Accepted);
+        } else if (status.is_success() || refuses_content(status.as_u16()))
+            && routes.get(route) == Some(&Evidence::Missing)
+        {
+            // A rejection proves no route. But the evidence that the route is missing is gone.
+            routes.remove(route);
         }
     }
 
-    pub(super) fn all(&self) -> BTreeSet<&'static str> {
-        self.0.lock().clone()
+    pub(super) fn missing(&self) -> BTreeSet<&'static str> {
+        let routes = self.0.lock();
+        routes
+            .iter()
+            .filter(|(_, evidence)| **evidence == Evidence::Missing)
+            .map(|(route, _)| *route)
+            .collect()
+    }
+
+    pub(super) fn has_accepted(&self, route: &str) -> bool {
+        self.0.lock().get(route) == Some(&Evidence::Accepted)
     }
 }
 

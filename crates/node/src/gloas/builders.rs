@@ -37,14 +37,19 @@ pub(super) async fn test_keys(chain: &ChainClient) -> Vec<Gap> {
     list.builders.iter().filter_map(|builder| keys.gap(builder)).collect()
 }
 
-pub(super) async fn test_answers(chain: &ChainClient) -> Vec<Gap> {
-    let tests: Vec<_> =
-        chain.config.builders.asked().into_iter().map(|builder| test_answer(chain, builder)).collect();
+/// The URLs of the builders that have passed the status probe since the node started.
+pub(super) type Reachable = parking_lot::Mutex<std::collections::BTreeSet<String>>;
+
+pub(super) async fn test_answers(chain: &ChainClient, reachable: &Reachable) -> Vec<Gap> {
+    let asked = chain.config.builders.asked();
+    reachable.lock().retain(|url| asked.iter().any(|builder| builder.url == *url));
+
+    let tests: Vec<_> = asked.into_iter().map(|builder| test_answer(chain, builder, reachable)).collect();
     join_all(tests).await.into_iter().flatten().collect()
 }
 
 /// The beacon node may reach a builder that this node cannot, so a failure proves nothing.
-async fn test_answer(chain: &ChainClient, builder: Builder) -> Option<Gap> {
+async fn test_answer(chain: &ChainClient, builder: Builder, reachable: &Reachable) -> Option<Gap> {
     let name = builder.name();
     let address = builder.url.parse().ok().filter(|address| !is_made_up(address));
     let Some(address) = address else {
@@ -58,6 +63,14 @@ async fn test_answer(chain: &ChainClient, builder: Builder) -> Option<Gap> {
         return None;
     }
     if ask_builder(&address).await.is_ok() {
+        reachable.lock().insert(builder.url);
+        return None;
+    }
+
+    // A winning bid proves a builder that never passes the probe. One that used to pass it has gone offline, whatever it won before.
+    let has_won =
+        chain.config.client.chosen_builders().iter().any(|url| url.parse().as_ref() == Ok(&address));
+    if has_won && !reachable.lock().contains(&builder.url) {
         return None;
     }
     Some(Gap::BuilderSilent(name))

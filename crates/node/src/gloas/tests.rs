@@ -75,6 +75,39 @@ async fn a_beacon_node_needs_the_fork_and_its_routes() {
 }
 
 #[tokio::test]
+async fn accepted_preferences_prove_a_beacon_node_that_rejects_the_probe_until_the_route_is_gone() {
+    let scene = Scene::scheduling(Fork::Gloas).await;
+    let preferences = [eth::SignedProposerPreferences::default()];
+    let responses = scene.chain.config.client.submit_proposer_preferences(Fork::Gloas, &preferences).await;
+    assert!(matches!(responses[..], [(_, Ok(()))]), "{responses:?}");
+
+    for (status, expected) in
+        [(400, None), (500, None), (404, Some(Grade::Unmet)), (400, Some(Grade::Unknown))]
+    {
+        scene.answer(status, "");
+        assert_eq!(grade(scene.beacon_node().await), expected, "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_beacon_node_that_rejects_an_empty_list_but_not_an_unknown_route_is_ready_before_the_fork() {
+    let respond = |uri: Uri| {
+        std::future::ready(match uri.path() {
+            "/eth/v1/beacon/genesis" => (StatusCode::OK, json!({ "data": genesis() }).to_string()),
+            "/eth/v1/config/spec" => {
+                (StatusCode::OK, json!({ "data": local_spec(Fork::Gloas).to_api() }).to_string())
+            }
+            "/eth/v1/validator/proposer_preferences" => {
+                (StatusCode::BAD_REQUEST, "No data submitted".to_owned())
+            }
+            _ => (StatusCode::NOT_FOUND, String::new()),
+        })
+    };
+    let chain = chain_of(Fork::Gloas, Router::new().fallback(respond)).await;
+    assert_eq!(test_beacon_node(&chain.config.client, 0, &chain.config.spec).await, None);
+}
+
+#[tokio::test]
 async fn a_route_that_a_duty_has_missed_is_tested_until_it_is_there() {
     let scene = Scene::scheduling(Fork::Gloas).await;
     let config = &scene.chain.config;
@@ -107,7 +140,11 @@ async fn a_builder_needs_a_registered_key_and_has_to_answer() {
     ] {
         scene.answer(status, &body);
         assert_eq!(grade(builders::test_keys(&scene.chain).await), of_keys, "{status} {body}");
-        assert_eq!(grade(builders::test_answers(&scene.chain).await), of_answers, "{status} {body}");
+        assert_eq!(
+            grade(builders::test_answers(&scene.chain, &Default::default()).await),
+            of_answers,
+            "{status} {body}"
+        );
     }
 }
 

@@ -56,17 +56,17 @@ pub(super) struct Experience {
     answers: BTreeMap<&'static str, GloasSupport>,
     /// When a padded request has last come through.
     took_padding_at: Option<Instant>,
-    has_signed: bool,
+    /// The kinds whose latest real request was signed.
+    signed: BTreeSet<&'static str>,
+    /// Whether the signer has passed the probe, and has not rejected it since.
+    passes_probe: bool,
 }
 
 impl Experience {
     /// Takes the status of the answer to a real request.
     pub(super) fn note(&mut self, kind: &'static str, status: u16) {
         let shown = match status {
-            200 => {
-                self.has_signed = true;
-                GloasSupport::Complete
-            }
+            200 => GloasSupport::Complete,
             413 => {
                 self.took_padding_at = None;
                 GloasSupport::LimitsSize
@@ -74,13 +74,34 @@ impl Experience {
             400 | 422 | 501 => GloasSupport::Lacks([kind].into()),
             _ => return,
         };
+
+        if shown == GloasSupport::Complete {
+            self.signed.insert(kind);
+        } else {
+            self.signed.remove(kind);
+        }
         self.answers.insert(kind, shown);
     }
 
-    /// A signer that objects to the test's key is proven by a real signature.
-    fn weigh(&self, tested: GloasSupport) -> GloasSupport {
-        let objects_to_key = matches!(tested, GloasSupport::Unknown { status: Some(400 | 422) });
-        if objects_to_key && self.has_signed { GloasSupport::Complete } else { tested }
+    /// Corrects a probe's result: real signatures prove a signer that rejects the probe's key or its made-up messages.
+    fn weigh(&mut self, probed: GloasSupport) -> GloasSupport {
+        let is_rejected = matches!(
+            probed,
+            GloasSupport::Lacks(_) | GloasSupport::Unknown { status: Some(400..=403 | 422 | 500) }
+        );
+        if probed == GloasSupport::Complete {
+            self.passes_probe = true;
+        } else if is_rejected && std::mem::take(&mut self.passes_probe) {
+            // The signer has changed, so its earlier signatures prove nothing.
+            self.signed.clear();
+        }
+
+        match probed {
+            GloasSupport::Lacks(kinds) if kinds.is_subset(&self.signed) => GloasSupport::Complete,
+            GloasSupport::Lacks(kinds) => GloasSupport::Lacks(&kinds - &self.signed),
+            GloasSupport::Unknown { .. } if is_rejected && !self.signed.is_empty() => GloasSupport::Complete,
+            other => other,
+        }
     }
 }
 
@@ -201,5 +222,26 @@ mod tests {
             [GloasSupport::Complete, GloasSupport::LimitsSize, GloasSupport::Lacks(["votes"].into())];
         assert!(experience.answers.values().eq(&expected));
         assert_eq!(experience.weigh(GloasSupport::Unknown { status: Some(400) }), GloasSupport::Complete);
+    }
+
+    #[test]
+    fn real_signatures_outweigh_a_rejected_probe_unless_the_signer_used_to_pass_it() {
+        let lacks = |kinds: &[&'static str]| GloasSupport::Lacks(kinds.iter().copied().collect());
+        let unknown = |status| GloasSupport::Unknown { status };
+        let mut experience = Experience::default();
+        assert_eq!(experience.weigh(unknown(Some(403))), unknown(Some(403)));
+
+        experience.note("blocks", 200);
+        for (probed, expected) in [
+            (unknown(Some(403)), GloasSupport::Complete),
+            (unknown(Some(503)), unknown(Some(503))),
+            (unknown(None), unknown(None)),
+            (lacks(&["blocks", "payloads"]), lacks(&["payloads"])),
+            (lacks(&["blocks"]), GloasSupport::Complete),
+            (GloasSupport::Complete, GloasSupport::Complete),
+            (lacks(&["blocks"]), lacks(&["blocks"])),
+        ] {
+            assert_eq!(experience.weigh(probed.clone()), expected, "{probed:?}");
+        }
     }
 }
