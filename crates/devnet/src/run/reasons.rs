@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cluster::GroupKey;
 use duty::{Duty, DutyKind};
+use tokio::time::Instant;
 
 use super::nodes::Nodes;
 use super::observed_chain::ObservedChain;
@@ -14,15 +15,16 @@ use super::tally::{Missed, Tally};
 
 /// The pause between two reads of the logs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest wait for the nodes to log the reasons.
+/// Longest wait for the reason of a duty that expires within a few slots.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The log messages for a missed duty. Releases up to 0.7.0 have only the second, a warning whose repeats are suppressed.
 const MESSAGES: [&str; 2] = ["Missed duty", "duty missed"];
 
-/// A node reports a miss when the duty expires, which for an attestation is an epoch later.
-const NO_REASON: &str =
-    "no Phalanx node reported it: none was running and expected the duty, or the duty had not expired yet";
+const NO_REASON: &str = "no Phalanx node was running and expected this duty";
+
+/// Exits do not expire, so no node reports one as missed.
+const OPEN_EXIT: &str = "it was not published in time, and the nodes keep it open";
 
 /// No node logs a reason for such a block, since it was published.
 const LATE_BLOCK: &str = "it arrived after attestations were due, so a real chain would orphan it";
@@ -45,35 +47,42 @@ pub(super) fn log_level(level: &str) -> String {
     format!("{level},missed_duty=debug")
 }
 
-/// Returns the reasons for each missed duty. A node logs the reason when the duty expires, for some duties an
-/// epoch later, so this waits for a limited time.
+/// Returns the reason for each missed duty. A node logs it only when the duty expires, so this waits for up to an epoch.
 pub(super) async fn explain(nodes: &Nodes, chain: &ObservedChain, tally: &Tally) -> Vec<String> {
     let spec = chain.spec();
     let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch + 2));
     let key = |missed: &Missed| missed.validator.and_then(|validator| chain.key(validator));
-    let mut reasons = read(nodes);
-    let known =
-        async {
-            while !tally.missed.iter().all(|missed| {
-                tally.is_late_block(missed.duty) || reasons.given(missed, key(missed)).is_some()
-            }) {
-                tokio::time::sleep(POLL_INTERVAL).await;
-                reasons = read(nodes);
-            }
-        };
-    // After the timeout, the report shows the missing reasons as unknown.
-    let _ = tokio::time::timeout(epoch.min(TIMEOUT), known).await;
-    tally
-        .missed
-        .iter()
-        .map(|missed| {
-            if tally.is_late_block(missed.duty) {
-                LATE_BLOCK.to_owned()
-            } else {
-                reasons.of(missed, key(missed))
-            }
-        })
-        .collect()
+    let never_logged = |missed: &Missed| match missed.duty.kind {
+        DutyKind::Exit => Some(OPEN_EXIT),
+        _ => tally.is_late_block(missed.duty).then_some(LATE_BLOCK),
+    };
+    let timeout = |missed: &Missed| match missed.duty.kind {
+        DutyKind::Attester | DutyKind::Aggregator => epoch,
+        _ => epoch.min(TIMEOUT),
+    };
+
+    let started = Instant::now();
+    let mut has_announced_wait = false;
+    let reasons = loop {
+        let reasons = read(nodes);
+        let is_pending =
+            |missed: &&Missed| never_logged(missed).is_none() && reasons.given(missed, key(missed)).is_none();
+        let longest = tally.missed.iter().filter(is_pending).map(timeout).max().unwrap_or_default();
+        if started.elapsed() >= longest {
+            break reasons;
+        }
+        if longest > TIMEOUT && !std::mem::replace(&mut has_announced_wait, true) {
+            tracing::warn!(
+                topic = "devnet",
+                timeout_s = longest.as_secs(),
+                "Waiting for missed attestations to expire, to learn their causes"
+            );
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+
+    let reason = |missed| never_logged(missed).map_or_else(|| reasons.of(missed, key(missed)), str::to_owned);
+    tally.missed.iter().map(reason).collect()
 }
 
 /// Describes missed duties with one line for each cause. A cause of several duties names their kinds and slots.
