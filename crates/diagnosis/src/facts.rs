@@ -26,7 +26,7 @@ use crate::readiness::Readiness;
 use crate::rewards::Earning;
 use crate::risk::{Lapse, Risk};
 use crate::shares::{SharesFacts, SharesNotice};
-use crate::status::Change;
+use crate::status::{Change, Subject};
 
 /// The state of the validator client's `proposer-config.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,6 +73,8 @@ pub struct Facts {
     pub shares: SharesFacts,
     /// The lasting risks.
     pub risks: BTreeSet<Risk>,
+    /// The risks and lapses that a successful attempt has ruled out at some time since the start.
+    pub ruled_out: Vec<Subject>,
     /// The room on the ledger's disk.
     pub free_bytes: Option<u64>,
     /// Why a backup is due.
@@ -105,6 +107,8 @@ pub struct Facts {
     pub gloas_announced: Option<u64>,
     /// Whether every test of this node's parties has run, and has found no gap.
     pub has_passed_gloas_tests: bool,
+    /// Whether one of those tests has no result yet.
+    pub is_gloas_test_pending: bool,
     /// What this node's parties lack for Gloas.
     pub gloas_gaps: Vec<Gap>,
     /// Whether this node takes builders' blocks, and no list says which builders to ask from Gloas on.
@@ -268,6 +272,14 @@ pub struct NodeFacts {
     pub reached_through_me: usize,
     /// Whether it has reported that it cannot do its duties. For this node: whether signers that it needs do not answer.
     pub says_unable: bool,
+    /// Whether it has reported that it cannot sign yet. For this node: whether it is ready, but has yet to show that it can sign.
+    pub is_waiting: bool,
+    /// Whether it has started so recently that it may not have noticed its own faults.
+    pub is_too_new_to_judge: bool,
+    /// Whether its present process has announced a shutdown.
+    pub is_shutting_down: bool,
+    /// Whether it has recently announced a shutdown, so that its absence may be a planned restart.
+    pub may_be_restarting: bool,
     /// The epoch of the last fork in the schedule that it follows, if it has told that.
     pub last_fork_epoch: Option<Epoch>,
     /// Whether it asks or trusts other builders than this node.

@@ -7,6 +7,7 @@ use duty::beacon_nodes::{Condition, Overview};
 use duty::{DutyKind, Reason, Time};
 use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
+use wire::charon::Ability;
 
 use crate::attempts::{Attempt, Party};
 use crate::exits;
@@ -26,6 +27,12 @@ const RECOVERY_S: u64 = 12;
 
 /// For how many epochs after its start a node may have to wait until it attests, with the one in which it started.
 const WAITING_EPOCHS: u64 = 3;
+
+/// So many slots after its start, a node has judged its beacon nodes and heard of its peers'.
+const SELF_CHECK_SLOTS: u64 = 6;
+
+/// For so many slots after a peer has announced a shutdown, its absence may be a planned restart.
+const PLANNED_RESTART_SLOTS: u64 = 20;
 
 /// Within so many slots the node has read the blocks that should include a vote.
 const INCLUSION_SLOTS: u64 = 5;
@@ -70,7 +77,7 @@ impl Facts {
             wait: moment.wait(readiness, operators.len(), needed),
             nodes: (0..=u8::MAX)
                 .zip(operators)
-                .map(|(peer, operator)| moment.node(PeerIndex(peer), operator))
+                .map(|(peer, operator)| moment.node(PeerIndex(peer), operator, identity.validators))
                 .collect(),
             ways: observed.ways.clone(),
             is_quorum_new: observed
@@ -81,6 +88,7 @@ impl Facts {
             obstacle: moment.obstacle(readiness),
             shares: observed.shares.clone(),
             risks: observed.risks.iter().filter(|(_, end)| now < **end).map(|(risk, _)| *risk).collect(),
+            ruled_out: observed.ruled_out.clone(),
             free_bytes: observed.free_bytes,
             backup_need: observed.backup_need,
             ignored_settings: observed.ignored_settings.clone(),
@@ -96,6 +104,7 @@ impl Facts {
             gloas_begins: crate::gloas::begins(spec),
             gloas_announced: crate::gloas::missed_announcement(spec),
             has_passed_gloas_tests: observed.gloas.have_all_passed(),
+            is_gloas_test_pending: observed.gloas.is_any_pending(),
             gloas_gaps: observed.gloas_gaps(),
             are_builders_unlisted: observed.builders.are_unlisted,
             validators: identity.validators,
@@ -138,12 +147,14 @@ impl Moment<'_> {
         age_after(seconds_between(self.observed.started, self.now), self.spec)
     }
 
-    fn node(&self, peer: PeerIndex, operator: String) -> NodeFacts {
+    fn node(&self, peer: PeerIndex, operator: String, validators: usize) -> NodeFacts {
         let Moment { observed, now, spec, .. } = *self;
         let report = observed.peers.get(peer);
         let beacon_report = self.overview.reports.get(usize::from(peer.0)).and_then(Option::as_ref);
         let answers_since = observed.liveness.answers_since(peer, now);
         let linked = answers_since.unwrap_or(now);
+        let is_within =
+            |seconds: u64, slots: u64| seconds.saturating_mul(1_000) < slots * spec.slot_duration_ms;
         let mut node = NodeFacts {
             operator,
             has_reported: report.is_some(),
@@ -163,7 +174,9 @@ impl Moment<'_> {
         };
         if usize::from(peer.0) == self.me {
             node.age = self.own_age();
-            node.says_unable = observed.lacks_signer();
+            node.is_too_new_to_judge = is_within(seconds_between(observed.started, now), SELF_CHECK_SLOTS);
+            node.says_unable = observed.cannot_sign_for_all(validators);
+            node.is_waiting = node.age != Age::Settled && observed.is_unproven(validators, now, spec);
             node.last_fork_epoch = Some(spec.last_fork_epoch());
             node.signed = self.signatures_after(Slot(0), peer);
             return node;
@@ -173,7 +186,17 @@ impl Moment<'_> {
         if let Some(report) = report {
             // A peer can claim any start, so its link has to be as young.
             let claimed_s = unix_time(now, spec).saturating_sub(report.started_s);
-            node.age = age_after(claimed_s.max(seconds_between(linked, now)), spec);
+            let uptime_s = claimed_s.max(seconds_between(linked, now));
+            node.age = age_after(uptime_s, spec);
+            node.is_too_new_to_judge = is_within(uptime_s, SELF_CHECK_SLOTS);
+            node.is_waiting = report.ability == Some(Ability::Waits);
+
+            let shutdown = observed.peers.shutdown(peer);
+            let shutdown =
+                shutdown.filter(|it| is_within(seconds_between(it.announced_at, now), PLANNED_RESTART_SLOTS));
+            node.may_be_restarting = shutdown.is_some();
+            node.is_shutting_down = shutdown.is_some_and(|it| it.started_s == report.started_s);
+
             node.last_fork_epoch = report.last_fork_epoch;
             node.gloas_gaps = report.gloas_gaps;
             node.lacks_gloas = report

@@ -51,6 +51,7 @@ pub use block_steps::BlockSteps;
 pub use facts::Facts;
 pub use identity::Identity;
 pub use nicknames::with_nicknames;
+pub use nodes::own_ability;
 pub use observations::Observations;
 pub use readiness::Readiness;
 pub use review::review;

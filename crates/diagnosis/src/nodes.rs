@@ -1,4 +1,7 @@
-//! Judges on which nodes the cluster can count.
+//! Judges which nodes can sign the next duty. Fault tolerance, restart advice and the end of alerts all follow from this one judgement, and
+//! each node sends its peers the result for itself (docs/protocol/diagnosis.md).
+
+use wire::charon::Ability;
 
 use crate::beacon_nodes as words;
 use crate::facts::{Age, Facts, Wait};
@@ -57,6 +60,16 @@ impl Nodes {
     }
 }
 
+/// What this node reports to its peers: its own state in its own diagnosis.
+pub fn own_ability(facts: &Facts) -> Ability {
+    match Nodes::judge(facts).all[facts.me].state {
+        NodeState::Starting => Ability::Waits,
+        // A node does not blame itself for missing peers, but it cannot sign without them.
+        NodeState::Able if facts.readiness.is_ready() => Ability::Signs,
+        _ => Ability::Unable,
+    }
+}
+
 /// The operator and its node's state, as the beginning of a sentence.
 pub(crate) fn in_words(node: &NodeVerdict) -> String {
     capitalized(&format!("{} {}", node.operator, node.text))
@@ -80,8 +93,8 @@ fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
     let is_unable = if is_me {
         node.says_unable || (!facts.readiness.is_ready() && !waits_for_peers(facts.readiness, has_quorum))
     } else {
-        // Without a quorum every node says so.
-        node.says_unable && has_quorum && (!facts.is_quorum_new || node.age == Age::Connecting)
+        // Without a quorum every node says so. No wait after a start lasts until the node is settled.
+        (node.says_unable || (node.is_waiting && node.age == Age::Settled)) && has_quorum
     };
     let failing = node.beacon_node.filter(|condition| words::remedy(*condition).is_some());
     let unsigned: Vec<u64> =
@@ -89,9 +102,12 @@ fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
     let is_not_signing = matches!(unsigned[..], [last, .., first] if last - first + 1 >= UNSIGNED_SLOTS);
     let is_starting = match node.age {
         _ if is_me && facts.wait == Some(Wait::NewShares) => true,
-        _ if is_me => facts.wait.is_some() && (has_quorum || node.age == Age::Connecting),
-        Age::Connecting => is_unable || !unsigned.is_empty(),
-        Age::Waiting => !is_unable && !unsigned.is_empty(),
+        _ if is_me && facts.wait.is_some() => has_quorum || node.age == Age::Connecting,
+        _ if is_me => node.is_waiting && !is_unable,
+        // Its report may still be about the missing quorum.
+        _ if is_unable && facts.is_quorum_new => true,
+        Age::Connecting => is_unable || node.is_waiting || !unsigned.is_empty(),
+        Age::Waiting => !is_unable && (node.is_waiting || !unsigned.is_empty()),
         Age::Settled => false,
     };
     let (state, text) = match failing {
@@ -99,6 +115,7 @@ fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
         _ if is_unmet(facts, position) => (NodeState::Starting, "is not connected yet".to_owned()),
         _ if !is_me && !node.is_connected => (NodeState::Disconnected, "is not connected".to_owned()),
         _ if !is_me && node.is_silent => (NodeState::Silent, "does not answer".to_owned()),
+        _ if node.is_shutting_down => (NodeState::Starting, "is shutting down".to_owned()),
         Some(condition) => (
             NodeState::BeaconNodeFailing,
             format!("has a beacon node that is {}", words::condition(condition)),

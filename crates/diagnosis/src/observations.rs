@@ -37,7 +37,7 @@ use crate::history::History;
 use crate::rewards::Earning;
 use crate::risk::{Lapse, Risk};
 use crate::shares::SharesFacts;
-use crate::status::Change;
+use crate::status::{Change, Subject};
 use crate::validator_status::ValidatorSummary;
 
 /// The latest state of the beacon node that is asked first.
@@ -130,6 +130,8 @@ pub struct Observations {
     pub opened_keystores: Option<OpenedKeystores>,
     /// What is signed with this node's key shares.
     pub signing: SigningCoverage,
+    /// Whether this node has sent a partial signature since its start.
+    pub(crate) has_signed: bool,
 
     /// Why slashable signatures are withheld, if they are.
     pub withheld: Option<Reason>,
@@ -145,6 +147,8 @@ pub struct Observations {
     pub free_bytes: Option<u64>,
     /// Each risk with the time until which it counts.
     pub(crate) risks: BTreeMap<Risk, Time>,
+    /// The risks and lapses that a successful attempt has ruled out at some time since the start.
+    pub(crate) ruled_out: Vec<Subject>,
 
     /// Whether this process has started from a restored backup.
     pub is_restored: bool,
@@ -225,9 +229,12 @@ impl Observations {
     /// Begins or renews a lapse with the beacon node's answer, or ends it with `None`.
     pub fn note_lapse(&mut self, lapse: Lapse, answer: Option<String>) {
         match answer {
-            Some(answer) => self.lapses.insert(lapse, answer),
-            None => self.lapses.remove(&lapse),
-        };
+            Some(answer) => _ = self.lapses.insert(lapse, answer),
+            None => {
+                self.lapses.remove(&lapse);
+                self.rule_out(Subject::Lapse(lapse));
+            }
+        }
     }
 
     /// Begins or ends a risk.
@@ -236,6 +243,13 @@ impl Observations {
             self.note_risk_until(risk, Time(i64::MAX));
         } else {
             self.risks.remove(&risk);
+            self.rule_out(Subject::Risk(risk));
+        }
+    }
+
+    fn rule_out(&mut self, subject: Subject) {
+        if !self.ruled_out.contains(&subject) {
+            self.ruled_out.push(subject);
         }
     }
 

@@ -48,6 +48,7 @@ impl NodeStatus {
         {
             beacon_nodes.note_failed_nodes();
         }
+        let next = Outlook::of(&observed.history, slot, spec, Restart::of(&verdict, &facts));
         let mut duties = Vec::new();
         // Older attestations are kept only to be counted. Among them, the time line would lack the other duties of their time.
         let oldest = crate::history::oldest_shown(slot, spec);
@@ -94,7 +95,7 @@ impl NodeStatus {
             peers,
             protocol: observed.protocol.as_ref().map(|used| Protocol::of(used, identity, &operators)),
             beacon_nodes,
-            next: Outlook::of(&observed.history, slot, spec, Restart::of(&verdict, me)),
+            next,
             duties,
             verdict,
         }

@@ -67,6 +67,13 @@ pub enum Event {
         /// How long the answer took.
         round_trip: Duration,
     },
+    /// A peer sent its peer information unasked, as it does when its ability to sign changes.
+    PeerAnnouncement {
+        /// The peer.
+        peer: PeerIndex,
+        /// The information.
+        info: PeerInfo,
+    },
     /// A peer asks what we have seen it sign, and waits for the answer.
     WatermarkQuery {
         /// The peer.

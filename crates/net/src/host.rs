@@ -224,6 +224,14 @@ impl Host {
         self.0.local_info.update(|info| info.is_able = is_able);
     }
 
+    /// Sets whether this node can sign the next duty. The peers learn of a change at once. At first it waits.
+    pub fn set_ability(&self, ability: wire::charon::Ability) {
+        let previous = self.0.local_info.update(|info| info.ability.replace(ability));
+        if previous != Some(ability) {
+            self.refresh_peer_info();
+        }
+    }
+
     /// Sets whether this node tells its peers that it takes builders' blocks.
     pub fn set_takes_builders(&self, takes_builders: bool) {
         self.0.local_info.update(|info| info.builder_api = takes_builders);

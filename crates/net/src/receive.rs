@@ -135,7 +135,10 @@ impl MessageReceiver {
                 Class::Consensus => receive_consensus(decoder, from, Dialect::Charon, received).await?,
                 Class::Partials => receive_partials(decoder, from, Dialect::Charon, received).await?,
                 Class::Registrations => receive_registrations(decoder, from, received).await?,
-                Class::PeerInfo => peer_info::respond(&self.local_info, stream).await,
+                Class::PeerInfo => {
+                    peer_info::respond(&self.local_info, stream).await;
+                    peer_info::receive_announcement(decoder, from, received).await?
+                }
                 Class::Priorities => {
                     self.priorities.receive(decoder, from, received.bytes.clone(), stream).await?
                 }

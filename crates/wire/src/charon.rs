@@ -30,7 +30,7 @@ pub use consensus::{can_encode, duty_encoding, encode as encode_consensus, sign}
 pub(crate) use duties::sync_committee::checked_subcommittee;
 pub use partials::DecodedPartials;
 pub(crate) use partials::{read_set, signed_kind, write_set};
-pub use peer_info::{PeerInfo, timestamp};
+pub use peer_info::{Ability, PeerInfo, timestamp};
 pub(crate) use peer_info::{SuiteVersion, shortened};
 pub use priorities::{MAX_PRIORITY_BYTES, encode_priorities, peer_id, sign_priorities};
 pub use proto::Timestamp;

@@ -55,6 +55,7 @@ pub fn peer_info_sample() -> Vec<u8> {
         last_fork_epoch: Some(411_392),
         gloas_gaps: 0,
         repaired_slot: None,
+        ability: Some(crate::charon::Ability::Signs),
         sole_relays: Vec::new(),
         release: "0.2.0".to_owned(),
     };

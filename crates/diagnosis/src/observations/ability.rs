@@ -37,6 +37,43 @@ impl Observations {
         self.signers.as_ref().map(|signers| signers.validator_count() >= validators)
     }
 
+    /// Whether the node's signers are known to be unable to sign for some of its `validators`, before any duty shows that.
+    pub(crate) fn cannot_sign_for_all(&self, validators: usize) -> bool {
+        let may_client_sign = self.has_validator_api && self.silent_signers.is_empty();
+        let is_loading = self.starting_signers > 0 || self.opened_keystores.is_some();
+        self.lacks_signer()
+            || (self.lacks_own_share(validators) && !is_loading && !may_client_sign && !self.has_signed)
+    }
+
+    /// Whether a node that is ready still has to wait, or to show that it can sign. All these waits follow a start.
+    pub(crate) fn is_unproven(&self, validators: usize, now: Time, spec: &Spec) -> bool {
+        let slot = spec.slot_at_ns(now.0);
+        let epoch = spec.epoch_of(slot);
+
+        // Only a signature shows that a validator client runs, and has key shares.
+        let has_duties = self.history.validators.iter().any(|it| it.is_active || it.has_activated(epoch));
+        let awaits_signature = has_duties && !self.has_signed && self.lacks_own_share(validators);
+
+        let is_limited = self.start_check.is_some_and(|check| {
+            let local = self.beacon_overview.iter().flat_map(|overview| &overview.local);
+            let source = local.filter_map(|own| own.report.checkpoints).map(|seen| seen.source.epoch).max();
+            // The engine finds out that the chain has justified too little only when it withholds an attestation.
+            let is_source_too_old =
+                source.is_some_and(|source| source.0.saturating_add(2) < check.votes_from.0);
+            slot < check.blocks_from || (is_source_too_old && epoch < check.all_from)
+        });
+        awaits_signature || is_limited
+    }
+
+    /// Whether the node's own signers lack the key share of a validator that has duties, or may have.
+    fn lacks_own_share(&self, validators: usize) -> bool {
+        let Some(signers) = &self.signers else { return true };
+        let mut with_duties =
+            self.validators.iter().filter(|it| matches!(it.stage, Stage::Active | Stage::Exiting));
+        signers.validator_count() < validators
+            && (signers.validator_count() == 0 || with_duties.any(|it| !signers.has_share_of(&it.key)))
+    }
+
     /// Whether some validator's key share is only at signers that do not answer.
     pub(crate) fn lacks_signer(&self) -> bool {
         !self.silent_signers.is_empty()

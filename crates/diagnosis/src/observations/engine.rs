@@ -45,6 +45,7 @@ impl Observations {
 
     /// Takes the partial signatures that this node sends.
     pub fn note_own_partials(&mut self, set: &PartialSet, spec: &Spec) {
+        self.has_signed = true;
         if set.duty.kind == DutyKind::Attester {
             self.signing.signed(spec.epoch_of(set.duty.slot), set.partials.keys().copied());
         }

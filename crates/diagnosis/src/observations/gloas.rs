@@ -38,6 +38,11 @@ impl GloasResults {
         !self.0.is_empty() && self.0.values().all(|gaps| gaps.as_ref().is_some_and(Vec::is_empty))
     }
 
+    /// Whether some test has no result yet.
+    pub(crate) fn is_any_pending(&self) -> bool {
+        self.0.values().any(Option::is_none)
+    }
+
     /// Replaces a test's result, and returns the former one.
     pub fn replace(&mut self, test: GloasTest, gaps: &[Gap]) -> Vec<Gap> {
         self.0.insert(test, Some(gaps.to_vec())).flatten().unwrap_or_default()

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use duty::Time;
 use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
-use wire::charon::PeerInfo;
+use wire::charon::{Ability, PeerInfo};
 
 use crate::gloas::GapKinds;
 
@@ -18,6 +19,15 @@ struct Details {
     nickname: String,
     program: String,
     sole_relays: Vec<u8>,
+    shutdown: Option<Shutdown>,
+}
+
+/// A peer's latest announcement that it is shutting down.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Shutdown {
+    pub(crate) announced_at: Time,
+    /// Identifies the process that has announced it.
+    pub(crate) started_s: u64,
 }
 
 /// What a peer has reported.
@@ -27,6 +37,8 @@ pub(crate) struct PeerReport {
     pub(crate) lock_hash: Root,
     /// Whether it can do its duties for all validators of that lock. Charon and older releases do not report that.
     pub(crate) is_able: Option<bool>,
+    /// Whether it can sign the next duty. Charon and releases up to 0.7.0 do not report that.
+    pub(crate) ability: Option<Ability>,
     /// Whether it has a backup with all its key shares of that lock. They do not report that either.
     pub(crate) has_backup: Option<bool>,
     /// The hash of the lock to which it waits to switch; zero if it reports that there is none.
@@ -48,6 +60,7 @@ impl PeerReports {
         let report = PeerReport {
             lock_hash: root(&info.lock_hash),
             is_able: info.is_able,
+            ability: info.ability,
             has_backup: info.has_backup,
             next_lock_hash: info.next_lock_hash.as_deref().map(root),
             last_fork_epoch: info.last_fork_epoch.map(Epoch),
@@ -60,9 +73,24 @@ impl PeerReports {
             "" | "charon" => program("Charon", &info.version, &info.git_hash),
             other => program(other, "", &info.git_hash),
         };
-        let details =
-            Details { nickname: info.nickname.clone(), program, sole_relays: info.sole_relays.clone() };
+        let details = Details {
+            nickname: info.nickname.clone(),
+            program,
+            sole_relays: info.sole_relays.clone(),
+            shutdown: self.shutdown(peer),
+        };
         self.0.insert(peer, (report, details));
+    }
+
+    /// Records that the peer has announced a clean shutdown.
+    pub fn note_shutdown(&mut self, peer: PeerIndex, now: Time) {
+        if let Some((report, details)) = self.0.get_mut(&peer) {
+            details.shutdown = Some(Shutdown { announced_at: now, started_s: report.started_s });
+        }
+    }
+
+    pub(crate) fn shutdown(&self, peer: PeerIndex) -> Option<Shutdown> {
+        self.0.get(&peer)?.1.shutdown
     }
 
     /// How many nodes the peer has said that it reaches only through the one at this position.
@@ -92,7 +120,10 @@ impl PeerReports {
 
     /// Whether the peer has reported that it cannot do its duties.
     pub fn says_unable(&self, peer: PeerIndex) -> bool {
-        self.get(peer).is_some_and(|report| report.is_able == Some(false))
+        self.get(peer).is_some_and(|report| match report.ability {
+            Some(ability) => ability == Ability::Unable,
+            None => report.is_able == Some(false),
+        })
     }
 }
 

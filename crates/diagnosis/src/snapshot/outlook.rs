@@ -2,8 +2,9 @@
 
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 
+use crate::facts::{Age, Facts};
 use crate::history::History;
-use crate::status::{Margin, NodeState, Outcome, Outlook, Subject, Verdict};
+use crate::status::{Outcome, Outlook, Verdict};
 
 /// Slots that are searched for the next duty.
 const AHEAD: u64 = 64;
@@ -21,16 +22,19 @@ pub(crate) enum Restart {
 }
 
 impl Restart {
-    /// What a restart of the node at position `me` would do. `None` while no duty succeeds.
-    pub(crate) fn of(verdict: &Verdict, me: usize) -> Option<Restart> {
+    /// What a restart of this node would do. `None` while no duty succeeds.
+    pub(crate) fn of(verdict: &Verdict, facts: &Facts) -> Option<Restart> {
         if verdict.is_working != Some(true) {
             return None;
         }
-        let Margin { nodes, able, needed, .. } = verdict.margin;
-        let is_able = verdict.nodes.get(me).is_some_and(|node| node.state == NodeState::Able);
-        if able - usize::from(is_able) >= needed && !verdict.has(Subject::Relaying) {
+
+        // The restarted node signs at once only if its peers have watched it for two epochs.
+        let mut peers = facts.nodes.iter().enumerate().filter(|(position, _)| *position != facts.me);
+        let resumes_at_once = peers.all(|(_, peer)| peer.age == Age::Settled);
+
+        if verdict.can_spare(facts.me) {
             Some(Restart::Survived)
-        } else if able == nodes {
+        } else if verdict.margin.able == verdict.margin.nodes && resumes_at_once {
             Some(Restart::AlwaysStops)
         } else {
             Some(Restart::Stops)

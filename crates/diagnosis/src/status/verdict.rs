@@ -48,6 +48,12 @@ impl Verdict {
         self.troubles.iter().any(|trouble| trouble.key == subject)
     }
 
+    /// Whether enough other nodes can sign, and reach each other, while the reporting node at position `me` is offline.
+    pub fn can_spare(&self, me: usize) -> bool {
+        let is_able = self.nodes.get(me).is_none_or(|node| node.state == NodeState::Able);
+        self.margin.able.saturating_sub(is_able.into()) >= self.margin.needed && !self.has(Subject::Relaying)
+    }
+
     /// Whether the node's key shares are going to end unless the operator acts.
     pub fn has_stop_ahead(&self) -> bool {
         self.troubles.iter().any(|trouble| trouble.key == Subject::SharesEnd && trouble.level == Level::Wrong)

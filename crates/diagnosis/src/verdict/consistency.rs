@@ -113,7 +113,7 @@ fn no_combination_of_facts_makes_lines_that_contradict_each_other() {
         assert!(verdict.level != Level::Good || verdict.state == ClusterState::Working, "{lines:#?}");
         assert!(verdict.level != Level::Wrong || !verdict.advice.is_empty(), "nothing to do: {lines:#?}");
         assert!(facts.slashed > facts.acknowledged || !has("sign anywhere else"), "{lines:#?}");
-        let is_free = Restart::of(&verdict, 0) == Some(Restart::Survived);
+        let is_free = Restart::of(&verdict, &facts) == Some(Restart::Survived);
         let is_needed = verdict.nodes[0].text == "works" && has("failure stops the cluster");
         assert!(
             !(is_free && (is_needed || has("stands still") || has("may stop"))),

@@ -327,7 +327,7 @@ fn a_node_that_carries_the_quorum_is_not_told_that_its_restart_costs_nothing() {
     let restart = |nodes, claims: &[usize]| {
         let mut facts = healthy(nodes);
         facts.nodes[1..].iter_mut().zip(claims).for_each(|(node, claim)| node.reached_through_me = *claim);
-        Restart::of(&diagnose(&facts), 0)
+        Restart::of(&diagnose(&facts), &facts)
     };
     assert_eq!(restart(4, &[2, 2, 2]), Some(Restart::AlwaysStops));
     assert_eq!(restart(4, &[1, 1]), Some(Restart::AlwaysStops));

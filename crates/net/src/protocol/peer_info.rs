@@ -6,17 +6,19 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use libp2p::Stream;
 use parking_lot::Mutex;
+use qbft::PeerIndex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
-use wire::charon::PeerInfo;
+use wire::charon::{Ability, PeerInfo};
 
 use super::request::{RequestError, Requester, decode_answer};
 use crate::class::Class;
 use crate::config::NodeInfo;
+use crate::decode::Decoder;
 use crate::event::{ConnectedPeers, Event};
 use crate::fault::PeerFault;
-use crate::frame::Frame;
+use crate::frame::{Frame, Received};
 use crate::metrics::{Metrics, Peer};
 use crate::roster::Roster;
 
@@ -53,13 +55,14 @@ impl LocalPeerInfo {
             sole_relays: Vec::new(),
             gloas_gaps: 0,
             repaired_slot: None,
+            ability: Some(Ability::Waits),
             release: about.version.clone(),
         };
         LocalPeerInfo(Arc::new(Mutex::new(info)))
     }
 
-    pub(crate) fn update(&self, change: impl FnOnce(&mut PeerInfo)) {
-        change(&mut self.0.lock());
+    pub(crate) fn update<T>(&self, change: impl FnOnce(&mut PeerInfo) -> T) -> T {
+        change(&mut self.0.lock())
     }
 
     /// Shows this node in the metrics of peer information.
@@ -91,6 +94,21 @@ pub(crate) async fn respond(local_info: &LocalPeerInfo, stream: &mut Stream) {
     let _ = local_info.now().write(stream).await;
 }
 
+/// Passes on the information in a peer's request, because a peer announces a change of its ability with a request. Other programs' requests
+/// are ignored, whatever they contain.
+pub(crate) async fn receive_announcement(
+    decoder: &Decoder,
+    peer: PeerIndex,
+    Received { bytes, reserved }: Received,
+) -> Result<(), PeerFault> {
+    let decoded = decoder.decode(peer, Class::PeerInfo, bytes, |_, bytes| PeerInfo::decode(bytes)).await?;
+    if let Ok(info @ PeerInfo { ability: Some(_), .. }) = decoded {
+        let event = Event::PeerAnnouncement { peer, info };
+        decoder.event_queues.send(peer, Class::PeerInfo, event, Some(reserved)).await;
+    }
+    Ok(())
+}
+
 /// Asks one peer for its information when it connects, and then at intervals.
 pub(crate) struct PeerInfoClient {
     pub(crate) requester: Requester,
@@ -116,7 +134,11 @@ impl PeerInfoClient {
             let peer = self.requester.peer;
             let session = self.connected.wait_for(|peers| peers.contains_key(&peer)).await;
             let Ok(session) = session.map(|peers| peers.get(&peer).copied()) else { return };
+
+            // What changes during the query has to cause another one.
+            let refresh = Arc::clone(&self.refresh_peer_info).notified_owned();
             let is_answered = self.query(&mut shown).await;
+
             // A peer that has not answered or is not able is asked again sooner, with pauses that double.
             let interval = self.requester.limits.peer_info_interval;
             let is_unable = shown.as_ref().is_some_and(|info| info.is_able == Some(false));
@@ -127,7 +149,7 @@ impl PeerInfoClient {
                 self.connected.wait_for(|peers| peers.get(&peer).is_some_and(|now| Some(*now) != session));
             tokio::select! {
                 _ = timeout(pause, has_reconnected) => {}
-                () = self.refresh_peer_info.notified() => {}
+                () = refresh => {}
             }
         }
     }

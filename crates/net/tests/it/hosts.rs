@@ -271,6 +271,20 @@ async fn a_peer_that_was_not_able_is_asked_again_before_the_interval_is_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_change_of_a_peers_ability_arrives_without_a_query() {
+    use wire::charon::Ability::{Signs, Unable, Waits};
+
+    let limits = Limits { peer_info_interval: Duration::from_secs(3600), ..Limits::default() };
+    let mut nodes = connected_with(2, limits).await;
+    for ability in [Signs, Unable, Waits, Signs] {
+        nodes[1].host.set_ability(ability);
+        let has_it =
+            |event| matches!(event, Event::PeerAnnouncement { info, .. } if info.ability == Some(ability));
+        nodes[0].wait_for(|event| has_it(event).then_some(())).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_that_cannot_know_whether_it_is_able_tells_nothing() {
     let mut nodes = connected_with(2, Limits::default()).await;
     nodes[1].host.set_able(None);

@@ -96,6 +96,7 @@ impl Runtime {
                 if matches!(&message, PeerMessage::Status(status) if status.is_leaving)
                     && self.leaving_peers.insert(from)
                 {
+                    self.parts.status.update(|state| state.peers.note_shutdown(from, self.parts.clock.now()));
                     tracing::info!(
                         topic = "p2p",
                         peer = self.parts.host.operator(from),
@@ -136,6 +137,9 @@ impl Runtime {
                 self.note_builder_setting(peer, &info);
                 let reads_plural_contributions = info.reads_plural_contributions();
                 self.step(Input::PeerInfo { peer, reads_plural_contributions });
+            }
+            net::Event::PeerAnnouncement { peer, info } => {
+                self.parts.status.update(|state| state.peers.insert(peer, &info));
             }
             net::Event::WatermarkQuery { from, query, responder } => {
                 self.next_query += 1;

@@ -175,7 +175,13 @@ impl Parts<'_> {
         let status = || Arc::clone(&self.status);
         tasks.spawn(
             "the task that watches the peers' pings",
-            status::watch::peers(status(), self.host.clone(), self.membership.me, self.clock.clone()),
+            status::watch::peers(
+                status(),
+                self.host.clone(),
+                (settings::identity(self.config, &self.membership), self.membership.me),
+                self.clock.clone(),
+                Arc::clone(&self.spec),
+            ),
         );
         tasks.spawn(
             "the task that measures the disk",

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use diagnosis::observations::BETWEEN_LOOKS;
 use diagnosis::risk::Risk;
+use diagnosis::{Facts, Identity};
 use duty::Reason;
+use eth::Spec;
 use qbft::PeerIndex;
 use store::clock::Clock;
 use tokio::time::sleep;
@@ -20,7 +22,14 @@ const ASK_AGAIN_AFTER: u64 = 5;
 
 const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);
 
-pub(crate) async fn peers(status: Arc<Status>, host: net::Host, me: PeerIndex, clock: Clock) {
+/// Watches the peers' pings, and keeps the peers informed whether this node can sign.
+pub(crate) async fn peers(
+    status: Arc<Status>,
+    host: net::Host,
+    (identity, me): (Identity, PeerIndex),
+    clock: Clock,
+    spec: Arc<Spec>,
+) {
     for look in 1.. {
         sleep(BETWEEN_LOOKS).await;
         let connected = host.connected();
@@ -35,6 +44,9 @@ pub(crate) async fn peers(status: Arc<Status>, host: net::Host, me: PeerIndex, c
         if look % ASK_AGAIN_AFTER == 0 && awaits_recovery {
             host.refresh_peer_info();
         }
+
+        let facts = status.read(|state| Facts::gather(&identity, me.0.into(), state, clock.now(), &spec));
+        host.set_ability(diagnosis::own_ability(&facts));
     }
 }
 

@@ -46,6 +46,28 @@ pub struct PeerInfo {
     pub gloas_gaps: u32,
     /// The latest slot for which its operator has dismissed a missing signature. Release 0.6.0 never tells one.
     pub repaired_slot: Option<u64>,
+    /// Whether it can sign the next duty. `None` from Charon and from releases up to 0.7.0.
+    pub ability: Option<Ability>,
+}
+
+/// Whether a node can sign the next duty, by its own judgement. The numbers are those on the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ability {
+    /// It can.
+    Signs = 1,
+    /// Not yet, but the wait ends without its operator.
+    Waits = 2,
+    /// Not until something is fixed.
+    Unable = 3,
+}
+
+impl Ability {
+    /// `None` for a number of a later release.
+    fn from_number(number: u32) -> Option<Ability> {
+        [Ability::Signs, Ability::Waits, Ability::Unable]
+            .into_iter()
+            .find(|ability| *ability as u32 == number)
+    }
 }
 
 /// The most characters of a text. Peers choose these texts, and they become metric labels.
@@ -75,6 +97,7 @@ impl PeerInfo {
             sole_relays: self.sole_relays.clone(),
             gloas_gaps: self.gloas_gaps,
             repaired_slot: self.repaired_slot,
+            ability: self.ability.map(|ability| ability as u32),
         };
         info.encode_to_vec()
     }
@@ -109,6 +132,7 @@ impl PeerInfo {
             sole_relays: info.sole_relays.into_iter().take(u8::MAX.into()).collect(),
             gloas_gaps: info.gloas_gaps,
             repaired_slot: info.repaired_slot,
+            ability: info.ability.and_then(Ability::from_number),
         })
     }
 
@@ -209,6 +233,7 @@ mod tests {
             sole_relays: Vec::new(),
             gloas_gaps: 0,
             repaired_slot: None,
+            ability: None,
         }
     }
 
@@ -354,5 +379,16 @@ mod tests {
         let told = PeerInfo { repaired_slot: Some(5), ..info() };
         assert_eq!(told.encode(), [info().encode(), vec![0x88, 0x3f, 5]].concat());
         assert_eq!(PeerInfo::decode(&told.encode()).expect("it is valid"), told);
+    }
+
+    #[test]
+    fn the_ability_is_field_1010_and_an_unknown_value_is_ignored() {
+        let with = |number| [info().encode(), vec![0x90, 0x3f, number]].concat();
+        for (ability, number) in [(Ability::Signs, 1), (Ability::Waits, 2), (Ability::Unable, 3)] {
+            let sent = PeerInfo { ability: Some(ability), ..info() };
+            assert_eq!(sent.encode(), with(number));
+            assert_eq!(PeerInfo::decode(&with(number)).expect("it is valid"), sent);
+        }
+        assert_eq!(PeerInfo::decode(&with(4)).expect("it is valid"), info());
     }
 }

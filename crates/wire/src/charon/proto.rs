@@ -66,6 +66,9 @@ pub(crate) struct PeerInformation {
     /// The latest slot for which the operator has dismissed a missing signature.
     #[prost(uint64, optional, tag = "1009")]
     pub(crate) repaired_slot: Option<u64>,
+    /// Whether the node can sign the next duty: 1 if it can, 2 while it waits, and 3 if it cannot.
+    #[prost(uint32, optional, tag = "1010")]
+    pub(crate) ability: Option<u32>,
 }
 
 /// The slot and the type of a duty.

@@ -135,7 +135,9 @@ impl Node {
 
     /// Whether a threshold of other nodes can sign.
     pub(super) fn can_be_spared(self, status: &NodeStatus) -> bool {
-        status.verdict.margin.able > self.lock.cluster_definition.threshold
+        // The first releases do not report how many nodes are needed.
+        let me = status.peers.iter().position(|peer| peer.is_me).unwrap_or(usize::MAX);
+        status.verdict.can_spare(me) && status.verdict.margin.able > self.lock.cluster_definition.threshold
     }
 }
 
