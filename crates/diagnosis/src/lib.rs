@@ -19,6 +19,7 @@
 pub mod attempts;
 pub mod beacon_nodes;
 mod block_steps;
+mod evidence;
 pub mod exits;
 pub mod explanation;
 pub mod facts;
@@ -48,6 +49,7 @@ mod verdict;
 pub mod words;
 
 pub use block_steps::BlockSteps;
+pub use evidence::{is_proven_able, is_proven_over};
 pub use facts::Facts;
 pub use identity::Identity;
 pub use nicknames::with_nicknames;

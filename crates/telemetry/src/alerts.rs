@@ -65,8 +65,8 @@ pub struct Alerts(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    /// The running node, and since when it runs.
-    node: OnceLock<(Monitor, Instant)>,
+    /// The node, once it runs.
+    node: OnceLock<Monitor>,
     has_beacon_node: AtomicBool,
     is_working: AtomicBool,
 }
@@ -119,7 +119,7 @@ impl Alerts {
 
     /// Watches the running node from now on.
     pub fn watch(&self, monitor: Monitor) {
-        let _ = self.0.node.set((monitor, Instant::now()));
+        let _ = self.0.node.set(monitor);
     }
 
     async fn tell(
@@ -157,7 +157,7 @@ impl Alerts {
     }
 
     fn with_situation<T>(&self, blind_until: Slot, take: impl FnOnce(&Situation) -> T) -> T {
-        let Some((monitor, since)) = self.0.node.get() else {
+        let Some(monitor) = self.0.node.get() else {
             return take(&Situation::starting(self.0.has_beacon_node.load(Ordering::Relaxed)));
         };
         let spec = &monitor.spec;
@@ -169,7 +169,6 @@ impl Alerts {
             peer_names: &monitor.identity.peers,
             spec,
             slot: spec.slot_at_ns(monitor.clock.now().0),
-            slots_since_start: since.elapsed().as_secs() * 1_000 / spec.slot_duration_ms.max(1),
             blind_until,
             earnings: earnings.as_deref(),
             fees: monitor.node.earnings.fees(),
@@ -180,7 +179,7 @@ impl Alerts {
 
     /// A receiver that fails cannot tell the operator so, but the status can.
     fn note_failed_receivers(&self, outboxes: &[Arc<Outbox>]) {
-        let Some((monitor, _)) = self.0.node.get() else { return };
+        let Some(monitor) = self.0.node.get() else { return };
         for (position, outbox) in outboxes.iter().enumerate() {
             let has_failed = outbox.has_failed_lately();
             monitor.observed().note_risk(Risk::AlertUndelivered(position), has_failed);

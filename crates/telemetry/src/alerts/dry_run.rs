@@ -7,6 +7,7 @@ use diagnosis::status::Level;
 use earnings::Latest;
 use eth::{Slot, Spec};
 
+use super::message::State;
 use super::scheduler::AlertScheduler;
 use super::situation::{Situation, Sources};
 
@@ -14,11 +15,12 @@ use super::situation::{Situation, Sources};
 #[derive(Debug)]
 pub struct DryRun {
     scheduler: AlertScheduler,
-    started: u64,
     now: u64,
     blind_until: Slot,
     /// The keys of all alerts so far that were no good news.
     pub alarms: Vec<String>,
+    /// The keys of all alerts whose end was announced, until the caller takes them.
+    pub ended: Vec<String>,
 }
 
 impl DryRun {
@@ -26,10 +28,10 @@ impl DryRun {
     pub fn new(now: u64) -> DryRun {
         DryRun {
             scheduler: AlertScheduler::new(None, now),
-            started: now,
             now,
             blind_until: Slot(0),
             alarms: Vec::new(),
+            ended: Vec::new(),
         }
     }
 
@@ -49,7 +51,6 @@ impl DryRun {
             peer_names: &[],
             spec,
             slot: Slot(slots_since(spec.genesis.genesis_time)),
-            slots_since_start: slots_since(self.started),
             blind_until: self.blind_until,
             earnings: summary.as_deref(),
             fees: earnings.fees(),
@@ -60,9 +61,15 @@ impl DryRun {
 
         while self.now < end {
             self.now += 1;
-            let alerts =
-                self.scheduler.step(self.now, &situation).into_iter().flat_map(|message| message.alerts);
-            self.alarms.extend(alerts.filter(|alert| alert.level != Level::Good).map(|alert| alert.key));
+            for alert in
+                self.scheduler.step(self.now, &situation).into_iter().flat_map(|message| message.alerts)
+            {
+                if alert.state == State::Ended {
+                    self.ended.push(alert.key);
+                } else if alert.level != Level::Good {
+                    self.alarms.push(alert.key);
+                }
+            }
         }
     }
 }

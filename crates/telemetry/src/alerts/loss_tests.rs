@@ -138,7 +138,6 @@ impl Node {
             peer_names: &[],
             spec: &self.spec,
             slot: Slot(self.slot),
-            slots_since_start: self.slot,
             blind_until: Slot(0),
             earnings: None,
             fees: Vec::new(),

@@ -59,6 +59,9 @@ struct Told {
     /// All causes that have been told since it began.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     causes: BTreeSet<String>,
+    /// Whether a [`Concern::is_of_running_peer`] was seen since it began.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_of_running_peer: bool,
 }
 
 /// What has been seen of a trouble since this start.
@@ -148,10 +151,15 @@ impl AlertScheduler {
             course.steps += 1;
             course.last_seen = now;
             course.last_possible = now;
+
+            if let Some(told) = self.memory.troubles.get_mut(&concern.alert.key) {
+                told.is_of_running_peer |= concern.is_of_running_peer;
+            }
         }
+
         let told = &self.memory.troubles;
         self.courses.retain(|key, course| {
-            if !situation.is_settled || situation.undecided.contains(key) {
+            if told.get(key).is_some_and(|told| !situation.proves_end_of(key, told.is_of_running_peer)) {
                 course.last_possible = now;
             }
             told.contains_key(key) || now <= course.last_seen.max(course.ended.unwrap_or(0)) + RELAPSE_S
@@ -238,14 +246,21 @@ impl AlertScheduler {
         news: &[&(u64, Alert)],
         validators: &[ValidatorSummary],
     ) {
-        for Concern { alert, ending, causes, .. } in begun {
+        for Concern { alert, ending, causes, is_of_running_peer, .. } in begun {
             let course = self.courses.entry(alert.key.clone()).or_default();
             course.relapses += usize::from(course.ended.take().is_some());
             let began = now.saturating_sub(course.steps);
-            let mut told = Told { began, level: alert.level, ending: ending.clone(), causes: causes.clone() };
+            let mut told = Told {
+                began,
+                level: alert.level,
+                ending: ending.clone(),
+                causes: causes.clone(),
+                is_of_running_peer: *is_of_running_peer,
+            };
             if let Some(earlier) = self.memory.troubles.remove(&alert.key) {
                 told.began = earlier.began;
                 told.causes.extend(earlier.causes);
+                told.is_of_running_peer |= earlier.is_of_running_peer;
             }
             self.memory.troubles.insert(alert.key.clone(), told);
         }

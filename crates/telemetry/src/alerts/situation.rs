@@ -7,12 +7,12 @@ use cluster::words::{count, eth_cut};
 use diagnosis::explanation::explain;
 use diagnosis::facts::Tally;
 use diagnosis::findings::{gap_names, of_loss, remembered};
-use diagnosis::losses::{Loss, TOO_FEW_NODES, cause, is_missed, losses};
+use diagnosis::losses::{Loss, TOO_FEW_NODES, cause, losses};
 use diagnosis::risk::{Lapse, Risk};
 use diagnosis::status::{Change, ClusterState, Finding, Level, NodeState, Subject, Verdict};
 use diagnosis::validator_status::{Stage, ValidatorSummary};
 use diagnosis::words::{capitalized, sentence};
-use diagnosis::{Facts, Readiness, diagnose};
+use diagnosis::{Facts, Readiness, diagnose, is_proven_able, is_proven_over};
 use duty::{DutyKind, Reason};
 use earnings::{self, Fee, FeeOutcome, PaidDuty, Proposal, Summary};
 use eth::{Slot, Spec};
@@ -22,14 +22,13 @@ use super::message::{Alert, State, inert};
 /// For how many seconds a trouble lasts before it is told. A restart takes less.
 const PATIENCE_S: u64 = 20;
 
-/// So many slots after its start, a node has judged its beacon nodes and heard of its peers'.
-const SETTLED_AFTER_SLOTS: u64 = 6;
+/// A peer that has announced its shutdown may be offline for so many slots without an alert, if the cluster can spare it.
+const CLEAN_RESTART_SLOTS: u64 = 10;
 
 /// A node finds out within so many slots that its beacon node lags. Until then it takes the blocks of its peers for missed.
 const BLOCK_DOUBT_SLOTS: u64 = 5;
 
 const OWN_NODE: &str = "not_ready";
-const VOTES: &str = "votes";
 const START: &str = "start";
 
 /// A start that takes more epochs than this is a trouble.
@@ -43,7 +42,6 @@ pub(super) struct Sources<'a> {
     pub(super) peer_names: &'a [String],
     pub(super) spec: &'a Spec,
     pub(super) slot: Slot,
-    pub(super) slots_since_start: u64,
     /// That of the previous situation.
     pub(super) blind_until: Slot,
     pub(super) earnings: Option<&'a Summary>,
@@ -56,10 +54,10 @@ pub(super) struct Sources<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Situation<'a> {
     pub(super) concerns: Vec<Concern>,
-    /// Whether a trouble that is not among the concerns can be taken for ended.
-    pub(super) is_settled: bool,
-    /// The keys of troubles of which that is not known even then.
-    pub(super) undecided: Vec<String>,
+    /// The facts and their diagnosis. Without them nothing is known to have ended.
+    diagnosis: Option<(Facts, Verdict)>,
+    /// Whether the accounts have been read since the start.
+    knows_earnings: bool,
     /// What has happened, with its Unix time. It may have been told already.
     pub(super) news: Vec<(u64, Alert)>,
     /// Empty while their news has to wait.
@@ -83,13 +81,21 @@ pub(super) struct Concern {
     pub(super) patience_s: u64,
     /// The names of its causes, if it can have several. The alert is sent again for a new one.
     pub(super) causes: BTreeSet<String>,
+    /// Whether it is about a peer that is online, but cannot sign. A new connection does not show that this has ended.
+    pub(super) is_of_running_peer: bool,
 }
 
 impl Concern {
     fn new(key: &str, level: Level, title: &str, remedy: &str, ending: &str) -> Concern {
         let (key, title, remedy) = (key.to_owned(), title.to_owned(), remedy.to_owned());
         let alert = Alert { key, state: State::Begun, level, title, remedy };
-        Concern { alert, ending: ending.to_owned(), patience_s: PATIENCE_S, causes: BTreeSet::new() }
+        Concern {
+            alert,
+            ending: ending.to_owned(),
+            patience_s: PATIENCE_S,
+            causes: BTreeSet::new(),
+            is_of_running_peer: false,
+        }
     }
 
     fn after(self, patience_s: u64) -> Concern {
@@ -127,30 +133,6 @@ impl<'a> Situation<'a> {
         concerns
             .extend(facts.changes.iter().filter(|change| change.waits_for_me).zip(approvals).map(approval));
 
-        // Only the next signature shows that signing works again, and with few validators that takes an epoch.
-        let unproven =
-            facts.nodes.iter().enumerate().filter(|(_, node)| !matches!(node.signed[..], [(_, true), ..]));
-        let mut undecided: Vec<String> = unproven.map(|(at, _)| Subject::PeerSigning(at).into()).collect();
-        undecided.extend(facts.attestations.first().is_none_or(is_missed).then(|| VOTES.to_owned()));
-        undecided.retain(|_| facts.active > 0);
-        // A present trouble hides a remembered failure or poor rewards, and does not end them.
-        undecided.extend(remembered(facts).iter().map(|finding| String::from(finding.key)));
-        if facts.earning.shortfall.is_some() || sources.earnings.is_none() {
-            undecided.push(Subject::Rewards.into());
-        }
-        // A validator client shows its settings only once in an epoch.
-        if sources.slots_since_start <= sources.spec.slots_per_epoch {
-            undecided.push(Subject::Gloas.into());
-        }
-        // Only a healthy beacon node shows that the chain finalizes again.
-        if facts.epochs_without_finality == 0 {
-            undecided.push(Subject::Finality.into());
-        }
-        // A stop that has come is no good news.
-        if facts.readiness == Readiness::SharesExpired {
-            undecided.push(Subject::SharesEnd.into());
-        }
-
         let mut news = sources.earnings.map_or_else(Vec::new, |summary| paid_blocks(summary, facts));
         news.extend(
             facts.blocks[..seen(&facts.blocks)].iter().filter_map(|block| seen_block(block, &sources)),
@@ -158,19 +140,30 @@ impl<'a> Situation<'a> {
         news.extend(sources.fees.iter().filter_map(lost_fee));
         Situation {
             concerns,
-            // The brake hides other troubles, and does not end them.
-            is_settled: sources.slots_since_start >= SETTLED_AFTER_SLOTS
-                && facts.readiness != Readiness::Brake,
-            undecided,
+            knows_earnings: sources.earnings.is_some(),
             news,
             // Good news must not look like the end of a standstill.
             validators: if verdict.state == ClusterState::Stopped { &[] } else { sources.validators },
             own_exits: sources.own_exits,
             peer_names: sources.peer_names,
-            margin: Some(verdict.margin.text),
+            margin: Some(verdict.margin.text.clone()),
             blind_until,
             is_working: verdict.is_working == Some(true),
+            diagnosis: Some((sources.facts, verdict)),
         }
+    }
+
+    /// Whether there is evidence that the trouble with this key has ended. `is_of_running_peer` is that of its [`Concern`].
+    pub(super) fn proves_end_of(&self, key: &str, is_of_running_peer: bool) -> bool {
+        let Some((facts, verdict)) = &self.diagnosis else { return false };
+        let subject = if key == START { Subject::NotReady } else { Subject::from(key.to_owned()) };
+
+        is_proven_over(subject, facts, verdict)
+            && match subject {
+                Subject::Peer(position) if is_of_running_peer => is_proven_able(position, facts, verdict),
+                Subject::Rewards => self.knows_earnings,
+                _ => true,
+            }
     }
 }
 
@@ -253,7 +246,15 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         }
         (Subject::NotReady, _) => own_node(&trouble.remedy),
         (Subject::Split, _) => with(&key, "The beacon nodes agree again"),
-        (Subject::Peer(position), _) => with(&key, &format!("{} is back", operator(position))),
+        (Subject::Peer(position), _) => {
+            let is_planned = facts.nodes[position].may_be_restarting && !verdict.has(Subject::Standstill);
+            let grace_s = if is_planned { CLEAN_RESTART_SLOTS * spec.slot_duration_ms / 1_000 } else { 0 };
+            let is_offline =
+                matches!(verdict.nodes[position].state, NodeState::Disconnected | NodeState::Silent);
+
+            let concern = with(&key, &format!("{} is back", operator(position))).after(PATIENCE_S + grace_s);
+            Concern { is_of_running_peer: !is_offline, ..concern }
+        }
         // A peer that has just started may have been taken for a settled one: its clock or its program may hide its start.
         (Subject::PeerSigning(position), _) => {
             with(&key, &format!("{} signs again", operator(position))).after(2 * epoch_s)
@@ -310,6 +311,8 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             | Subject::Unknown,
             _,
         ) => return None,
+        // Nothing can show that this is over, so its expiry is no news.
+        (Subject::Risk(Risk::ForeignBlock), _) => with(&key, ""),
         (Subject::Risk(_), _) => with(&key, &format!("No longer seen: {}", trouble.title)),
         // Only `phalanx check` has these.
         (Subject::Probe | Subject::Untested | Subject::Starting, _) => return None,

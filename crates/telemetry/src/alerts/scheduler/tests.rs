@@ -60,12 +60,12 @@ impl Node {
         let (spec, before) = (Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu), self.messages.len());
         for _ in 0..seconds {
             self.now += 1;
+            self.facts.nodes[0].is_too_new_to_judge = self.now < self.started + 6 * 12;
             let situation = Situation::of(Sources {
                 facts: self.facts.clone(),
                 peer_names: &self.peer_names,
                 spec: &spec,
                 slot: Slot(self.now / 12),
-                slots_since_start: (self.now - self.started) / 12,
                 blind_until: self.blind_until,
                 earnings: Some(&self.earnings),
                 fees: Vec::new(),
@@ -111,6 +111,36 @@ fn a_dead_peer_is_told_once_with_the_margin_and_once_more_when_it_is_back() {
     assert_eq!(node.run(13), ["Operator 2 (＠all) is back"]);
     assert!(node.last_text().starts_with("4 of 4 nodes: the cluster survives 1 failure.\nIt lasted 2 hours"));
     assert_eq!(node.run(7_200), NOTHING);
+}
+
+#[test]
+fn a_clean_restart_of_under_ten_slots_alerts_only_if_the_cluster_needs_that_peer() {
+    for (offline, seconds, alerts) in [(&[2][..], 119, 0), (&[2], 150, 1), (&[2, 3], 30, 1)] {
+        let mut node = Node::new();
+        node.facts.nodes[2].may_be_restarting = true;
+        node.connect(offline, false);
+        assert_eq!(node.run(seconds).len(), alerts, "{offline:?} for {seconds} s");
+    }
+}
+
+#[test]
+fn a_peer_that_could_not_sign_is_not_back_just_because_either_node_has_restarted() {
+    let mut node = Node::new();
+    node.facts.nodes[1].says_unable = true;
+    assert_eq!(node.run(60), ["Operator 1 cannot do its duties"]);
+    assert!(
+        serde_json::to_string(node.scheduler.memory())
+            .expect("JSON")
+            .contains(r#""is_of_running_peer":true"#)
+    );
+
+    node.restart();
+    node.facts.nodes[1].says_unable = false;
+    restart(&mut node.facts, &[1]);
+    assert_eq!(node.run(200), NOTHING);
+
+    node.facts.nodes = healthy(4).nodes;
+    assert_eq!(node.run(15), ["Operator 1 is back"]);
 }
 
 #[test]
