@@ -38,15 +38,6 @@ struct Reasons {
 /// The nodes that gave a reason, by its code and step.
 type Given = BTreeMap<String, BTreeSet<usize>>;
 
-/// The `--log-level` with which a node logs at `level`, and also logs every missed duty.
-pub(super) fn log_level(level: &str) -> String {
-    // These levels suppress nothing, but earlier releases recognise them only without a suffix.
-    if ["debug", "trace"].contains(&level.to_ascii_lowercase().as_str()) {
-        return level.to_owned();
-    }
-    format!("{level},missed_duty=debug")
-}
-
 /// Returns the reason for each missed duty. A node logs it only when the duty expires, so this waits for up to an epoch.
 pub(super) async fn explain(nodes: &Nodes, chain: &ObservedChain, tally: &Tally) -> Vec<String> {
     let spec = chain.spec();

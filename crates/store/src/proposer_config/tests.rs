@@ -1,3 +1,5 @@
+//! Tests the format of the proposer config, its checksum, and the comparison of foreign files.
+
 use eth::PublicKeyBytes;
 use serde_json::{Value, json};
 

@@ -1,3 +1,5 @@
+//! Tests when the keeper writes the proposer config, and when it leaves the file alone.
+
 use cluster::builders::BuilderList;
 use eth::Address;
 use serde_json::{Value, json};
