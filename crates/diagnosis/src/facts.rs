@@ -133,7 +133,9 @@ pub struct Facts {
 
     /// The attestations of the last epochs that are over, by slot, the latest first.
     pub attestations: Vec<Tally>,
-    /// The same for blocks.
+    /// Whether attestations were missed so recently that the accounts may not show their recovery yet.
+    pub has_missed_lately: bool,
+    /// The blocks of the last epochs, likewise.
     pub blocks: Vec<Tally>,
     /// The same for all other kinds of duties.
     pub other_duties: BTreeMap<DutyKind, Vec<Tally>>,
@@ -317,6 +319,10 @@ pub struct Tally {
     pub is_awaited: bool,
     /// Whether some were published, and the chain lacks them.
     pub is_left_out: bool,
+    /// Whether the peers may have published the rest without this node noticing.
+    pub is_unknown: bool,
+    /// Whether enough nodes have signed.
+    pub is_signed: bool,
     /// Whether too few nodes were connected in its slot.
     pub is_in_outage: bool,
 }

@@ -26,7 +26,7 @@ use crate::readiness::Readiness;
 use crate::status::{Finding, Level, NodeState, Subject};
 
 /// What is wrong, the costliest first: a slashing, a stop, a lost margin, lost rewards, lost fees, and then what may cost something later.
-/// A cause comes before the duties that it loses.
+/// A cause comes before the duties that it loses. Remembered failures come last, because they may be months old.
 pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut troubles = Vec::new();
     troubles.extend(own_node::brake(facts));
@@ -50,7 +50,6 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     troubles.extend(beacon_nodes::late_heads(facts));
     troubles.extend(income::poor_rewards(facts, nodes));
     troubles.extend(income::broken_trust(facts));
-    troubles.extend(failures::shown(facts, nodes));
     troubles.extend(beacon_nodes::lapses(facts));
     troubles.extend(income::builders_off(facts));
     troubles.extend(bottleneck::finding(facts, nodes));
@@ -60,6 +59,7 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     troubles.extend(gloas::findings(facts));
     troubles.extend(risks::others(facts));
     troubles.extend(risks::exits(facts));
+    troubles.extend(failures::shown(facts, nodes));
     troubles.sort_by_key(|trouble| trouble.level != Level::Wrong);
 
     drop_what_a_stop_explains(&mut troubles, facts, nodes);

@@ -12,7 +12,7 @@ use wire::charon::Ability;
 use crate::attempts::{Attempt, Party};
 use crate::exits;
 use crate::facts::{Age, Facts, Failure, NodeFacts, Obstacle, Stages, Tally, Wait};
-use crate::history::{History, KINDS, Steps};
+use crate::history::{History, KEPT_ATTESTATIONS, KINDS, Steps};
 use crate::identity::Identity;
 use crate::nicknames::with_nicknames;
 use crate::observations::Observations;
@@ -33,6 +33,9 @@ const SELF_CHECK_SLOTS: u64 = 6;
 
 /// For so many slots after a peer has announced a shutdown, its absence may be a planned restart.
 const PLANNED_RESTART_SLOTS: u64 = 20;
+
+/// The accounts have an attestation's reward within so many epochs.
+const ACCOUNTING_EPOCHS: u64 = 4;
 
 /// Within so many slots the node has read the blocks that should include a vote.
 const INCLUSION_SLOTS: u64 = 5;
@@ -67,6 +70,12 @@ impl Facts {
         let is_in_outage = |slot| observed.outages.covers(slot, spec);
         let mut by_kind =
             BTreeMap::from(KINDS.map(|kind| (kind, tallies(history, kind, slot, is_in_outage))));
+        // The history drops old duties only when new ones come, and none come without a beacon node.
+        let oldest = Epoch(epoch.0.saturating_sub(KEPT_ATTESTATIONS as u64));
+        for tallies in by_kind.values_mut() {
+            tallies.retain(|tally| spec.epoch_of(tally.slot) >= oldest);
+        }
+
         let latest_head = overview.reports.iter().flatten().filter_map(|report| report.head_slot).max();
         let conditions = overview.local.iter().map(|own| own.report.condition);
         Facts {
@@ -121,6 +130,9 @@ impl Facts {
                 .count(|exit| exit.outcome.is_none() && exit.is_split(identity.threshold as u64)),
             refused_exits: observed.exits.count(|exit| exit.outcome == Some(exits::Outcome::Refused)),
             attestations: by_kind.remove(&DutyKind::Attester).unwrap_or_default(),
+            has_missed_lately: observed
+                .latest_missed_attestation
+                .is_some_and(|missed| epoch.0 <= spec.epoch_of(missed).0 + ACCOUNTING_EPOCHS),
             blocks: by_kind.remove(&DutyKind::Proposer).unwrap_or_default(),
             other_duties: by_kind,
             earning: observed.earning,
@@ -365,6 +377,8 @@ fn tallies(history: &History, kind: DutyKind, now: Slot, is_in_outage: impl Fn(S
             && steps.inclusion.included + steps.inclusion.left_out < steps.done
             && (needs_proof || now.0 <= duty.slot.0 + INCLUSION_SLOTS),
         is_left_out: steps.inclusion.left_out > 0,
+        is_unknown: steps.outcome(duty.slot, now) == Outcome::Unknown,
+        is_signed: steps.complete.is_some(),
         is_in_outage: is_in_outage(duty.slot),
     };
     ended.map(tally).collect()

@@ -15,7 +15,7 @@ use crate::status::Outcome;
 const EPOCHS: u64 = 3;
 
 /// So many slots with attestations are kept in any case, because the rule for their loss counts duties.
-const KEPT_ATTESTATIONS: usize = 4;
+pub(crate) const KEPT_ATTESTATIONS: usize = 4;
 
 /// The duties that are shown. The others are steps of these.
 pub(crate) const KINDS: [DutyKind; 8] = [
@@ -120,6 +120,8 @@ pub struct Steps {
     pub is_permitted: bool,
     /// Whether this node worked and had its peers when the duty ended. `None` until its parties are judged.
     pub is_witnessed: Option<bool>,
+    /// Whether the peers may have done the duty without this node noticing.
+    pub is_unobserved: bool,
 }
 
 /// A beacon node's work on a block, with times as in [`Steps`].
@@ -145,6 +147,7 @@ impl Steps {
             _ if self.expected == 0 => Outcome::None,
             all if all == self.expected => Outcome::Done,
             _ if !is_over => Outcome::Open,
+            _ if self.is_unobserved && self.inclusion.left_out == 0 => Outcome::Unknown,
             0 => Outcome::Missed,
             _ => Outcome::Part,
         }

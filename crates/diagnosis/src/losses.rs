@@ -113,8 +113,9 @@ fn judge(rule: &'static Rule, facts: &Facts, after: Slot) -> Option<Loss> {
     let must_be_in_a_row = rule.kind == DutyKind::Attester && facts.earning.epochs >= ENOUGH_EPOCHS;
     let latest = if must_be_in_a_row { rule.lost } else { rule.of };
 
-    let judged =
-        tallies.iter().filter(|tally| tally.slot > after && !tally.is_awaited && !is_consequence(tally));
+    let judged = tallies.iter().filter(|tally| {
+        tally.slot > after && !tally.is_awaited && !tally.is_unknown && !is_consequence(tally)
+    });
     // Too few nodes are one trouble, whatever they cost.
     let is_lost = |tally: &Tally| is_missed(tally) && !tally.is_in_outage;
     let lost: Vec<&Tally> = judged.clone().take(latest).filter(|tally| is_lost(tally)).collect();

@@ -39,7 +39,7 @@ impl Nodes {
         let able = counted(NodeState::Able);
         // A node whose beacon node lags can still sign what others propose, so the duties have the last word.
         let has_missed = match facts.attestations.first() {
-            Some(latest) => latest.succeeded == 0,
+            Some(latest) => latest.succeeded == 0 && !(latest.is_unknown && latest.is_signed),
             None => facts.active > 0 && able + counted(NodeState::BeaconNodeFailing) < facts.needed,
         };
         Nodes {
@@ -52,6 +52,11 @@ impl Nodes {
             stands_still: !has_quorum || (able < facts.needed && has_missed),
             all,
         }
+    }
+
+    /// Whether the nodes that this one does not reach are enough to work without it.
+    pub(crate) fn may_others_have_quorum(&self) -> bool {
+        self.all.len() - self.reached >= self.needed
     }
 
     /// Whether the cluster lacks nodes that will not come by themselves.

@@ -187,6 +187,8 @@ pub struct Observations {
     pub history: History,
     /// What became of each party's latest attempt, also before this start.
     pub attempts: Attempts,
+    /// The latest slot whose attestations were missed, or may have been.
+    pub(crate) latest_missed_attestation: Option<eth::Slot>,
     /// What the accounts say of the latest attestations.
     pub earning: Earning,
     /// The latest proposal in the accounts.

@@ -16,6 +16,9 @@ use crate::status::NodeState;
 /// No beacon node is slow within this time, however short a test chain's slots are.
 const SLOW_BUILD_MS: i64 = 2_000;
 
+/// The node looks for a duty in the next two blocks, and takes two more slots to notice that its beacon nodes have failed.
+const OBSERVED_SLOTS: u64 = 4;
+
 const BLOCK: Work = Work::Duty(DutyKind::Proposer);
 
 struct Review<'a> {
@@ -32,6 +35,8 @@ pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: 
     let facts = Facts::gather(identity, me, observed, now, spec);
     let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::judge(&facts), now, spec };
     review.note_outage();
+    review.note_unobserved_duties();
+    review.note_missed_attestation();
     review.judge_parties();
     review.judge_cluster();
     review.follow_accounts();
@@ -52,6 +57,29 @@ impl Review<'_> {
         let waits_for_starting_nodes = able < needed && able + starting >= needed;
         if is_connected && (!has_quorum || waits_for_starting_nodes) {
             self.observed.outages.include(self.spec.slot_at_ns(self.now.0));
+        }
+    }
+
+    /// A duty that this node has not published is missed only if the node could have seen its peers do it.
+    fn note_unobserved_duties(&mut self) {
+        let own = &self.facts.nodes[self.facts.me];
+        let sees_chain = !self.facts.readiness.blames_beacon_node()
+            && own.beacon_node.is_none_or(|condition| crate::beacon_nodes::remedy(condition).is_none());
+        let sees_peers = !self.nodes.may_others_have_quorum();
+
+        let now = self.spec.slot_at_ns(self.now.0);
+        for (duty, steps) in &mut self.observed.history.duties {
+            let is_searched_in_blocks =
+                matches!(duty.kind, DutyKind::Proposer | DutyKind::Attester | DutyKind::SyncMessage);
+            let is_recent = duty.slot <= now && now.0 < duty.slot.0 + OBSERVED_SLOTS;
+            steps.is_unobserved |= is_recent && !(sees_chain && (sees_peers || is_searched_in_blocks));
+        }
+    }
+
+    /// The accounts show a loss only after the history has dropped the duty.
+    fn note_missed_attestation(&mut self) {
+        if let Some(missed) = self.facts.attestations.iter().find(|tally| is_missed(tally)) {
+            self.observed.latest_missed_attestation = Some(missed.slot);
         }
     }
 
@@ -181,7 +209,8 @@ impl Review<'_> {
     /// `None` if the peers may have done the duty, or if another finding has told of its cause.
     fn certain_miss(&self, kind: DutyKind, tally: &Tally) -> Option<Miss> {
         let steps = self.observed.history.duties.get(&Duty::new(tally.slot, kind))?;
-        if steps.is_witnessed != Some(true) || tally.is_in_outage || is_consequence(tally) {
+        if steps.is_witnessed != Some(true) || tally.is_unknown || tally.is_in_outage || is_consequence(tally)
+        {
             return None;
         }
 

@@ -54,6 +54,8 @@ pub struct Earning {
     pub epochs: usize,
     /// Set while the attestations keep earning too little.
     pub shortfall: Option<Shortfall>,
+    /// The same, if a stop in the latest epochs has ended since.
+    pub shortfall_after_stop: Option<Shortfall>,
 }
 
 /// A lasting loss of rewards.
@@ -61,7 +63,7 @@ pub struct Earning {
 pub struct Shortfall {
     /// The attestations since it began.
     pub attestations: u64,
-    /// The share of their rewards that is lost. With penalties it can exceed a hundred.
+    /// The share of their rewards that is lost, up to 100. Penalties beyond that are left out.
     pub lost_percent: i64,
 }
 
@@ -116,26 +118,31 @@ impl Earning {
     /// Judges these epochs, the oldest first.
     pub fn of(epochs: &[EpochRewards]) -> Earning {
         let paid: Vec<_> = epochs.iter().filter(|it| it.attestations > 0 && it.possible_gwei > 0).collect();
-
-        // A stop that is over has had its own alarm. It counts as one lost epoch, however long it has lasted.
-        let mut stretch = Stretch::default();
-        let mut runs =
-            paid.chunk_by(|earlier, later| earlier.loss() >= WHOLE && later.loss() > USUAL_LOSS).peekable();
-        while let Some(run) = runs.next() {
-            let is_over = runs.peek().is_some();
-            let counted = if is_over { &run[..1] } else { run };
-            for rewards in counted {
-                stretch.add(rewards);
-            }
+        Earning {
+            epochs: paid.len(),
+            shortfall: shortfall(&paid, false),
+            shortfall_after_stop: shortfall(&paid, true),
         }
-
-        let mut earning = Earning { epochs: paid.len(), shortfall: None };
-        if stretch.is_poor {
-            let lost_percent = 100 * stretch.lost / (stretch.duties * WHOLE);
-            earning.shortfall = Some(Shortfall { attestations: stretch.attestations, lost_percent });
-        }
-        earning
     }
+}
+
+fn shortfall(paid: &[&EpochRewards], has_latest_stop_ended: bool) -> Option<Shortfall> {
+    // A stop that is over has had its own alarm. It counts as one lost epoch, however long it has lasted.
+    let mut stretch = Stretch::default();
+    let mut runs =
+        paid.chunk_by(|earlier, later| earlier.loss() >= WHOLE && later.loss() > USUAL_LOSS).peekable();
+    while let Some(run) = runs.next() {
+        let is_over = runs.peek().is_some() || has_latest_stop_ended;
+        let counted = if is_over { &run[..1] } else { run };
+        for rewards in counted {
+            stretch.add(rewards);
+        }
+    }
+
+    stretch.is_poor.then(|| Shortfall {
+        attestations: stretch.attestations,
+        lost_percent: (100 * stretch.lost / (stretch.duties * WHOLE)).min(100),
+    })
 }
 
 #[cfg(test)]
@@ -189,5 +196,16 @@ mod tests {
             let stop = [[50].as_slice(), &[MISSED; 20], &[50, 0, 0]].concat();
             assert_eq!(poor_epochs(validators, &stop).last(), Some(&22));
         }
+    }
+
+    #[test]
+    fn a_stop_loses_all_rewards_at_most_and_is_no_shortfall_once_it_has_ended() {
+        let missed = EpochRewards { epoch: Epoch(0), attestations: 1, possible_gwei: 100, lost_gwei: MISSED };
+        let earning = Earning::of(&[missed; 6]);
+        assert_eq!(earning.shortfall, Some(Shortfall { attestations: 6, lost_percent: 100 }));
+        assert_eq!(earning.shortfall_after_stop, None);
+
+        let wrong_heads = Earning::of(&[EpochRewards { lost_gwei: WRONG_HEAD, ..missed }; 40]);
+        assert_eq!(wrong_heads.shortfall_after_stop, Some(Shortfall { attestations: 40, lost_percent: 26 }));
     }
 }

@@ -42,7 +42,7 @@ impl NodeStatus {
             own.is_able = observed.is_able(now, spec, identity.validators);
             own.has_backup = Some(observed.has_backup);
         }
-        let mut beacon_nodes = BeaconNodes::of(observed, &operators);
+        let mut beacon_nodes = BeaconNodes::of(observed, &operators, me);
         if verdict.margin.able + verdict.margin.starting < verdict.margin.nodes
             && let Some(beacon_nodes) = &mut beacon_nodes
         {
@@ -50,10 +50,10 @@ impl NodeStatus {
         }
         let next = Outlook::of(&observed.history, slot, spec, Restart::of(&verdict, &facts));
         let mut duties = Vec::new();
-        // Older attestations are kept only to be counted. Among them, the time line would lack the other duties of their time.
+        // Older attestations are kept only to be counted, and other old duties only until a new one comes.
         let oldest = crate::history::oldest_shown(slot, spec);
         for (duty, steps) in observed.history.duties.iter().rev() {
-            if duty.kind == DutyKind::Attester && duty.slot < oldest {
+            if duty.slot < oldest {
                 continue;
             }
             let mut status = duty_status(*duty, steps, slot, &observed.history, identity, &operators);
@@ -158,7 +158,7 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
             peer.is_switching =
                 peer.is_connected && awaits_our_lock && !observed.other_locks.contains(&index);
             peer.lock_hash = Some(report.lock_hash);
-            peer.is_able = report.is_able;
+            peer.is_able = report.is_able.filter(|_| peer.is_connected);
             peer.has_backup = report.has_backup;
         }
         peers.push(peer);
@@ -190,14 +190,18 @@ fn duty_status(
     identity: &Identity,
     operators: &[String],
 ) -> DutyStatus {
-    let has_leader_failed = steps.missed.contains(&Reason::LeaderDidNotPublish);
+    // The reasons only say where this node stopped. Readers take them as proof that the duty was missed.
+    let outcome = steps.outcome(duty.slot, now);
+    let missed = if outcome == Outcome::Unknown { &Default::default() } else { &steps.missed };
+
+    let has_leader_failed = missed.contains(&Reason::LeaderDidNotPublish);
     let failed_leader = if has_leader_failed { history.leader_of_block(duty.slot) } else { None };
     // A node that has just started may publish for validators before it knows their duties.
     let done = steps.done.min(steps.expected);
     DutyStatus {
         slot: duty.slot,
         kind: duty.kind.name().to_owned(),
-        outcome: steps.outcome(duty.slot, now),
+        outcome,
         fetched: steps.fetched,
         decided: steps.decided,
         round: steps.round,
@@ -206,7 +210,7 @@ fn duty_status(
         published: steps.published,
         expected: steps.expected,
         done,
-        missed: steps.missed.iter().map(|reason| reason.code().to_owned()).collect(),
+        missed: missed.iter().map(|reason| reason.code().to_owned()).collect(),
         signers: steps.signers.clone(),
         signed_by: steps.signed_by.clone(),
         included: Some(steps.inclusion.included.min(done)),
@@ -214,8 +218,7 @@ fn duty_status(
         left_out: Some(steps.inclusion.left_out),
         left_out_remedy: if steps.inclusion.left_out > 0 { Some(LEFT_OUT.to_owned()) } else { None },
         cause: None,
-        reasons: steps
-            .missed
+        reasons: missed
             .iter()
             .map(|reason| (reason.code().to_owned(), reason.text_for(duty.kind).to_owned()))
             .collect(),
@@ -274,6 +277,23 @@ mod tests {
         let duty = Duty::new(Slot(7), DutyKind::Attester);
         let shown = duty_status(duty, &steps, Slot(9), &History::default(), &Identity::default(), &[]);
         assert_eq!((shown.done, shown.included), (2, Some(2)));
+    }
+
+    #[test]
+    fn an_unobserved_duty_is_unknown_and_has_no_reasons_unless_the_chain_lacks_it() {
+        let shown = |done, left_out| {
+            let inclusion = crate::history::Inclusion { left_out, ..Default::default() };
+            let missed = [Reason::PublicationFailed].into();
+            let steps =
+                Steps { expected: 2, done, missed, inclusion, is_unobserved: true, ..Steps::default() };
+            let duty = Duty::new(Slot(7), DutyKind::Attester);
+            let status = duty_status(duty, &steps, Slot(9), &History::default(), &Identity::default(), &[]);
+            let json = serde_json::to_value(status).expect("JSON");
+            format!("{} {}", json["outcome"], json["missed"])
+        };
+
+        assert_eq!([shown(0, 0), shown(1, 0)], [r#""unknown" null"#; 2]);
+        assert_eq!(shown(1, 1), r#""missed" ["publication_failed"]"#);
     }
 
     #[test]

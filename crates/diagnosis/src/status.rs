@@ -408,6 +408,8 @@ pub enum Outcome {
     Part,
     /// None was.
     Missed,
+    /// This node has not published all, and could not see whether its peers did. If `complete` is set, the cluster has signed.
+    Unknown,
     /// No validator is known to have this duty.
     #[default]
     #[serde(other)]

@@ -5,6 +5,8 @@ mod consistency;
 #[cfg(test)]
 mod finding_tests;
 #[cfg(test)]
+mod signing_tests;
+#[cfg(test)]
 mod tests;
 
 use cluster::utc_time;
@@ -14,6 +16,7 @@ use crate::explanation::readiness_text;
 use crate::facts::{Facts, OpenedKeystores, Wait};
 use crate::findings::{self, bottleneck, sum};
 use crate::gloas::fork_line;
+use crate::losses::is_missed;
 use crate::nodes::{Nodes, in_words, is_unmet};
 use crate::readiness::Readiness;
 use crate::status::{ClusterState, Finding, Level, Margin, NodeState, Subject, Verdict};
@@ -54,6 +57,13 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     };
     let mut lines = lines(facts, &margin, &nodes, &troubles);
     lines.retain(|line| *line != title);
+
+    let is_earning = is_earning(facts, &nodes);
+    let can_sign = nodes.all[facts.me].state == NodeState::Able && facts.readiness.is_ready();
+    if is_earning == Some(true) && !can_sign && nodes.able >= facts.needed {
+        lines.insert(0, "The validators are still earning: the other nodes are signing".to_owned());
+    }
+
     let gloas = findings::fork_readiness(facts);
     lines.push(fork_line(facts.gloas_begins, facts.gloas_announced, facts.now, gloas));
 
@@ -69,11 +79,33 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         advice: advised.filter(|finding| !finding.is_symptom).map(|finding| finding.remedy.clone()).collect(),
         detail: detail(facts),
         is_working: Some(is_working),
+        is_earning,
+        can_sign: Some(can_sign),
         margin,
         nodes: nodes.all,
         troubles,
         tasks: Some(tasks),
         gloas,
+    }
+}
+
+/// `None` if this node cannot tell.
+fn is_earning(facts: &Facts, nodes: &Nodes) -> Option<bool> {
+    if facts.active == 0 {
+        return facts.stages.are_known().then_some(false);
+    }
+
+    let latest = facts.attestations.first();
+    if nodes.stands_still {
+        let is_certain =
+            !nodes.may_others_have_quorum() || latest.is_some_and(|it| !it.is_unknown && is_missed(it));
+        return is_certain.then_some(false);
+    }
+
+    // One stray loss does not count.
+    match latest? {
+        latest if latest.is_unknown => latest.is_signed.then_some(true),
+        _ => Some(facts.attestations.iter().take(2).any(|tally| tally.succeeded > 0)),
     }
 }
 

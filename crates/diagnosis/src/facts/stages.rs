@@ -15,6 +15,11 @@ impl Stages {
         validators.iter().map(|validator| (validator.stage, validator.next)).collect()
     }
 
+    /// False until a beacon node has reported the validators.
+    pub(crate) fn are_known(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     pub(crate) fn has(&self, wanted: [Stage; 2]) -> bool {
         wanted.iter().any(|stage| self.0.contains_key(stage))
     }

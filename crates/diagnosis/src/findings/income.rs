@@ -4,7 +4,7 @@ use cluster::words::count;
 use duty::DutyKind;
 use eth::Slot;
 
-use crate::facts::{BrokenTrust, Facts, Tally};
+use crate::facts::{Age, BrokenTrust, Facts, Tally};
 use crate::losses::{self, Loss};
 use crate::nodes::Nodes;
 use crate::rewards::Shortfall;
@@ -44,7 +44,8 @@ fn recent_misses(facts: &Facts) -> Option<Finding> {
     const MANY: usize = 100;
     const HEALTHY_PERCENT: usize = 98;
 
-    let latest = facts.attestations.iter().find(|tally| tally.succeeded < tally.expected)?;
+    let latest =
+        facts.attestations.iter().find(|tally| tally.succeeded < tally.expected && !tally.is_unknown)?;
     let (done, due) = sum(&facts.attestations);
     let stands_in = facts.earning.epochs == 0 && due >= MANY;
     if done > 0 && !(stands_in && 100 * done < HEALTHY_PERCENT * due) {
@@ -59,7 +60,17 @@ fn recent_misses(facts: &Facts) -> Option<Finding> {
 
 /// Only the accounts show attestations that are late or name a wrong head, and losses that lie far apart.
 pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
-    let Shortfall { attestations, lost_percent } = facts.earning.shortfall?;
+    // The accounts lag by some epochs. Until they catch up, they show a stop that has ended as if it went on.
+    let has_just_started = facts.nodes[facts.me].age != Age::Settled;
+    let has_recovered =
+        facts.has_missed_lately && facts.attestations.first().is_some_and(|it| !losses::is_missed(it));
+    let shortfall = if has_just_started || has_recovered {
+        facts.earning.shortfall_after_stop
+    } else {
+        facts.earning.shortfall
+    };
+    let Shortfall { attestations, lost_percent } = shortfall?;
+
     // A cluster that stands still has its own finding.
     let has_stopped = !facts.attestations.is_empty() && sum(&facts.attestations).0 == 0;
     if facts.active == 0 || nodes.are_too_few() || has_stopped {
@@ -99,7 +110,10 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
-/// How many signatures succeeded, and how many were expected.
+/// How many signatures succeeded, and how many were expected. Duties whose outcome is unknown do not count.
 pub(crate) fn sum(tallies: &[Tally]) -> (usize, usize) {
-    tallies.iter().fold((0, 0), |(done, due), tally| (done + tally.succeeded, due + tally.expected))
+    tallies
+        .iter()
+        .filter(|tally| !tally.is_unknown)
+        .fold((0, 0), |(done, due), tally| (done + tally.succeeded, due + tally.expected))
 }

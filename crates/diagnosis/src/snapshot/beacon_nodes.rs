@@ -11,12 +11,18 @@ use crate::status::{self, BeaconNodes, Exposure, OperatorClients, OwnBeaconNode}
 
 impl BeaconNodes {
     /// `None` until the engine has reviewed the beacon nodes, which it does within a slot of its start.
-    pub(super) fn of(observed: &Observations, peers: &[String]) -> Option<BeaconNodes> {
+    pub(super) fn of(observed: &Observations, peers: &[String], me: usize) -> Option<BeaconNodes> {
         let overview = observed.beacon_overview.as_ref()?;
         let name = |node: PeerIndex| peers.get(usize::from(node.0)).cloned().unwrap_or_default();
-        let operator = |(name, report): (&String, &Option<BeaconReport>)| OperatorClients {
-            name: name.clone(),
-            clients: report.iter().flat_map(|report| &report.endpoints).map(words::endpoint).collect(),
+        let operator = |(node, (name, report)): (u8, (&String, &Option<BeaconReport>))| {
+            // An offline peer still has its clients, but their condition is unknown.
+            let is_current = usize::from(node) == me || observed.connected.contains(&PeerIndex(node));
+            let describe = |endpoint: &EndpointReport| {
+                let condition = if is_current { endpoint.condition } else { Condition::Healthy };
+                words::endpoint(&EndpointReport { condition, ..*endpoint })
+            };
+            let endpoints = report.iter().flat_map(|report| &report.endpoints);
+            OperatorClients { name: name.clone(), clients: endpoints.map(describe).collect() }
         };
         Some(BeaconNodes {
             own: observed
@@ -25,7 +31,7 @@ impl BeaconNodes {
                 .zip(&overview.local)
                 .map(|(name, detail)| own(name, detail, &observed.attempts))
                 .collect(),
-            operators: peers.iter().zip(&overview.reports).map(operator).collect(),
+            operators: (0..=u8::MAX).zip(peers.iter().zip(&overview.reports)).map(operator).collect(),
             split: words::split(overview, name),
             exposure: Exposure {
                 harm: match overview.exposure.harm() {
@@ -63,10 +69,11 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
         remedy = Some(format!("That was in slot {}.", failed.slot));
     }
 
-    // Nobody asks an idle spare, so its last head says nothing.
-    let is_head_known = detail.head_slot.is_some() && condition != Condition::Idle;
+    // These figures are from the last response, so they expire when the responses stop.
+    let is_head_known = detail.head_slot.is_some() && !matches!(condition, Condition::Idle | Condition::Down);
+    let gives_data = matches!(condition, Condition::Healthy | Condition::Behind | Condition::OtherFork);
     let slots_behind = if is_head_known { Some(detail.slots_behind) } else { None };
-    let latency_ms = detail.latency_ns.map(|latency| latency / 1_000_000);
+    let latency_ms = detail.latency_ns.filter(|_| gives_data).map(|latency| latency / 1_000_000);
     let notes = [
         slots_behind.filter(|slots| *slots > 1).map(|slots| format!(", {slots} slots behind")),
         latency_ms.map(|ms| format!(", answers in {ms} ms")),
@@ -115,16 +122,36 @@ mod tests {
     }
 
     #[test]
+    fn figures_expire_when_their_source_goes_quiet() {
+        let mut overview = in_trouble();
+        for (condition, expected) in [(Condition::Down, (None, None)), (Condition::Syncing, (Some(10), None))]
+        {
+            overview.local[0].report.condition = condition;
+            let row = own("one", &overview.local[0], &Attempts::default());
+            assert_eq!((row.slots_behind, row.latency_ms), expected);
+        }
+
+        let mut observed = Observations::new(0, duty::Time(0));
+        observed.beacon_overview = Some(overview.into());
+        let of_first_node = |observed: &Observations| {
+            BeaconNodes::of(observed, &["a".to_owned()], 1).expect("reviewed").operators.remove(0).clients
+        };
+        assert_eq!(of_first_node(&observed), ["Lighthouse + Geth"]);
+        observed.connected.insert(PeerIndex(0));
+        assert_eq!(of_first_node(&observed), ["Lighthouse + Geth (behind the chain)"]);
+    }
+
+    #[test]
     fn the_state_has_the_beacon_nodes_once_they_were_reviewed() {
         let (mut status, overview) = (Observations::new(0, duty::Time(0)), in_trouble());
         let peers = ["a", "b", "c", "d"].map(String::from);
         status.beacon_endpoints = vec!["one".to_owned()];
-        assert!(BeaconNodes::of(&status, &peers).is_none());
+        assert!(BeaconNodes::of(&status, &peers, 0).is_none());
         status.beacon_overview = Some(overview.clone().into());
         let remedy = "Check its execution client and its peers, even if it calls itself synced.";
         let operator = |name, clients| json!({ "name": name, "clients": [clients] });
         assert_eq!(
-            serde_json::to_value(BeaconNodes::of(&status, &peers)).expect("JSON"),
+            serde_json::to_value(BeaconNodes::of(&status, &peers, 0)).expect("JSON"),
             json!({
                 "own": [{
                     "name": "one", "role": "main", "clients": "Lighthouse + Geth", "condition": "behind", "text": "behind the chain",

@@ -25,6 +25,10 @@ pub struct Verdict {
     pub detail: String,
     /// Whether this node is ready, and has enough peers to do its duties.
     pub is_working: Option<bool>,
+    /// Whether the validators are earning, whatever this node contributes. `None` if the node cannot tell, and up to release 0.7.0.
+    pub is_earning: Option<bool>,
+    /// Whether this node can sign the next duty. `None` up to release 0.7.0.
+    pub can_sign: Option<bool>,
     /// How far the cluster is from standing still.
     pub margin: Margin,
     /// All nodes, in the operators' order.

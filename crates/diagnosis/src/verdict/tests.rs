@@ -38,7 +38,7 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
         serde_json::to_value(diagnose(&facts)).expect("JSON"),
         serde_json::json!({
             "level": "poor", "title": margin, "detail": "1 of 1 validator is active, 1 of 1 attestation done",
-            "state": "working", "is_working": true,
+            "state": "working", "is_working": true, "is_earning": true, "can_sign": true,
             "facts": [
                 "Operator 2 is not connected", "1 of 1 validator is active", "1 of 1 attestation succeeded in the last epochs",
                 "Gloas has no date on this chain: untested",

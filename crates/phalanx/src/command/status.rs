@@ -204,7 +204,8 @@ fn change(change: &Change) -> Vec<String> {
 
 fn tallies(duties: &[DutyStatus]) -> Vec<String> {
     let tally = |(kind, noun): &(&str, &str)| {
-        let ended = || duties.iter().filter(|duty| duty.kind == *kind && duty.outcome != Outcome::Open);
+        let of_kind = || duties.iter().filter(|duty| duty.kind == *kind);
+        let ended = || of_kind().filter(|duty| !matches!(duty.outcome, Outcome::Open | Outcome::Unknown));
         let sum = |number: fn(&DutyStatus) -> Option<usize>| {
             ended().filter_map(number).fold(0, usize::saturating_add)
         };
@@ -213,10 +214,23 @@ fn tallies(duties: &[DutyStatus]) -> Vec<String> {
         let done = sum(|duty| Some(duty.done)).min(expected);
         let included = remark(sum(|duty| duty.included).min(done), "included so far");
         let left_out = remark(sum(|duty| duty.left_out), "left out");
-        (expected > 0).then(|| format!("{done} of {} done{included}{left_out}", count(expected, noun)))
+        let known =
+            (expected > 0).then(|| format!("{done} of {} done{included}{left_out}", count(expected, noun)));
+
+        let unknown = |is_signed: bool, what: &str| {
+            let duties = of_kind()
+                .filter(|duty| duty.outcome == Outcome::Unknown && duty.complete.is_some() == is_signed);
+            let number = duties.map(|duty| duty.expected).fold(0, usize::saturating_add);
+            (number > 0).then(|| format!("{} {what}", count(number, noun)))
+        };
+        [
+            known,
+            unknown(true, "signed by the cluster, inclusion unknown"),
+            unknown(false, "with unknown outcome"),
+        ]
     };
     // Of proposer preferences the node lists only the missed ones.
-    KINDS.iter().filter(|(kind, _)| *kind != "proposer_preferences").filter_map(tally).collect()
+    KINDS.iter().filter(|(kind, _)| *kind != "proposer_preferences").flat_map(tally).flatten().collect()
 }
 
 /// `nodes` is the verdict on each of them, which a node of an older release lacks.
@@ -339,6 +353,24 @@ mod tests {
             page(&read(status)),
             "Not ready\n  This is a, in epoch 1 and slot 40\n\nWhat to do\n  it waits\n\nProtocol\n  It runs at: b\\n"
         );
+    }
+
+    #[test]
+    fn duties_with_an_unknown_outcome_are_not_shown_as_missed() {
+        let duties: Vec<DutyStatus> = read(json!([
+            { "kind": "attester", "outcome": "unknown", "expected": 2, "complete": 4_100 },
+            { "kind": "attester", "outcome": "unknown", "expected": 1 },
+            { "kind": "attester", "outcome": "done", "expected": 1, "done": 1 },
+        ]));
+        assert_eq!(
+            tallies(&duties),
+            [
+                "1 of 1 attestation done",
+                "2 attestations signed by the cluster, inclusion unknown",
+                "1 attestation with unknown outcome",
+            ]
+        );
+        assert!(duties.iter().all(|duty| cause(duty).is_none()));
     }
 
     #[test]

@@ -269,7 +269,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         // `lasting_loss` tells a present loss as far as this node has seen it.
         (Subject::Loss(_), _) if trouble.failed_slot.is_none() => return None,
         // The news of that block has this remedy too.
-        (Subject::Building(_) | Subject::Unsigned(_), _) if is_of_missed_block(trouble, verdict) => {
+        (Subject::Building(_) | Subject::Unsigned(_), _) if is_of_missed_block(trouble, facts) => {
             return None;
         }
         (Subject::Loss(_) | Subject::Building(_) | Subject::Unsigned(_) | Subject::Bids, _) => {
@@ -323,8 +323,9 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     })
 }
 
-fn is_of_missed_block(failure: &Finding, verdict: &Verdict) -> bool {
-    verdict.troubles.iter().any(|other| {
+/// The verdict would not do, because it hides the missed block while the cluster is down.
+fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
+    remembered(facts).iter().any(|other| {
         other.key == Subject::Loss(DutyKind::Proposer) && other.failed_slot == failure.failed_slot
     })
 }
@@ -436,7 +437,7 @@ fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
 fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Option<(u64, Alert)> {
     let is_missed = tally.succeeded < tally.expected;
     let details = match is_missed {
-        true if tally.reason == Some(Reason::StartedLate) => return None,
+        true if tally.is_unknown || tally.reason == Some(Reason::StartedLate) => return None,
         true if slot.0 < tally.slot.0 + BLOCK_DOUBT_SLOTS => return None,
         true if tally.is_in_outage => TOO_FEW_NODES.to_owned(),
         true => {

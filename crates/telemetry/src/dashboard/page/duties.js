@@ -21,7 +21,13 @@ const STEPS = {
   complete: "signed by enough nodes",
   published: "published",
 };
-const OUTCOMES = { done: ["good", "done"], part: ["poor", "partly"], missed: ["wrong", "missed"], open: ["open", "not over"] };
+const OUTCOMES = {
+  done: ["good", "done"],
+  part: ["poor", "partly"],
+  missed: ["wrong", "missed"],
+  open: ["open", "not over"],
+  unknown: ["none", "unknown"],
+};
 // Kinds that the node looks for in blocks.
 const INCLUDED = ["proposer", "attester", "sync_message"];
 // Only slots with a duty get a column, so that one validator does not leave the grid empty.
@@ -78,6 +84,8 @@ function showDuty(duty) {
     duty.included > 0
       ? make("p", state(duty.included < duty.done ? "open" : "good", `${duty.included} of ${duty.done} included in slot ${duty.included_in}`))
       : duty.done > 0 && INCLUDED.includes(duty.kind) && make("p", state("open", "not seen in a block so far")),
+    duty.outcome === "unknown"
+      && make("p", state("none", `${duty.complete === undefined ? "The peers may have signed it" : "Signed by the cluster"}. This node could not check the chain.`)),
     absent.length > 0 && faint(absent.length === status.peers.length ? "No node has signed." : `No signature from ${absent.join(", ")}`),
     reasonsOf(duty).map((reason) => faint(reason)));
 }
