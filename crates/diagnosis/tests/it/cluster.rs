@@ -9,10 +9,10 @@ use diagnosis::attempts::Attempts;
 use diagnosis::history::ChainValidator;
 use diagnosis::observations::BeaconNode;
 use diagnosis::samples::spec;
-use diagnosis::status::Verdict;
-use diagnosis::{Facts, Identity, Observations, diagnose, review};
+use diagnosis::status::{NodeStatus, Verdict};
+use diagnosis::{Facts, Identity, Observations, diagnose, own_ability, review};
 use duty::beacon_nodes::{Condition, Overview};
-use duty::{ClockSample, DutyKind, Engine, Input, Notice, Output, Time};
+use duty::{ClockSample, DutyKind, Engine, Input, Notice, Output, PeerMessage, Time};
 use eth::{Slot, Spec};
 use qbft::PeerIndex;
 use sim::world::chain::validator_index;
@@ -82,6 +82,11 @@ impl Observer for Processes {
             books.journal.happened(input, self.spec.slot_at_ns(now.0), &self.spec);
         }
         observed.note_input(input, engine, now, &self.spec);
+        if let Input::Message { from, message: PeerMessage::Status(status) } = input
+            && status.is_leaving
+        {
+            observed.peers.note_shutdown(*from, now);
+        }
         match input {
             Input::Connected(peer) => {
                 connected.insert(*peer);
@@ -200,6 +205,18 @@ impl Cluster {
         diagnose(&self.facts(node, &self.processes.by_node.borrow()[&node].observed))
     }
 
+    pub(crate) fn status(&self, node: usize) -> NodeStatus {
+        let observed = &self.processes.by_node.borrow()[&node].observed;
+        NodeStatus::of(&self.identity(node), node, observed, self.clock(node), &self.world.spec)
+    }
+
+    /// The keys of the alerts that the node has declared ended since the last call.
+    pub(crate) fn take_ended_alerts(&self, node: usize) -> Vec<String> {
+        let mut processes = self.processes.by_node.borrow_mut();
+        let books = processes.get_mut(&node).and_then(|process| process.books.as_mut());
+        std::mem::take(&mut books.expect("the cluster has one validator").alerts.ended)
+    }
+
     fn facts(&self, node: usize, observed: &Observations) -> Facts {
         Facts::gather(&self.identity(node), node, observed, self.clock(node), &self.world.spec)
     }
@@ -268,6 +285,7 @@ impl Cluster {
             nickname: NICKNAMES[node].to_owned(),
             repaired_slot: observed.attempts.repaired_slot().map(|slot| slot.0),
             started_at_ns: started.0,
+            ability: Some(own_ability(&self.facts(node, observed))),
             is_able: observed.is_able(
                 self.clock(node),
                 &self.world.spec,

@@ -1,5 +1,6 @@
 //! The diagnosis of simulated clusters, judged by what their chain has lost.
 
+mod against_the_chain;
 mod books;
 mod cluster;
 mod month;
