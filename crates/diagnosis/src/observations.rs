@@ -1,6 +1,8 @@
 //! All that a running node has observed of itself, its peers and its beacon nodes. The node's parts write here, and so does the simulator.
 
 mod ability;
+#[cfg(test)]
+mod ability_tests;
 mod blocks;
 mod engine;
 mod gloas;
@@ -130,7 +132,9 @@ pub struct Observations {
     pub opened_keystores: Option<OpenedKeystores>,
     /// What is signed with this node's key shares.
     pub signing: SigningCoverage,
-    /// Whether this node has sent a partial signature since its start.
+    /// Whether a signer or a validator client has submitted a signature since the start, valid or not.
+    pub(crate) has_submitted: bool,
+    /// Whether this node has made and sent a partial signature since its start.
     pub(crate) has_signed: bool,
 
     /// Why slashable signatures are withheld, if they are.

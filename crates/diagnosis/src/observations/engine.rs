@@ -38,6 +38,7 @@ impl Observations {
             Input::Fetched { duty, value, info } => {
                 self.note_built(*duty, info.source, &value.content, engine, now, spec)
             }
+            Input::Submit { .. } => self.has_submitted = true,
             Input::FastForwarded(behind) => self.is_ledger_closed = behind.is_err(),
             _ => {}
         }
@@ -45,7 +46,9 @@ impl Observations {
 
     /// Takes the partial signatures that this node sends.
     pub fn note_own_partials(&mut self, set: &PartialSet, spec: &Spec) {
-        self.has_signed = true;
+        // A restarted node also resends stored signatures, which say nothing about its signers.
+        self.has_signed = self.has_submitted;
+
         if set.duty.kind == DutyKind::Attester {
             self.signing.signed(spec.epoch_of(set.duty.slot), set.partials.keys().copied());
         }

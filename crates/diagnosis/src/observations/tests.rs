@@ -157,7 +157,7 @@ impl OwnSigners for KeystoreOf {
     }
 }
 
-fn keystores_of(key: GroupKey) -> Arc<dyn OwnSigners> {
+pub(super) fn keystores_of(key: GroupKey) -> Arc<dyn OwnSigners> {
     Arc::new(KeystoreOf(key))
 }
 
@@ -208,7 +208,7 @@ fn the_only_signer_is_named_when_it_signs_nothing() {
     assert!(text.starts_with(&expected), "{text}");
 }
 
-fn validator(number: u8, stage: Stage) -> ValidatorSummary {
+pub(super) fn validator(number: u8, stage: Stage) -> ValidatorSummary {
     ValidatorSummary {
         key: GroupKey(eth::PublicKeyBytes([number; 48])),
         index: None,
