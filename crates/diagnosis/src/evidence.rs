@@ -69,6 +69,7 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
             facts.beacon_nodes.get(position).is_none_or(|(_, condition)| *condition != Condition::Down)
         }
 
+        Subject::LidoFees => !facts.stages.is_empty(),
         Subject::Disk => facts.free_bytes.is_some(),
         Subject::Gloas => !facts.is_gloas_test_pending,
         // A stop that has come is no good news.

@@ -1,6 +1,7 @@
 //! What the diagnosis follows from, at one moment. Facts hold numbers, states and names. The sentences are in the findings.
 
 mod builders;
+mod lido;
 mod money;
 mod stages;
 mod ways;
@@ -16,6 +17,7 @@ use eth::{Difference, Epoch, Slot, ValidatorIndex};
 use qbft::PeerIndex;
 
 pub use self::builders::BuilderStatus;
+pub use self::lido::LidoFacts;
 pub use self::money::{BookedBlock, BrokenTrust};
 pub use self::stages::Stages;
 pub use self::ways::{Move, Way, Ways};
@@ -126,6 +128,8 @@ pub struct Facts {
     pub acknowledged: usize,
     /// Where the validators stand. Empty until a beacon node has told that.
     pub stages: Stages,
+    /// What Lido's rules mean for them.
+    pub lido: LidoFacts,
     /// How many exits the operators have signed for different epochs.
     pub split_exits: usize,
     /// How many complete exits the beacon nodes refuse.

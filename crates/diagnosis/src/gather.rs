@@ -11,7 +11,7 @@ use wire::charon::Ability;
 
 use crate::attempts::{Attempt, Party};
 use crate::exits;
-use crate::facts::{Age, Facts, Failure, NodeFacts, Obstacle, Stages, Tally, Wait};
+use crate::facts::{Age, Facts, Failure, LidoFacts, NodeFacts, Obstacle, Stages, Tally, Wait};
 use crate::history::{History, KEPT_ATTESTATIONS, KINDS, Steps};
 use crate::identity::Identity;
 use crate::nicknames::with_nicknames;
@@ -125,6 +125,7 @@ impl Facts {
             slashed: slashed.clone().count(),
             acknowledged: slashed.filter(|validator| history.acknowledged.contains(&validator.index)).count(),
             stages: Stages::of(&observed.validators),
+            lido: LidoFacts::of(spec.genesis.genesis_fork_version, &observed.validators),
             split_exits: observed
                 .exits
                 .count(|exit| exit.outcome.is_none() && exit.is_split(identity.threshold as u64)),

@@ -28,6 +28,7 @@ mod gather;
 pub mod gloas;
 pub mod history;
 mod identity;
+pub mod lido;
 pub mod losses;
 mod nicknames;
 mod nodes;

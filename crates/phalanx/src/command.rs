@@ -19,6 +19,7 @@ pub(crate) mod fee_recipient;
 pub(crate) mod fleet;
 mod histories;
 pub(crate) mod keys;
+mod lido;
 pub(crate) mod manual;
 pub(crate) mod notify;
 mod partials;

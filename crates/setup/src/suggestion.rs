@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use change::{Content, Exiting};
+use change::{Content, Exiting, NewValidators};
 use cluster::builders::{Builder, BuilderList};
 use cluster::words::{count, eth};
-use cluster::{Definition, Lock, OperatorName, shown_address};
+use cluster::{Definition, Lock, OperatorName, ValidatorAddresses, shown_address};
+use diagnosis::lido;
 use diagnosis::tolerance::tolerance_of;
 use qbft::PeerIndex;
+use staking::burn::{self, Money};
 
 use crate::joining::listed;
 
@@ -15,6 +17,7 @@ use crate::joining::listed;
 pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<String> {
     let mut lines = Vec::new();
     let mut warnings = Vec::new();
+    let chain = lock.definition.fork_version;
     match content {
         Content::Fees { groups, .. } => {
             for group in groups {
@@ -27,6 +30,16 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
                     keys.join(", ")
                 ));
             }
+
+            let withdrawals: Vec<_> = lido::withdrawal_addresses(&lock.definition).collect();
+            let pairs = groups.iter().flat_map(|group| {
+                let of_group =
+                    group.validators.iter().filter_map(|position| withdrawals.get(*position as usize));
+                of_group.map(|withdrawal| (*withdrawal, group.fee_recipient))
+            });
+            warnings
+                .extend(burn::warnings(chain, groups.iter().map(|group| (Money::Fees, group.fee_recipient))));
+            warnings.extend(lido::fee_warnings(chain, pairs));
         }
         Content::Exit { epoch, validators } => {
             lines.push(format!("these validators exit from epoch {epoch} on: {}", exiting(lock, validators)));
@@ -55,6 +68,9 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
                     shown_address(group.fee_recipient)
                 ));
             }
+            lines
+                .extend(lido::deposit_notice(groups.iter().map(|group| group.withdrawal)).map(str::to_owned));
+            warnings.extend(burn::validator_warnings(chain, &new_addresses(groups)));
         }
         Content::NewShares
         | Content::ReplaceOperator { .. }
@@ -71,6 +87,15 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
 
     lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
     lines
+}
+
+/// The addresses of each group of new validators.
+pub fn new_addresses(groups: &[NewValidators]) -> Vec<ValidatorAddresses> {
+    let addresses = |group: &NewValidators| ValidatorAddresses {
+        withdrawal: group.withdrawal.into(),
+        fee_recipient: group.fee_recipient.into(),
+    };
+    groups.iter().map(addresses).collect()
 }
 
 fn exiting(lock: &Lock, validators: &[Exiting]) -> String {
@@ -239,6 +264,28 @@ mod tests {
     use eth::{Epoch, ValidatorIndex};
 
     use super::*;
+
+    #[test]
+    fn the_details_warn_of_a_wrong_fee_recipient_only_for_lido_validators() {
+        let mut lock = fixtures::cluster().lock;
+        lock.definition.fork_version =
+            cluster::Network::from_name("hoodi").expect("known").genesis_fork_version;
+        let vaults = lido::vaults(lock.definition.fork_version).expect("Lido is on Hoodi");
+        let other = eth::Address([7; 20]);
+        let group = |withdrawal, fee_recipient| NewValidators { count: 1, withdrawal, fee_recipient };
+        let groups = [group(vaults.withdrawal, vaults.rewards), group(other, other), group(other, other)];
+        lock.definition.addresses = cluster::Addresses::Each(new_addresses(&groups));
+
+        let warns =
+            |content| details(&lock, &BuilderList::default(), &content).join("\n").contains("Lido penalises");
+        let fees = |position| Content::Fees {
+            timestamp: 1,
+            groups: vec![change::FeeGroup { fee_recipient: other, gas_limit: 1, validators: vec![position] }],
+        };
+        assert!(warns(fees(0)) && !warns(fees(1)));
+        assert!(warns(Content::Validators(vec![group(vaults.withdrawal, other)])));
+        assert!(!warns(Content::Validators(groups.into())));
+    }
 
     #[test]
     fn the_details_name_the_validators_and_what_is_at_stake() {

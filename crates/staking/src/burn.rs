@@ -1,8 +1,11 @@
 //! Addresses from which no money returns. They are refused on mainnet, and only warned of elsewhere, where guides and tests use them.
+//!
+//! A Lido vault of another network is such an address too. The checks of whole validators also warn of a wrong fee recipient for Lido.
 
 use std::collections::BTreeSet;
 
 use cluster::{Addresses, Definition, Network, ValidatorAddresses, shown_address};
+use diagnosis::lido;
 use eth::{Address, Version};
 use remedy::{Explain, Explanation};
 
@@ -36,7 +39,7 @@ pub fn check(
     chain: Version,
     payments: impl IntoIterator<Item = (Money, Address)>,
 ) -> Result<Vec<String>, Burned> {
-    let warnings = warnings(payments);
+    let warnings = warnings(chain, payments);
     let is_mainnet =
         Network::from_name("mainnet").is_some_and(|mainnet| mainnet.genesis_fork_version == chain);
     match warnings.first() {
@@ -45,35 +48,78 @@ pub fn check(
     }
 }
 
-/// The same warnings on any chain, the stakes first.
-pub fn warnings(payments: impl IntoIterator<Item = (Money, Address)>) -> Vec<String> {
+/// The same warnings without the refusal, the stakes first.
+pub fn warnings(chain: Version, payments: impl IntoIterator<Item = (Money, Address)>) -> Vec<String> {
     let warning = |(money, address)| {
         let (role, lost) = match money {
             Money::Stake => ("withdrawal address", "stake"),
             Money::Fees => ("fee recipient", "fees"),
         };
-        let what = what_burns(address)?;
+        let what =
+            what_burns(address).map(str::to_owned).or_else(|| misplaced_vault(chain, money, address))?;
         Some(format!("the {role} {} is {what}, so the {lost} would be lost", shown_address(address)))
     };
     BTreeSet::from_iter(payments).into_iter().filter_map(warning).collect()
 }
 
-/// Where the money of these validators goes.
-pub fn of_validators<'a>(
-    validators: impl IntoIterator<Item = &'a ValidatorAddresses>,
-) -> Vec<(Money, Address)> {
-    let both = validators
-        .into_iter()
-        .flat_map(|one| [(Money::Stake, &one.withdrawal), (Money::Fees, &one.fee_recipient)]);
-    both.filter_map(|(money, text)| Some((money, text.address()?))).collect()
+/// Checks the addresses of new validators: each by itself as [`check`] does, and each pair against Lido's rules.
+///
+/// # Errors
+/// An address burns money, and the chain is mainnet.
+pub fn check_validators(chain: Version, validators: &[ValidatorAddresses]) -> Result<Vec<String>, Burned> {
+    check(chain, of_validators(validators))?;
+    Ok(validator_warnings(chain, validators))
+}
+
+/// The same warnings without the refusal.
+pub fn validator_warnings(chain: Version, validators: &[ValidatorAddresses]) -> Vec<String> {
+    let pairs = validators.iter().map(|one| {
+        (one.withdrawal.address().unwrap_or_default(), one.fee_recipient.address().unwrap_or_default())
+    });
+    [warnings(chain, of_validators(validators)), lido::fee_warnings(chain, pairs)].concat()
+}
+
+/// [`check_validators`] for a whole new cluster.
+///
+/// # Errors
+/// An address burns money, and the chain is mainnet.
+pub fn check_cluster(definition: &Definition) -> Result<Vec<String>, Burned> {
+    check_validators(definition.fork_version, addresses(definition))
+}
+
+/// The same warnings without the refusal.
+pub fn cluster_warnings(definition: &Definition) -> Vec<String> {
+    validator_warnings(definition.fork_version, addresses(definition))
 }
 
 /// Where the money of all validators of a cluster goes.
 pub fn of_cluster(definition: &Definition) -> Vec<(Money, Address)> {
+    of_validators(addresses(definition))
+}
+
+fn of_validators(validators: &[ValidatorAddresses]) -> Vec<(Money, Address)> {
+    let both = validators
+        .iter()
+        .flat_map(|one| [(Money::Stake, &one.withdrawal), (Money::Fees, &one.fee_recipient)]);
+    both.filter_map(|(money, text)| Some((money, text.address()?))).collect()
+}
+
+fn addresses(definition: &Definition) -> &[ValidatorAddresses] {
     match &definition.addresses {
-        Addresses::Shared(all) => of_validators([all]),
-        Addresses::Each(list) => of_validators(list),
+        Addresses::Shared(all) => std::slice::from_ref(all),
+        Addresses::Each(list) => list,
     }
+}
+
+/// Describes a Lido vault that belongs to another network, or a rewards vault that is used as a withdrawal address.
+fn misplaced_vault(chain: Version, money: Money, address: Address) -> Option<String> {
+    let deployment = lido::deployment_of(address)?;
+    if lido::vaults(chain) != Some(deployment) {
+        return Some(format!("a Lido vault on {}, not on this network", deployment.network));
+    }
+    (money == Money::Stake && address == deployment.rewards).then(|| {
+        format!("Lido's rewards vault, not its withdrawal vault {}", shown_address(deployment.withdrawal))
+    })
 }
 
 /// Each pattern fixes eleven bytes or more, so nobody has searched out a key for it.

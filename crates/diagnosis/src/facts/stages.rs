@@ -20,6 +20,10 @@ impl Stages {
         !self.0.is_empty()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(crate) fn has(&self, wanted: [Stage; 2]) -> bool {
         wanted.iter().any(|stage| self.0.contains_key(stage))
     }

@@ -24,7 +24,9 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
                 .because(&advice.cause),
         );
     }
-    if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
+    if let Some(task) = super::lido::deposit(facts) {
+        tasks.push(task);
+    } else if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
         let step = "Run `phalanx deposit check`, which says whether to pay, and what. If you have just paid, do not pay again.";
         let consequence = "A validator earns only after its deposit.";
         tasks.push(Finding::new(

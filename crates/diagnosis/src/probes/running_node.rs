@@ -170,8 +170,9 @@ impl RunningNode {
 
         for trouble in &verdict.troubles {
             let finding = Finding::probed("trouble", trouble.level.min(worst), in_one_line(trouble));
-            // The command checks the proposer config itself unless the node has reported it.
-            let key = if trouble.key == Subject::ProposerConfig { trouble.key } else { finding.key };
+            // The command checks these subjects itself unless the node has reported them.
+            let is_also_checked = matches!(trouble.key, Subject::ProposerConfig | Subject::LidoFees);
+            let key = if is_also_checked { trouble.key } else { finding.key };
             findings.push(Finding { key, ..finding });
         }
         for task in verdict.tasks.iter().flatten() {

@@ -39,6 +39,8 @@ pub enum Subject {
     Rewards,
     /// A block has not paid its fees.
     Fees,
+    /// The fee recipient of a Lido validator is not Lido's rewards vault.
+    LidoFees,
     /// Blocks are built without the builders' bids.
     Bids,
     /// A scheduled fork needs a newer release.
@@ -95,7 +97,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 61] {
+fn names(position: usize) -> [(Subject, &'static str); 62] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -112,6 +114,7 @@ fn names(position: usize) -> [(Subject, &'static str); 61] {
         (Subject::Duties, "duties"),
         (Subject::Rewards, "rewards"),
         (Subject::Fees, "fees"),
+        (Subject::LidoFees, "lido_fees"),
         (Subject::Bids, "bids"),
         (Subject::Fork, "fork"),
         (Subject::ForkSchedule, "fork_schedule"),

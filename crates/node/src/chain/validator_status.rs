@@ -219,9 +219,9 @@ impl Log {
 fn describe_stage(stage: Stage, is_consolidated: bool) -> &'static str {
     match stage {
         Stage::Unknown => "the stage of validators is unknown",
-        Stage::Unpaid => "validators have no deposit yet; `phalanx deposit check` says what to pay",
+        Stage::Unpaid => "validators have no deposit yet; `phalanx deposit check` shows the next step",
         Stage::Underpaid => {
-            "validators have too little to be activated; `phalanx deposit check` says what is missing"
+            "validators have too little to be activated; `phalanx deposit check` shows the next step"
         }
         Stage::Queued => "the deposits of validators wait in the chain's queue",
         Stage::Activating => "validators are paid, and wait for their activation",

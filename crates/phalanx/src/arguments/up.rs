@@ -51,7 +51,7 @@ pub(crate) struct TermsFlags {
     /// Who receives the stakes after an exit: one address, or one for each validator
     #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',')]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
-    /// Who receives the fees: one address, or one for each validator [default: the withdrawal addresses]
+    /// Who receives the fees: one address, or one for each validator [default: the withdrawal addresses; required with Lido]
     #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',')]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
     /// The number of validators

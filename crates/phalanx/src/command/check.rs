@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use cluster::words::count;
-use diagnosis::findings::of_proposer_config;
+use diagnosis::findings::{of_lido_fees, of_proposer_config};
 use diagnosis::probes::member::Confinement;
 use diagnosis::status::{Finding, Level, Subject};
 use serde::Serialize;
 
 use crate::arguments::Check;
+use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::settings::Settings;
 use crate::terminal;
@@ -38,6 +39,12 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         findings.extend(exit_files);
         if !findings.iter().any(|finding| finding.key == Subject::ProposerConfig) {
             findings.extend(proposer_config.map(|problem| of_proposer_config(&problem.cause, &problem.help)));
+        }
+        if !findings.iter().any(|finding| finding.key == Subject::LidoFees)
+            && let Ok(lock) = store::cluster_files::load_lock(&node.lock_file)
+        {
+            let payouts = Payouts::read(&lock, &node.lock_file, &config.overrides_file);
+            findings.extend(payouts.wrong_fees().as_ref().map(of_lido_fees));
         }
         findings
     };

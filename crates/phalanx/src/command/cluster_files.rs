@@ -5,6 +5,7 @@ mod summary;
 mod verify;
 mod wallets;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cluster::ClusterFile;
@@ -16,6 +17,7 @@ pub(crate) use verify::verify;
 pub(super) use wallets::{network, require_signed};
 
 use crate::arguments::{ClusterShow, NodeFiles, Secret};
+use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
@@ -27,22 +29,40 @@ pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
         terminal::say(&String::from_utf8_lossy(&file.to_json()))?;
     } else {
         terminal::say(&text(&file))?;
-        let changes = arguments.source.as_ref().map(|source| store::fees::beside(source.0.as_ref()));
         if matches!(file, ClusterFile::Lock(_))
-            && changes.unwrap_or_else(|| arguments.node.overrides()).exists()
+            && overrides_file(arguments.source.as_ref(), &arguments.node).exists()
         {
             terminal::say(
                 "These are the fee recipients of the lock. `phalanx fee-recipient list` shows the changes since",
             )?;
         }
     }
-    terminal::warn(burn::warnings(burn::of_cluster(file.definition())));
+    terminal::warn(address_warnings(&file, arguments.source.as_ref(), &arguments.node));
     Ok(ExitCode::SUCCESS)
 }
 
 /// The file that is named, or the node's lock.
 fn source(named: Option<&Secret<String>>, node: &NodeFiles) -> String {
     named.map_or_else(|| node.lock_file.display().to_string(), |source| source.0.clone())
+}
+
+/// The file of changed fee recipients that belongs to that lock.
+fn overrides_file(named: Option<&Secret<String>>, node: &NodeFiles) -> PathBuf {
+    named.map_or_else(|| node.overrides(), |source| store::fees::beside(source.0.as_ref()))
+}
+
+fn address_warnings(file: &ClusterFile, named: Option<&Secret<String>>, node: &NodeFiles) -> Vec<String> {
+    match file {
+        ClusterFile::Definition(definition) => burn::cluster_warnings(definition),
+        ClusterFile::Lock(lock) => {
+            let payouts = Payouts::read(lock, source(named, node).as_ref(), &overrides_file(named, node));
+            [
+                burn::warnings(lock.definition.fork_version, burn::of_cluster(&lock.definition)),
+                payouts.warnings(),
+            ]
+            .concat()
+        }
+    }
 }
 
 fn text(file: &ClusterFile) -> String {

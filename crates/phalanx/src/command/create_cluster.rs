@@ -19,7 +19,7 @@ use store::directory::{self, WriteOptions};
 use store::ledger_setup;
 
 use super::cluster_files::{paid, recipients};
-use super::deposit::advice::NOT_YET;
+use super::deposit::advice::not_yet;
 use super::histories;
 use crate::arguments::{CreateCluster, Testnet};
 use crate::{passphrase, signals, terminal};
@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
     let mut randomness = randomness();
     let cluster = cluster::create(&options, secrets, &mut randomness)?;
     let definition = &cluster.lock.definition;
-    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(definition))?);
+    terminal::warn(burn::check_cluster(definition)?);
     let history = initial_history(&arguments, &cluster)?;
 
     let stopped = signals::stop_flag()?;
@@ -259,7 +259,8 @@ fn print_result(
     lines.push(advice_to_move.to_owned());
     // If existing keys were split, warn the user never to run the original keys again. If the keys are new, warn the user not to deposit
     // yet.
-    let final_advice = if arguments.split_existing_keys { split::AFTERWARDS } else { NOT_YET };
-    lines.push(final_advice.to_owned());
+    let final_advice =
+        if arguments.split_existing_keys { split::AFTERWARDS.to_owned() } else { not_yet(definition) };
+    lines.push(final_advice);
     terminal::say(&lines.join("\n"))
 }

@@ -28,7 +28,7 @@ pub(crate) fn run(arguments: CreateDkg) -> anyhow::Result<ExitCode> {
     }
     let definition =
         cluster::new_definition(&options(&arguments)?, &definition_options(&arguments), &mut randomness())?;
-    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
+    terminal::warn(burn::check_cluster(&definition)?);
     fs::create_dir_all(&arguments.output_dir)
         .with_context(|| format!("cannot make the directory {}", arguments.output_dir.display()))?;
     directory::write_file(&path, &definition.to_json(), 0o644)?;

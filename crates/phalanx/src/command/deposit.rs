@@ -4,6 +4,7 @@
 pub(super) mod advice;
 mod check;
 mod combine;
+mod lido;
 mod sign;
 
 use eth::{DepositData, Version};

@@ -13,7 +13,7 @@ use store::{cluster_files, names};
 use crate::arguments::{Dkg, PeerFlags};
 use crate::command::ceremony;
 use crate::command::cluster_files::{recipients, require_signed};
-use crate::command::deposit::advice::NOT_YET;
+use crate::command::deposit::advice::not_yet;
 use crate::environment::{runtime, start_log, terminal_log};
 use crate::terminal;
 
@@ -41,7 +41,7 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     let network = ceremony::network(definition.fork_version, &arguments.wallets.testnet)?;
     let key = cluster_files::load_key(&arguments.data_dir.join(names::PRIVATE_KEY))?;
     eprintln!("The cluster is for {}.\n{}", terminal::one_line(&network.name), recipients(&definition));
-    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
+    terminal::warn(burn::check_cluster(&definition)?);
     let plan = Plan::new(definition, network, key).context("this node cannot take part in the DKG")?;
     let journal = ceremony::journal(&arguments.ceremony, arguments.data_dir.join(names::CEREMONY_JOURNAL));
     let options = ceremony::options(plan, journal, arguments.output_dir.to_path_buf(), &arguments.ceremony)?;
@@ -71,7 +71,7 @@ fn print_result(lock: &Lock, directory: &Path, arguments: &Dkg) -> anyhow::Resul
         format!("  {}.", diagnosis::tolerance::tolerance_of(definition)),
     ];
     lines.extend(lock.validators.iter().map(|validator| format!("  validator {}", validator.group_key)));
-    lines.extend([recipients(definition), NOT_YET.to_owned()]);
+    lines.extend([recipients(definition), not_yet(definition)]);
     lines.push(format!(
         "Make a backup with `phalanx backup --data-dir {place}`. Then run the node{}:",
         ceremony::signing_hint(&common.keymanager)

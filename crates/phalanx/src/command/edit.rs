@@ -20,8 +20,9 @@ use store::{DataDirectory, cluster_files, names};
 
 use crate::arguments::{Edit, EditFlags, PeerFlags};
 use crate::command::cluster_files::recipients;
-use crate::command::deposit::advice::NOT_YET;
+use crate::command::deposit::advice::not_yet;
 use crate::command::dkg::peer_flags;
+use crate::command::lido::Payouts;
 use crate::command::{ceremony, fee_recipient};
 use crate::environment::{start_log, terminal_log};
 use crate::{passphrase, terminal};
@@ -63,6 +64,7 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let lock = common.node.lock()?;
     lock.verify_all_but_wallets()
         .with_context(|| format!("the cluster lock {}", common.node.lock_file.display()))?;
+    terminal::warn(Payouts::read(&lock, &common.node.lock_file, &common.node.overrides()).warnings());
     let change = change(&edit, &lock)?;
     let options = options(common, lock, change)?;
     let plan = options.plan.clone();
@@ -109,7 +111,7 @@ fn change(edit: &Edit, lock: &Lock) -> anyhow::Result<Change> {
                 withdrawal: withdrawal.into(),
             };
             let added: Vec<_> = fees.into_iter().zip(stakes).map(pair).collect();
-            terminal::warn(burn::check(lock.definition.fork_version, burn::of_validators(&added))?);
+            terminal::warn(burn::check_validators(lock.definition.fork_version, &added)?);
             Change::AddValidators(added)
         }
         Edit::ReplaceOperator(edit) => Change::ReplaceOperator {
@@ -203,7 +205,7 @@ fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow:
                 .to_owned(),
         );
     } else {
-        lines.push(NOT_YET.to_owned());
+        lines.push(not_yet(&lock.definition));
         lines.push(format!(
             "Its old validators keep their ledger. Stop the node and its validator client, move {} into {place}, and \
              start them there. Give the node the same flags as before, except for these{}. Restart one node after the \

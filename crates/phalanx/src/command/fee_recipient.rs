@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use store::cluster_files;
 
 use crate::arguments::NodeFiles;
+use crate::command::lido::Payouts;
 use crate::command::partials;
 use crate::terminal;
 use holding::Holding;
@@ -31,10 +32,11 @@ pub(crate) fn list(node: &NodeFiles) -> anyhow::Result<ExitCode> {
     let lock = node.lock()?;
     let holding = Holding::read(&lock, &cluster_files::key_table(&lock, &node.lock_file)?, node.overrides())?;
     holding.warn();
-    for (key, registration) in holding.registrations {
+    for (key, registration) in &holding.registrations {
         let ValidatorRegistration { fee_recipient, gas_limit, .. } = registration;
         terminal::say(&format!("{key} {fee_recipient} gas limit {gas_limit}"))?;
     }
+    terminal::warn(Payouts::new(&lock, &holding.registrations).warnings());
     Ok(ExitCode::SUCCESS)
 }
 

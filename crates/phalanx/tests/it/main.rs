@@ -34,6 +34,7 @@ mod help;
 mod in_place;
 mod keeper;
 mod keys;
+mod lido;
 mod mounts;
 mod pace;
 mod packaging;

@@ -86,6 +86,17 @@ impl Terms {
         self.definition(&enrs).map(|_| ())
     }
 
+    /// Each validator's addresses, or a single entry if all validators share them.
+    pub fn addresses(&self) -> Vec<cluster::ValidatorAddresses> {
+        let entries = self.withdrawal_addresses.len().max(self.fee_recipient_addresses.len());
+        let pairs = self.withdrawal_addresses.iter().cycle().zip(self.fee_recipient_addresses.iter().cycle());
+        let entry = |(withdrawal, fee_recipient): (&Address, &Address)| cluster::ValidatorAddresses {
+            withdrawal: (*withdrawal).into(),
+            fee_recipient: (*fee_recipient).into(),
+        };
+        pairs.take(entries).map(entry).collect()
+    }
+
     /// As text, from which the hash is made.
     pub fn text(&self) -> String {
         serde_json::to_string(self).expect("they are representable in JSON")
@@ -154,8 +165,7 @@ impl Terms {
         };
         let definition = cluster::new_definition(&options, &definition_options, &mut randomness);
         let definition = definition.map_err(|error| error.to_string())?;
-        staking::burn::check(definition.fork_version, staking::burn::of_cluster(&definition))
-            .map_err(|error| error.to_string())?;
+        staking::burn::check_cluster(&definition).map_err(|error| error.to_string())?;
         Ok(definition)
     }
 }

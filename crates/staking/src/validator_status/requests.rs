@@ -10,6 +10,7 @@ use beacon::api::{Validator, ValidatorStatus};
 use cluster::network::{KNOWN, REHEARSAL};
 use cluster::words::eth;
 use cluster::{FULL_DEPOSIT, GroupKey, Lock, shown_address};
+use diagnosis::lido;
 use diagnosis::validator_status::CredentialKind;
 use eth::{Address, Hash32, ValidatorIndex};
 
@@ -184,6 +185,12 @@ impl Request {
         let shown = shown_address(target.address);
         let position = lock.validators.iter().position(|validator| validator.group_key == target.key);
         let other = sources.iter().find(|source| source.address != target.address);
+        // Only stake that is already Lido's may move into a Lido validator. A top-up has no sources.
+        if lido::is_vault(target.address) && (sources.is_empty() || other.is_some()) {
+            return target.refuse(format!(
+                "withdraws to the Lido vault {shown}, so you would never get this ETH back. See docs/operate/pools.md"
+            ));
+        }
         let difference = match (self.stake_goes_to, other) {
             _ if target.address.is_zero() => return target.refuse("pays its stake to the zero address"),
             (Some(typed), _) if typed == target.address => return Ok(()),
@@ -430,8 +437,7 @@ fn find<'a>(lock: &Lock, facts: &'a Facts, name: Named, must_be_ours: bool) -> R
         return Err(format!("{name} is not in this cluster; `phalanx validators` lists those that are"));
     }
     let Some(known) = known else {
-        let remedy =
-            if must_be_ours { ". `phalanx deposit check` says what its first deposit needs" } else { "" };
+        let remedy = if must_be_ours { ". `phalanx deposit check` shows the next step" } else { "" };
         return Err(format!("{name} is not on the chain{remedy}"));
     };
     let credentials =

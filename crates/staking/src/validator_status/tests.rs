@@ -481,3 +481,21 @@ fn every_step_that_cannot_be_undone_names_the_deposits_in_the_queue() {
         assert!(notes(&scene).contains("does not tell whether further deposits wait"));
     }
 }
+
+#[test]
+fn no_transaction_puts_other_money_into_a_lido_validator() {
+    let vault: Address = "0x4473dCDDbf77679A643BdB654dbd86D67F8d32f2".parse().expect("an address");
+    for is_compounding in [false, true] {
+        let mut scene = Scene::active();
+        scene.credentials(0, withdrawal_credentials(vault, is_compounding));
+        for stake_goes_to in [None, Some(vault)] {
+            let request = Request { action: Action::TopUp(ETH), validators: vec![at(0)], stake_goes_to };
+            let refusal = request.check(&scene.lock, &scene.facts).expect_err("it is refused");
+            assert!(refusal.contains("Lido vault"), "{refusal}");
+        }
+    }
+
+    let mut scene = Scene::active();
+    scene.credentials(0, withdrawal_credentials(vault, true));
+    scene.refuses(Action::Consolidate(at(0)), &[1], "Lido vault");
+}

@@ -320,6 +320,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Gloas | Subject::Approval, _) => return None,
         (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),
         (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree about the forks again"),
+        (Subject::LidoFees, _) => with(&key, "No Lido validator has a wrong fee recipient any more"),
     })
 }
 

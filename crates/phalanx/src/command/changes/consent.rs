@@ -12,10 +12,11 @@ use change::{Content, Entry, NewValidators, Statement};
 use cluster::GroupKey;
 use cluster::words::count;
 use custody::{Consent, EnvelopeKey};
+use diagnosis::lido;
 use eth::{SignatureBytes, Spec, ValidatorRegistration};
 use remedy::Explanation;
 use signer::ShareSigner;
-use staking::burn::{self, Money};
+use staking::burn;
 use staking::chain_view::ChainView;
 use store::clock::unix_now;
 use store::exits::ExitStore;
@@ -249,11 +250,8 @@ impl CheckedChange {
         pending_changes: &PendingChanges<'_>,
         groups: &[NewValidators],
     ) -> anyhow::Result<()> {
-        let recipients = groups
-            .iter()
-            .flat_map(|group| [(Money::Stake, group.withdrawal), (Money::Fees, group.fee_recipient)]);
-        // Check for burn addresses, from which nobody could recover the money.
-        self.warnings = burn::check(pending_changes.lock.definition.fork_version, recipients)?;
+        let addresses = setup::suggestion::new_addresses(groups);
+        self.warnings = burn::check_validators(pending_changes.lock.definition.fork_version, &addresses)?;
         let added: usize = groups.iter().map(|group| group.count as usize).sum();
         let before = pending_changes.lock.validators.len();
         self.lines.push(format!("validators: {before} → {}", before + added));
@@ -269,7 +267,11 @@ impl CheckedChange {
             );
         }
         self.notes.push("The nodes make the keys, and then restart in turns, an epoch apart.".to_owned());
-        self.notes.push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
+        let withdrawals = groups.iter().map(|group| group.withdrawal);
+        if !withdrawals.clone().all(lido::is_vault) {
+            self.notes.push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
+        }
+        self.notes.extend(lido::deposit_notice(withdrawals).map(str::to_owned));
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use anyhow::{Context, bail, ensure};
 use change::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
 use cluster::builders::BuilderList;
 use cluster::{GroupKey, shown_address};
+use diagnosis::lido;
 use eth::Address;
 use remedy::Explanation;
 use staking::chain_view::ChainView;
@@ -243,6 +244,23 @@ fn more_validators(
         "with another withdrawal address than the cluster's, also name who gets the fees with --fee-recipient-address. Now it is {}",
         shown_address(only.1)
     );
+    // New Lido validators must not inherit a fee recipient that Lido penalises.
+    if fee_recipient.is_none()
+        && let Some(vaults) = lido::vaults(pending_changes.lock.definition.fork_version)
+        && only.0 == vaults.withdrawal
+        && only.1 != vaults.rewards
+    {
+        bail!(
+            Explanation::new(format!(
+                "the cluster's fee recipient {} is wrong for Lido validators",
+                shown_address(only.1)
+            ))
+            .help(format!(
+                "add --fee-recipient-address {}, Lido's execution layer rewards vault",
+                shown_address(vaults.rewards)
+            ))
+        );
+    }
     let fee_recipient = fee_recipient.unwrap_or(only.1);
     Ok(Content::Validators(vec![NewValidators { count, fee_recipient, withdrawal: only.0 }]))
 }

@@ -20,7 +20,7 @@ pub(crate) fn sign(arguments: &ClusterSign) -> anyhow::Result<ExitCode> {
     let runtime = crate::environment::runtime()?;
     let verifier = runtime.block_on(WalletVerifier::new(&definition, &arguments.wallets))?;
     eprintln!("{}", summary::of_definition(&definition));
-    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
+    terminal::warn(burn::check_cluster(&definition)?);
     let signed = match &arguments.wallet_key_file {
         Some(path) => sign_with(&mut definition, &verifier, &wallet(path)?)?,
         None => runtime.block_on(put_in(&mut definition, &verifier, &arguments.signature))?,
@@ -47,7 +47,7 @@ pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCod
     }
     // A wallet shows only a hash of what it signs.
     eprintln!("{}", summary::of_definition(&definition));
-    terminal::warn(burn::check(definition.fork_version, burn::of_cluster(&definition))?);
+    terminal::warn(burn::check_cluster(&definition)?);
     terminal::say(&documents.join("\n"))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -6,6 +6,7 @@ use std::fmt::Display;
 
 pub(in crate::command) use cluster::words::eth;
 use cluster::{AddressText, Addresses, Definition, Lock, OperatorEntry, OperatorName, ValidatorAddresses};
+use diagnosis::lido;
 use eth::Address;
 
 /// How many validators are listed.
@@ -155,6 +156,12 @@ fn counted(
     }
 }
 
+fn vault_label(address: Address) -> Option<String> {
+    let vaults = lido::deployment_of(address)?;
+    let kind = if address == vaults.withdrawal { "withdrawal" } else { "rewards" };
+    Some(format!("  (Lido's {kind} vault on {})", vaults.network))
+}
+
 fn listed(
     heading: &str,
     [one, many]: [&str; 2],
@@ -167,8 +174,9 @@ fn listed(
     let count = distinct.len();
     let mut lines = vec![format!("{heading} {count} {}:", if count == 1 { one } else { many })];
     lines.extend(distinct.into_iter().map(|(address, validators)| {
+        let label = address.and_then(vault_label).unwrap_or_default();
         let address = address.map_or_else(|| "no address".to_owned(), cluster::shown_address);
-        format!("  {address}  {validators} validator{}", if validators == 1 { "" } else { "s" })
+        format!("  {address}  {validators} validator{}{label}", if validators == 1 { "" } else { "s" })
     }));
     if count > 1 {
         lines.push(format!("  These are {count} different {many}: check each of them."));

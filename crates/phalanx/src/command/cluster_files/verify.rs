@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use cluster::{Check, ClusterFile, Definition, DefinitionCheck, Error, Lock};
-use staking::burn;
 use store::cluster_files;
 
 use super::wallets::WalletVerifier;
@@ -40,7 +39,7 @@ pub(crate) fn verify(arguments: &ClusterVerify) -> anyhow::Result<ExitCode> {
         Err(why) => format!("WRONG  {check}: {why}"),
     });
     terminal::say(&lines.chain([verdict(&file, wrong)]).collect::<Vec<_>>().join("\n"))?;
-    terminal::warn(burn::warnings(burn::of_cluster(file.definition())));
+    terminal::warn(super::address_warnings(&file, arguments.source.as_ref(), &arguments.node));
     Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

@@ -6,21 +6,23 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use cluster::funding::{Advice, NodeState, Obstacle};
-use cluster::{GroupKey, Lock, Network, OperatorName};
-use eth::Hash32;
+use cluster::{Definition, GroupKey, Lock, Network, OperatorName};
+use diagnosis::lido;
+use eth::{DepositData, Hash32};
 use serde_json::Value;
 use staking::burn::{self, Money};
 use store::{directory, names};
 
+use super::lido::Split;
 use crate::command::cluster_files::{eth, withdrawal_addresses};
 use crate::terminal;
-
-/// What a command that writes deposit files says about them.
-pub(in crate::command) const NOT_YET: &str = "Make no deposit yet. When the nodes run, `phalanx deposit check` looks at the chain and says what to pay.";
 
 /// Whoever pays past a pool's contract may never get the money back.
 pub(super) const POOLS: &str =
     "If a pool or a contract makes the deposits, pay nothing yourself: see docs/operate/pools.md.\n";
+
+/// The directory, among the remaining deposits, for the file of the Lido validators in a cluster that has others too.
+const LIDO_DIRECTORY: &str = "lido";
 
 /// Who reads the advice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +33,24 @@ pub(in crate::command) enum Reader {
     OtherOperator,
     /// Somebody who has asked.
     Asker,
+}
+
+/// What a command that writes deposit files says about them.
+pub(in crate::command) fn not_yet(definition: &Definition) -> String {
+    let text = if lido::withdrawal_addresses(definition).all(lido::is_vault) {
+        "When the nodes run, `phalanx deposit check` says when to upload the keys to Lido."
+    } else {
+        "Make no deposit yet. When the nodes run, `phalanx deposit check` looks at the chain and says what to pay."
+    };
+    with_lido_notice(definition, text.to_owned())
+}
+
+/// Keeps a text about deposits in general from being applied to the cluster's Lido validators.
+pub(in crate::command) fn with_lido_notice(definition: &Definition, text: String) -> String {
+    match lido::deposit_notice(lido::withdrawal_addresses(definition)) {
+        Some(notice) => format!("{text}\n{notice}"),
+        None => text,
+    }
 }
 
 /// Removes the files of earlier advice, which may have been paid since.
@@ -70,19 +90,73 @@ pub(in crate::command) fn advice_text(
         return Ok(lines.join("\n"));
     }
     lines.extend(burned_stakes(advice, lock)?.iter().map(|warning| format!("WARNING: {warning}.")));
-    if reader == Reader::OtherOperator {
-        lines.push("Operator 0 makes the deposits. You have nothing to do: let this node run.".to_owned());
-        return Ok(lines.join("\n"));
+
+    let split = Split::of(advice, lock);
+    lines.extend(stranded(&split));
+    if split.has_next_step() && reader == Reader::OtherOperator {
+        let task =
+            if split.own.asks_for_payment() { "makes the deposits" } else { "uploads the keys to Lido" };
+        lines.push(format!("Operator 0 {task}. You have nothing to do: let this node run."));
+    } else if split.has_next_step() {
+        lines.extend(untold_nodes(nodes, &split));
+        lines.extend(problems_text(problems));
+        lines.push(withdrawal_addresses(&lock.definition));
+        lines.extend(top_ups(&split.own));
+        if !split.own.unpaid.is_empty() {
+            lines.extend(first_deposits(&split.own, lock, reader, data)?);
+        }
+        lines.extend(uploads(&split, lock, data)?);
+        lines.push("The other operators have nothing to do.".to_owned());
     }
-    lines.extend(untold_nodes(nodes));
-    lines.extend(problems_text(problems));
-    lines.push(withdrawal_addresses(&lock.definition));
-    lines.extend(top_ups(advice));
-    if !advice.unpaid.is_empty() {
-        lines.extend(first_deposits(advice, lock, reader, data)?);
+    Ok(with_lido_notice(&lock.definition, lines.join("\n")))
+}
+
+fn stranded(split: &Split) -> Vec<String> {
+    let line = |key| {
+        format!(
+            "WARNING: do not fund validator {key}. It withdraws to a Lido vault, but Lido accepts only unused keys with this network's \
+             withdrawal vault. Create a new validator instead."
+        )
+    };
+    split.stranded.iter().map(line).collect()
+}
+
+/// What to do for the Lido validators that have no deposit.
+fn uploads(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Vec<String>> {
+    if split.to_upload == 0 {
+        return Ok(Vec::new());
     }
-    lines.push("The other operators have nothing to do.".to_owned());
-    Ok(lines.join("\n"))
+    if split.own.amounts != [cluster::FULL_DEPOSIT] {
+        return Ok(vec![no_file_for_lido(split)]);
+    }
+
+    // In a mixed cluster, the file for Lido must never take a path that was named for a payment.
+    let mut remaining = data.join(names::REMAINING_DEPOSITS);
+    if !lido::withdrawal_addresses(&lock.definition).all(lido::is_vault) {
+        remaining.push(LIDO_DIRECTORY);
+    }
+    let place = provide_files(&split.uploads, lock, data, remaining)?;
+    let mut lines = vec![format!(
+        "\nThe cluster is ready for Lido to fund {}. Unless that is done already, one operator uploads this file to Lido:\n  {}\n\
+         Then keep the nodes running until Lido's queue reaches the keys.",
+        cluster::words::count(split.to_upload, "validator"),
+        place.join(cluster::deposit_file_name(cluster::FULL_DEPOSIT)).display()
+    )];
+    if lock.definition.compounding {
+        lines.push(
+            "These validators have 0x02 credentials, so they need a Lido module that accepts those."
+                .to_owned(),
+        );
+    }
+    Ok(lines)
+}
+
+fn no_file_for_lido(split: &Split) -> String {
+    format!(
+        "Lido needs a deposit file of 32 ETH per validator to fund {}. Make it with `phalanx deposit sign --deposit-amounts 32` and \
+         `phalanx deposit combine`, and upload it to Lido.",
+        cluster::words::count(split.to_upload, "validator")
+    )
 }
 
 fn allows_payment(advised: &Result<Advice, Obstacle>) -> bool {
@@ -144,10 +218,11 @@ fn other_credentials(advice: &Advice) -> Vec<String> {
     advice.other_credentials.iter().map(line).collect()
 }
 
-fn untold_nodes(nodes: &[NodeState]) -> Vec<String> {
+fn untold_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
+    let act = if split.own.asks_for_payment() { "Pay" } else { "Upload the keys" };
     let line = |(operator, _): (usize, &NodeState)| {
         format!(
-            "The program of operator {operator} does not tell whether it is ready to sign. Pay only when that operator has \
+            "The program of operator {operator} does not tell whether it is ready to sign. {act} only when that operator has \
              confirmed that its /readyz answers \"ok\", and that the validator client runs and has loaded all keystores."
         )
     };
@@ -166,15 +241,23 @@ fn problems_text(problems: &[String]) -> Option<String> {
 }
 
 /// What to do if all is in order except for the deposits of the lock.
-fn no_deposit_text(advice: &Advice, nodes: &[NodeState], problems: &[String]) -> String {
+fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
+    let advice = &split.own;
+    let allowed = if advice.asks_for_payment() { " The chain and the nodes allow a payment." } else { "" };
     let mut lines = vec![
-        "Pay none of the cluster lock's deposits: it lacks a valid one. The chain and the nodes allow a payment.".to_owned(),
+        format!("Pay none of the cluster lock's deposits: it lacks a valid one.{allowed}"),
         nodes_text(nodes),
     ];
     lines.extend(other_credentials(advice));
-    lines.extend(untold_nodes(nodes));
+    lines.extend(untold_nodes(nodes, split));
     lines.extend(problems_text(problems));
+    lines.extend(stranded(split));
+    lines.extend((split.to_upload > 0).then(|| no_file_for_lido(split)));
     lines.extend(top_ups(advice));
+    if advice.unpaid.is_empty() {
+        return lines.join("\n");
+    }
+
     let amounts: Vec<String> = advice.amounts.iter().map(|gwei| format!("{} ETH", eth(*gwei))).collect();
     let pools = if advice.top_ups.is_empty() { POOLS } else { "" };
     lines.push(format!("{pools}Each of these validators needs {}:", amounts.join(", then ")));
@@ -219,7 +302,7 @@ fn top_ups(advice: &Advice) -> Vec<String> {
 }
 
 fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> anyhow::Result<Vec<String>> {
-    let place = provide_files(advice, lock, data)?;
+    let place = provide_files(&advice.deposits, lock, data, data.join(names::REMAINING_DEPOSITS))?;
     let count = advice.unpaid.len();
     let file = |gwei: u64| place.join(cluster::deposit_file_name(gwei)).display().to_string();
     let network = lock.definition.network().map_or_else(|| "the chain".into(), |network| network.name);
@@ -256,9 +339,14 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     Ok(lines)
 }
 
-/// The directory whose files have exactly the deposits of the advice. Whoever pays a file pays all that is in it, so the
+/// The directory whose files have exactly these deposits: `data`, or else `remaining`. Whoever pays a file pays all that is in it, so the
 /// files beside the lock are named only if they are equal to those that follow from the lock.
-fn provide_files(advice: &Advice, lock: &Lock, data: &Path) -> anyhow::Result<PathBuf> {
+fn provide_files(
+    deposits: &[DepositData],
+    lock: &Lock,
+    data: &Path,
+    remaining: PathBuf,
+) -> anyhow::Result<PathBuf> {
     // Of a network without a known name, the files need only the fork version.
     let network = lock.definition.network().unwrap_or_else(|| Network {
         name: "custom".into(),
@@ -267,7 +355,7 @@ fn provide_files(advice: &Advice, lock: &Lock, data: &Path) -> anyhow::Result<Pa
         chain_id: 0,
         genesis_time: 0,
     });
-    let files = cluster::deposit_files(&advice.deposits, &network);
+    let files = cluster::deposit_files(deposits, &network);
     let is_there = |file: &cluster::Artefact| {
         let found = fs::read(data.join(&file.path)).ok();
         found.is_some_and(|found| payments_in(&found) == payments_in(&file.bytes))
@@ -275,7 +363,6 @@ fn provide_files(advice: &Advice, lock: &Lock, data: &Path) -> anyhow::Result<Pa
     if files.iter().all(is_there) {
         return Ok(data.to_owned());
     }
-    let remaining = data.join(names::REMAINING_DEPOSITS);
     fs::create_dir_all(&remaining)
         .with_context(|| format!("cannot make the directory {}", remaining.display()))?;
     for file in files {
@@ -317,11 +404,12 @@ pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
 /// Why nobody should pay, and what to do. `problems` are those of the beacon nodes.
 pub(in crate::command) fn obstacle_text(
     obstacle: &Obstacle,
+    lock: &Lock,
     nodes: &[NodeState],
     problems: &[String],
 ) -> String {
     let listed = terminal::one_line(&problems.join("; "));
-    match obstacle {
+    let text = match obstacle {
         Obstacle::ForeignCredentials(validators) => {
             let named = validators.iter().map(|(key, to)| format!("  validator {key}: {}\n", recipient(to)));
             format!(
@@ -351,8 +439,9 @@ pub(in crate::command) fn obstacle_text(
         Obstacle::Amounts(error) => {
             format!("Pay none of the cluster lock's deposits: {error}. `phalanx deposit sign` makes others.")
         }
-        Obstacle::NoDeposit(advice) => no_deposit_text(advice, nodes, problems),
-    }
+        Obstacle::NoDeposit(advice) => no_deposit_text(&Split::of(advice, lock), nodes, problems),
+    };
+    with_lido_notice(&lock.definition, text)
 }
 
 fn recipient(credentials: &Hash32) -> String {
@@ -364,194 +453,4 @@ fn recipient(credentials: &Hash32) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use cluster::funding::TopUp;
-    use cluster::{Options, Secrets};
-    use eth::Address;
-
-    use super::*;
-
-    const GWEI: u64 = 1_000_000_000;
-
-    const READY: [NodeState; 4] = [NodeState::Able; 4];
-
-    /// A lock of two validators with these deposit amounts in ETH, and a directory with its files.
-    fn cluster(amounts: &[u64]) -> (Lock, tempfile::TempDir) {
-        let hoodi = Network::from_name("hoodi").expect("a known network");
-        let options = Options {
-            deposit_amounts: amounts.iter().map(|eth| eth * GWEI).collect(),
-            ..Options::new(hoodi.clone(), 4, Address([1; 20]), Address([2; 20]))
-        };
-        let mut randomness = |bytes: &mut [u8]| getrandom::fill(bytes).expect("the system has randomness");
-        let lock = cluster::create(&options, Secrets::New(2), &mut randomness).expect("good options").lock;
-        let data = tempfile::tempdir().expect("a directory");
-        for file in cluster::deposit_files(lock.validators.iter().flat_map(|it| &it.deposits), &hoodi) {
-            fs::write(data.path().join(&file.path), &*file.bytes).expect("written");
-        }
-        (lock, data)
-    }
-
-    /// The text while the chain has seen nothing, with `.` for the directory.
-    fn unpaid_text(lock: &Lock, nodes: &[NodeState], reader: Reader, data: &Path) -> String {
-        let empty = cluster::funding::Observation {
-            head: eth::Slot(9),
-            present: eth::Slot(9),
-            is_verified: true,
-            validators: Default::default(),
-            queue: Some(Vec::new()),
-        };
-        let advice = cluster::funding::advise(lock, nodes, &[empty]).expect("all is in order");
-        let text = advice_text(&advice, lock, nodes, &[], reader, data).expect("the files can be written");
-        text.replace(&data.display().to_string(), ".")
-    }
-
-    #[test]
-    fn the_first_operator_is_told_one_file_and_the_others_none() {
-        let (lock, data) = cluster(&[]);
-        assert_eq!(
-            unpaid_text(&lock, &READY, Reader::FirstOperator, data.path()),
-            "All 4 nodes run and are connected, with the same cluster lock.\n\
-             The stake goes to 1 withdrawal address:\n  0x0202020202020202020202020202020202020202  2 validators\n\n\
-             If a pool or a contract makes the deposits, pay nothing yourself: see docs/operate/pools.md.\n\
-             Unless you have just sent them, you, operator 0, make the deposits now, once:\n\
-             give ./deposit-data.json to the launchpad of hoodi (https://hoodi.launchpad.ethereum.org).\nIt pays 32 ETH for each of 2 validators.\n\
-             Pay no other deposit file.\nThe other operators have nothing to do."
-        );
-        assert!(!unpaid_text(&lock, &READY, Reader::OtherOperator, data.path()).contains(".json"));
-    }
-
-    #[test]
-    fn a_failed_node_is_something_to_do_also_when_all_is_paid() {
-        let (lock, data) = cluster(&[]);
-        let last_line = |nodes: &[NodeState]| {
-            let text = advice_text(&Advice::default(), &lock, nodes, &[], Reader::Asker, data.path());
-            text.expect("no file is needed").lines().last().expect("a line").to_owned()
-        };
-
-        assert_eq!(last_line(&READY), "All deposits are made: nobody has anything to do.");
-        for failed in [NodeState::Absent, NodeState::OtherLock, NodeState::Unable] {
-            assert_eq!(
-                last_line(&[NodeState::Able, NodeState::Able, NodeState::Able, failed]),
-                "All deposits are made. Have the nodes that cannot sign repaired now."
-            );
-        }
-    }
-
-    #[test]
-    fn missing_backups_come_before_every_payment_and_before_nothing_else() {
-        let unpaid = Advice { unpaid: vec![GroupKey(eth::PublicKeyBytes([1; 48]))], ..Advice::default() };
-        let lacking = [1_u8, 3].map(OperatorName::at);
-        for advised in [Ok(unpaid.clone()), Err(Obstacle::NoDeposit(Box::new(unpaid)))] {
-            let text = backups_first(&advised, &READY, &lacking).expect("a payment is withheld");
-            assert!(
-                text.contains("BACKUPS FIRST: pay nothing") && text.contains("of operators 1 and 3."),
-                "{text}"
-            );
-            assert_eq!(backups_first(&advised, &READY, &[]), None);
-            assert!(untold_backups(&advised, &lacking).contains("have operators 1 and 3 confirm a backup"));
-        }
-        for advised in [Ok(Advice::default()), Err(Obstacle::TooFewNodes)] {
-            assert_eq!(backups_first(&advised, &READY, &lacking), None);
-            assert_eq!(untold_backups(&advised, &lacking), "");
-        }
-    }
-
-    #[test]
-    fn no_payment_is_advised_on_mainnet_for_a_lock_that_burns_the_stake() {
-        let (mut lock, data) = cluster(&[]);
-        let (fee_recipient, withdrawal) = (Address([1; 20]).into(), Address([0xff; 20]).into());
-        lock.definition.addresses =
-            cluster::Addresses::Shared(cluster::ValidatorAddresses { fee_recipient, withdrawal });
-        lock.definition.fork_version = eth::Version([0; 4]);
-        let advice = Advice { unpaid: vec![lock.validators[0].group_key], ..Advice::default() };
-        let refusal =
-            advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect_err("it is refused");
-        assert!(crate::errors::in_full(&refusal).contains("the stake would be lost"), "{refusal:#}");
-    }
-
-    #[test]
-    fn one_validator_is_paid_for_in_the_singular() {
-        let (mut lock, data) = cluster(&[]);
-        lock.validators.truncate(1);
-        let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
-        assert!(text.contains("It pays 32 ETH for 1 validator.\n"), "{text}");
-    }
-
-    #[test]
-    fn of_split_amounts_the_largest_goes_last_and_not_to_the_launchpad() {
-        let (lock, data) = cluster(&[31, 1]);
-        let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
-        let (first, further) = text.split_once("in this order").expect("there are further deposits");
-        assert!(first.contains("give ./deposit-data-1eth.json to the launchpad"), "{text}");
-        assert!(
-            further.contains("31 ETH: ./deposit-data-31eth.json") && further.contains("another tool"),
-            "{text}"
-        );
-    }
-
-    #[test]
-    fn a_deposit_file_that_differs_from_the_lock_is_not_named() {
-        let (lock, data) = cluster(&[]);
-        let path = data.path().join("deposit-data.json");
-        let right = fs::read_to_string(&path).expect("it is there");
-        fs::write(&path, right.replace("0202020202", "0303030303")).expect("written");
-        let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
-        assert!(text.contains("give ./remaining-deposits/deposit-data.json"), "{text}");
-        assert_eq!(
-            fs::read_to_string(data.path().join(names::REMAINING_DEPOSITS).join("deposit-data.json")).ok(),
-            Some(right)
-        );
-    }
-
-    #[test]
-    fn nodes_that_are_missing_or_do_not_tell_are_named_before_the_payment() {
-        let (lock, data) = cluster(&[]);
-        let nodes = [NodeState::Able, NodeState::Untold, NodeState::OtherLock, NodeState::Able];
-        let text = unpaid_text(&lock, &nodes, Reader::Asker, data.path());
-        assert!(
-            text.starts_with("Only 3 of 4 nodes can sign: the node of operator 2 runs another cluster lock."),
-            "{text}"
-        );
-        assert!(text.contains("The program of operator 1 does not tell whether it is ready"), "{text}");
-        assert!(text.contains("has loaded all keystores"), "{text}");
-    }
-
-    #[test]
-    fn problems_and_other_credentials_are_named_with_each_payment() {
-        let (lock, data) = cluster(&[]);
-        let (new, split) = (lock.validators[0].group_key, lock.validators[1].group_key);
-        let advice = Advice {
-            unpaid: vec![new],
-            amounts: vec![32 * GWEI],
-            other_credentials: [(split, cluster::withdrawal_credentials(Address([3; 20]), false))].into(),
-            ..Advice::default()
-        };
-        let problems = ["the first is down".to_owned()];
-        let asked =
-            advice_text(&advice, &lock, &READY, &problems, Reader::Asker, data.path()).expect("a text");
-        let foreign =
-            obstacle_text(&Obstacle::ForeignCredentials(advice.other_credentials.clone()), &READY, &problems);
-        let unsigned = obstacle_text(&Obstacle::NoDeposit(Box::new(advice)), &READY, &problems);
-        for text in [&asked, &foreign, &unsigned] {
-            assert!(text.contains("the first is down") && text.contains("0x0303030303"), "{text}");
-        }
-        assert!(!asked.contains("WARNING"), "{asked}");
-        assert!(
-            unsigned.contains(&format!("needs 32 ETH:\n  {new}\n")) && unsigned.contains("may pay"),
-            "{unsigned}"
-        );
-        assert_eq!(unsigned.matches(POOLS).count(), 1, "{unsigned}");
-    }
-
-    #[test]
-    fn a_top_up_names_its_amount_and_no_file() {
-        let (lock, data) = cluster(&[]);
-        let key = lock.validators[0].group_key;
-        let top_up = TopUp { key, paid: 31 * GWEI, missing: 2 * GWEI, is_registered: true };
-        let advice = Advice { top_ups: vec![top_up], ..Advice::default() };
-        let text =
-            advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect("no file is written");
-        assert!(text.contains("add 2 ETH in one deposit") && text.contains("Validator actions"), "{text}");
-        assert!(text.contains(POOLS) && !text.contains(".json"), "{text}");
-    }
-}
+mod tests;

@@ -8,17 +8,20 @@ use staking::deposits::ClusterView;
 use store::lock_rotation::LockRotation;
 
 use super::advice::{self, Reader};
+use super::lido::Split;
 use crate::arguments::DepositCheck;
+use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
-/// Says what has to be paid. Fails if nobody should pay now.
+/// Says what has to be paid, or uploaded to Lido. Fails if nobody should do either now.
 pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     lock.verify_all_but_wallets()
         .with_context(|| format!("the cluster lock {}", arguments.node.lock_file.display()))?;
     let data = &arguments.node.data_dir;
     advice::remove_remaining(data);
+    terminal::warn(Payouts::read(&lock, &arguments.node.lock_file, &arguments.node.overrides()).warnings());
     let next = LockRotation::of(&arguments.node.data()).next_lock()?;
     if next.is_some_and(|next| next.lock.validators.len() > lock.validators.len()) {
         terminal::say(
@@ -50,15 +53,15 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     if let Some(text) = withheld
         && !arguments.without_backups
     {
-        say(&text)?;
+        say(&advice::with_lido_notice(&lock.definition, text))?;
         return Ok(ExitCode::FAILURE);
     }
     let text = match &advised {
         Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Asker, data)?,
-        Err(obstacle) => advice::obstacle_text(obstacle, &nodes, &chain.problems),
+        Err(obstacle) => advice::obstacle_text(obstacle, &lock, &nodes, &chain.problems),
     };
     say(&(advice::untold_backups(&advised, &view.with_backup(&lock, None)) + &text))?;
-    Ok(if advised.is_ok_and(|advice| advice.asks_for_payment()) {
+    Ok(if advised.is_ok_and(|advice| Split::of(&advice, &lock).has_next_step()) {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

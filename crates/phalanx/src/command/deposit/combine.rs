@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 
 use anyhow::bail;
 use cluster::{GroupKey, Lock, Network};
+use diagnosis::lido;
 use eth::{DepositData, DepositMessage, Root};
 use signer::KeyTable;
 use staking::burn::{self, Money};
@@ -52,6 +53,12 @@ fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
         if !positions.get(key).is_some_and(|position| lock.is_withdrawal(*position, credentials)) {
             lines.push(format!("WARNING: the address for {key} is not what the cluster lock says."));
         }
+    }
+    let withdrawals =
+        signed.iter().map(|(_, credentials)| cluster::withdrawal_address(credentials).unwrap_or_default());
+    lines.extend(lido::deposit_notice(withdrawals.clone()).map(str::to_owned));
+    if withdrawals.clone().all(lido::is_vault) {
+        return lines.join("\n");
     }
     lines.push(super::advice::POOLS.trim_end().to_owned());
     lines.push(

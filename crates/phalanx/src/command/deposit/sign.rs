@@ -6,6 +6,7 @@ use anyhow::{Context, bail};
 use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
 use custody::Consent;
+use diagnosis::lido;
 use eth::{Address, DepositMessage};
 use remedy::Explanation;
 use staking::burn::{self, Money};
@@ -57,6 +58,9 @@ fn deposit_messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<
     let stake_recipients = withdrawals.iter().map(|address| (Money::Stake, *address));
     let warnings = burn::check(lock.definition.fork_version, stake_recipients)?;
     terminal::warn(warnings);
+    if let Some(notice) = lido::deposit_notice(withdrawals.iter().copied()) {
+        eprintln!("{notice}");
+    }
     let amounts_in_eth: Vec<String> =
         amounts.iter().map(|gwei| format!("{} ETH", cluster::words::eth(*gwei))).collect();
     let kind = if compounding { "compounding" } else { "not compounding" };
@@ -128,6 +132,13 @@ fn withdrawal_addresses(
                 "WARNING: the stake of {key} would go to {address}, which is not what the cluster lock says. The \
                  address takes effect if this is the validator's first deposit"
             );
+            if address_in_lock(validator)
+                .is_ok_and(|in_lock| lido::is_lido_validator(lock.definition.fork_version, in_lock))
+            {
+                eprintln!(
+                    "WARNING: {key} is a Lido validator. This deposit could front-run Lido's, and divert Lido's stake"
+                );
+            }
         }
     }
     Ok(given)

@@ -15,6 +15,7 @@ use super::PartialRegistrations;
 use super::changes::{require_kept_recipients, require_sound};
 use super::holding::Holding;
 use crate::arguments::FeeRecipientApply;
+use crate::command::lido::Payouts;
 use crate::command::partials::{self, Gathered};
 use crate::terminal;
 
@@ -66,6 +67,7 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
         "{}: a running node takes it within seconds, and tells the other Phalanx nodes",
         path.display()
     ))?;
+    terminal::warn(Payouts::read(&lock, &arguments.node.lock_file, &path).warnings());
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{bail, ensure};
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock, shown_address};
+use diagnosis::lido;
 use eth::{Address, PublicKeyBytes, ValidatorRegistration};
 use staking::burn::{self, Money};
 use store::cluster_files;
@@ -107,6 +108,16 @@ impl<'a> Fees<'a> {
             lock.definition.fork_version,
             redirected.map(|(_, new)| (Money::Fees, new.fee_recipient)),
         )?;
+        let withdrawals: BTreeMap<_, _> = lock
+            .validators
+            .iter()
+            .map(|one| one.group_key.0)
+            .zip(lido::withdrawal_addresses(&lock.definition))
+            .collect();
+        let against_lido = lido::fee_warnings(
+            lock.definition.fork_version,
+            messages.iter().filter_map(|new| Some((*withdrawals.get(&new.pubkey)?, new.fee_recipient))),
+        );
         let outdated = holding.first_outdated(messages).map(|(message, _)| {
             format!(
                 "a later registration of {} holds already, so this change cannot be applied",
@@ -125,7 +136,7 @@ impl<'a> Fees<'a> {
         Ok(Review {
             text: in_words(&pairs),
             pairs,
-            warnings: outdated.into_iter().chain(returning).chain(burning).collect(),
+            warnings: outdated.into_iter().chain(returning).chain(burning).chain(against_lido).collect(),
             is_return,
         })
     }

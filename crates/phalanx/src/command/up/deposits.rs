@@ -11,8 +11,9 @@ use staking::deposits::ClusterView;
 use store::{cluster_files, names};
 
 use super::place::Place;
-use crate::arguments::Run;
+use crate::arguments::{NodeFiles, Run};
 use crate::command::deposit::advice::{self, Reader};
+use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
@@ -34,9 +35,10 @@ pub(super) fn announce(place: &Place, run: &Run) {
         return;
     }
     let endpoints = run.beacon.endpoints();
+    let node = run.node.clone();
     std::thread::spawn(move || {
         if let Err(error) =
-            wait_for_advice(&data, monitoring, &endpoints).and_then(|text| terminal::say(&text))
+            wait_for_advice(&data, &node, monitoring, &endpoints).and_then(|text| terminal::say(&text))
         {
             tracing::warn!(
                 topic = "cmd",
@@ -48,9 +50,15 @@ pub(super) fn announce(place: &Place, run: &Run) {
 }
 
 /// Returns the advice, or why there will never be any. The log says what is waited for.
-fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -> anyhow::Result<String> {
+fn wait_for_advice(
+    data: &Path,
+    node: &NodeFiles,
+    monitoring: SocketAddr,
+    endpoints: &Endpoints,
+) -> anyhow::Result<String> {
     let runtime = runtime()?;
     let lock = cluster_files::load_lock(&data.join(names::LOCK))?;
+    terminal::warn(Payouts::read(&lock, &node.lock_file, &node.overrides()).warnings());
     let mut pause = PAUSE;
     let mut running_since = None;
     let mut told = None;
@@ -76,7 +84,7 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
         let chain = runtime.block_on(view.observe_chain(endpoints, &lock));
         let advised = funding::advise(&lock, &nodes, &chain.observations);
         if let Some(text) = advice::backups_first(&advised, &nodes, &lacking) {
-            terminal::say(&text)?;
+            terminal::say(&advice::with_lido_notice(&lock.definition, text))?;
             waits_for_backups = true;
             continue;
         }
@@ -91,7 +99,7 @@ fn wait_for_advice(data: &Path, monitoring: SocketAddr, endpoints: &Endpoints) -
             }
             Err(obstacle) => obstacle,
         };
-        let text = caution + &advice::obstacle_text(&obstacle, &nodes, &chain.problems);
+        let text = caution + &advice::obstacle_text(&obstacle, &lock, &nodes, &chain.problems);
         pause = match obstacle {
             Obstacle::ForeignCredentials(_) | Obstacle::Amounts(_) | Obstacle::NoDeposit(_) => {
                 return Ok(text);

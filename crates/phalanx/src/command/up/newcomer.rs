@@ -7,10 +7,12 @@ use anyhow::Context;
 use change::{Entry, State};
 use cluster::words::count;
 use cluster::{Definition, Lock, OperatorName, shown_address};
+use diagnosis::lido;
 use dkg::Compatibility;
 use remedy::Explanation;
 use setup::ceremony::{self, FeeFiles, InSubprotocol, Options};
 use setup::joining::{Admission, Newcomer, fingerprint};
+use staking::burn::{self, Money};
 use staking::chain_view::ChainView;
 use store::lock_rotation::{self, UnusedSharesMarker};
 use store::{cluster_files, exit_record, names};
@@ -23,6 +25,7 @@ use crate::arguments::Up;
 use crate::command::ceremony::ProgressDisplay;
 use crate::command::changes::{comparison, operators, whole_keys};
 use crate::command::cluster_files::withdrawal_addresses;
+use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::errors::Help;
 use crate::signals::StopSignals;
@@ -178,7 +181,8 @@ fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     let content = entry.content();
     let after: Definition = content.new_definition(lock)?.context("the suggestion changes no operator")?;
     let mut fees = BTreeMap::<_, usize>::new();
-    admission.registrations()?.values().for_each(|one| *fees.entry(one.fee_recipient).or_default() += 1);
+    let registrations = admission.registrations()?;
+    registrations.values().for_each(|one| *fees.entry(one.fee_recipient).or_default() += 1);
     let author = OperatorName::at(entry.author.0);
     let mut lines = vec![format!(
         "You are invited by {author} to a running cluster of {} on {}.\nIts suggestion is {}, and you are its newcomer:\n",
@@ -198,6 +202,13 @@ fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
             .map(|(address, paid)| format!("  {}  {}", shown_address(*address), count(*paid, "validator"))),
     );
     lines.push(withdrawal_addresses(&after));
+
+    let stakes = burn::of_cluster(&after).into_iter().filter(|(money, _)| *money == Money::Stake);
+    let mut warnings =
+        burn::warnings(after.fork_version, stakes.chain(fees.keys().map(|address| (Money::Fees, *address))));
+    warnings.extend(Payouts::new(lock, &registrations).warnings());
+    lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
+    lines.extend(lido::deposit_notice(lido::withdrawal_addresses(&after)).map(str::to_owned));
     Ok(lines.join("\n"))
 }
 

@@ -77,6 +77,9 @@ impl Person {
         {
             eprintln!("{warning}");
         }
+        if let Role::First(first) = role {
+            terminal::warn(text::address_warnings(first.terms()));
+        }
         let consent = Consent::of(arguments);
         // The first operator can leave out the warning when it passes the hash on, so it is repeated where the hash is used.
         if consent.accepts_any_nodes(&terms.to_string()) {

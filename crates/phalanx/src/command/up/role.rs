@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::bail;
+use diagnosis::lido;
 use remedy::Explanation;
 use setup::joining::{First, Invitation, Newcomer, Other, Terms};
 use store::cluster_files;
@@ -148,6 +149,7 @@ fn start_over(place: &Place) -> String {
 
 fn begin(arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
     let terms = terms(arguments)?;
+    require_lido_fee_recipient(arguments, &terms, "")?;
     require_usable_chain(machine, &terms)?;
     Ok(First::create(place.setup(), terms, arguments.terms.invitation_validity)?)
 }
@@ -165,6 +167,13 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
     let states_terms = !arguments.terms.withdrawal_addresses.is_empty();
     let changed = if states_terms { changed_flags(saved, &terms(arguments)?) } else { String::new() };
     if changed.is_empty() {
+        // An earlier release may have saved the default. Once the DKG has begun it has to finish, and the fees are changed afterwards.
+        if !place.journal().exists() {
+            let first_step =
+                if first.has_members() { format!("{}, ", start_over(place)) } else { String::new() };
+            let restart = format!("{first_step}start again with --new and your other flags, and ");
+            require_lido_fee_recipient(arguments, saved, &restart)?;
+        }
         require_usable_chain(machine, saved)?;
         eprintln!("going on with the terms in {setup}: {}", text::summary(saved));
         return Ok(first);
@@ -291,6 +300,27 @@ fn terms(arguments: &Up) -> anyhow::Result<Terms> {
         withdrawal_addresses: withdrawal_addresses.clone(),
         fee_recipient_addresses: fee_recipients.clone(),
     })
+}
+
+/// Refuses the default fee recipient for Lido validators, which is Lido's withdrawal vault. `first_steps` is the start of the help.
+fn require_lido_fee_recipient(arguments: &Up, terms: &Terms, first_steps: &str) -> anyhow::Result<()> {
+    let chain = terms.network().map_err(anyhow::Error::msg)?.genesis_fork_version;
+    let Some(vaults) = lido::vaults(chain) else { return Ok(()) };
+    let is_default = arguments.terms.fee_recipient_addresses.is_empty()
+        && terms.fee_recipient_addresses == terms.withdrawal_addresses;
+    if !is_default || !terms.withdrawal_addresses.contains(&vaults.withdrawal) {
+        return Ok(());
+    }
+
+    // The cluster's other validators keep their default.
+    let fitting = |address: &eth::Address| {
+        cluster::shown_address(if *address == vaults.withdrawal { vaults.rewards } else { *address })
+    };
+    let fee_recipients: Vec<_> = terms.withdrawal_addresses.iter().map(fitting).collect();
+    bail!(
+        Explanation::new("Lido validators need a fee recipient: Lido penalises every block that does not pay its execution layer rewards vault")
+            .help(format!("{first_steps}add --fee-recipient-addresses {}", fee_recipients.join(",")))
+    )
 }
 
 /// Refuses terms for a chain on which this machine could not make keys or run a node.

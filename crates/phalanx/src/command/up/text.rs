@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use cluster::{Definition, Lock, OperatorName, words};
+use diagnosis::lido;
 use diagnosis::probes::member::survival;
 use qbft::PeerIndex;
 use setup::joining::{Invitation, Terms};
@@ -101,6 +102,12 @@ pub(super) fn mainnet_warning(terms: &Terms) -> Option<&'static str> {
     )
 }
 
+/// Warnings about the addresses in the terms, so that the first operator can correct them before anybody joins.
+pub(super) fn address_warnings(terms: &Terms) -> Vec<String> {
+    let Ok(network) = terms.network() else { return Vec::new() };
+    burn::validator_warnings(network.genesis_fork_version, &terms.addresses())
+}
+
 /// The terms in half a sentence.
 pub(super) fn summary(terms: &Terms) -> String {
     let network = terms.network().map_or_else(|why| why, |network| network.name.into_owned());
@@ -141,9 +148,8 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
         row("deposit", format!("{} for each validator\n", payments(definition))),
         recipients(definition),
     ];
-    lines.extend(
-        burn::warnings(burn::of_cluster(definition)).iter().map(|warning| format!("WARNING: {warning}")),
-    );
+    lines.extend(burn::cluster_warnings(definition).iter().map(|warning| format!("WARNING: {warning}")));
+    lines.extend(lido::deposit_notice(lido::withdrawal_addresses(definition)).map(str::to_owned));
     lines.push(format!("\n{END_OF_BLS}"));
     lines.push(format!(
         "\nThis number stands for all of it and for the keys of all nodes. Compare it with the other operators,\nby phone or \
@@ -164,9 +170,16 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
             .map(|validator| format!("  validator {}", validator.group_key)),
     );
     lines.push(format!("{}.", survival(lock.definition.operators.len(), lock.definition.threshold as usize)));
-    lines.push(format!(
-        "When the node runs, make a backup with `phalanx backup --data-dir {data}`.\nThe node starts now. Pay nothing until it says so."
-    ));
+    lines.push(format!("When the node runs, make a backup with `phalanx backup --data-dir {data}`."));
+
+    let withdrawals = || lido::withdrawal_addresses(&lock.definition);
+    let next = if withdrawals().all(lido::is_vault) {
+        "It says when to upload the keys to Lido."
+    } else {
+        "Pay nothing until it says so."
+    };
+    lines.push(format!("The node starts now. {next}"));
+    lines.extend(lido::deposit_notice(withdrawals()).map(str::to_owned));
     lines.join("\n")
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cluster::words::{count, eth};
 use cluster::{Lock, shown_address};
+use diagnosis::lido;
 use diagnosis::validator_status::{CredentialKind, Stage, ValidatorSummary};
 use eth::Address;
 use serde_json::json;
@@ -12,6 +13,7 @@ use staking::validator_status::{Facts, summaries, sync_committee_warning};
 use store::{cluster_files, fees};
 
 use crate::arguments::ValidatorsList;
+use crate::command::lido::Payouts;
 use crate::environment::runtime;
 use crate::terminal;
 
@@ -31,7 +33,10 @@ pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
     let summaries = summaries(&lock, &facts, |key| {
         registrations.get(key).map(|one| one.fee_recipient).unwrap_or_default()
     });
-    let notes = notes(&lock, &facts, &summaries);
+    let mut notes = notes(&lock, &facts, &summaries);
+    notes.extend(
+        Payouts::new(&lock, &registrations).warnings().iter().map(|warning| format!("Warning: {warning}.")),
+    );
     if arguments.json {
         let entry = |summary: &ValidatorSummary| {
             let withdrawal = summary.index.and_then(|index| facts.partial_withdrawal(index));
@@ -125,7 +130,10 @@ fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<Stri
             count(foreign, "validator")
         )),
     }
-    if summaries.iter().any(|summary| summary.stage <= Stage::Underpaid) {
+    let unfunded = summaries.iter().filter(|summary| summary.stage <= Stage::Underpaid);
+    let unfunded = unfunded.map(|summary| summary.withdrawal_address.unwrap_or_default());
+    notes.extend(lido::deposit_notice(unfunded.clone()).map(str::to_owned));
+    if !unfunded.clone().all(lido::is_vault) {
         notes.push(
             "Before anybody pays, `phalanx deposit check` says whether that is safe, and what is missing."
                 .to_owned(),

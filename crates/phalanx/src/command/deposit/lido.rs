@@ -1,0 +1,61 @@
+//! Takes the validators that withdraw to a Lido vault out of the deposit advice, so that nobody is asked to pay for them.
+
+use std::collections::BTreeMap;
+
+use cluster::funding::Advice;
+use cluster::{GroupKey, Lock};
+use diagnosis::lido;
+use eth::DepositData;
+
+/// The missing deposits, by who makes them.
+pub(super) struct Split {
+    /// The advice for all other validators.
+    pub(super) own: Advice,
+    /// How many Lido validators have no deposit yet. Their keys have to be uploaded to Lido.
+    pub(super) to_upload: usize,
+    /// The lock's deposits for those.
+    pub(super) uploads: Vec<DepositData>,
+    /// Validators that nobody should fund: a Lido validator with a partial deposit, or one that withdraws to the wrong vault.
+    pub(super) stranded: Vec<GroupKey>,
+}
+
+impl Split {
+    /// The lock's addresses decide, because there is no advice for a validator that needs a deposit and has other credentials.
+    pub(super) fn of(advice: &Advice, lock: &Lock) -> Split {
+        let keys = lock.validators.iter().map(|validator| validator.group_key);
+        let vaults: BTreeMap<_, _> = keys
+            .zip(lido::withdrawal_addresses(&lock.definition))
+            .filter(|(_, address)| lido::is_vault(*address))
+            .collect();
+        let has_vault = |key: &GroupKey| vaults.contains_key(key);
+        let is_lido = |key: &GroupKey| {
+            vaults.get(key).is_some_and(|vault| lido::is_lido_validator(lock.definition.fork_version, *vault))
+        };
+
+        let mut own = advice.clone();
+        own.unpaid.retain(|key| !has_vault(key));
+        own.top_ups.retain(|top_up| !has_vault(&top_up.key));
+        own.deposits.retain(|deposit| !has_vault(&GroupKey(deposit.pubkey)));
+
+        let misplaced = advice.unpaid.iter().filter(|key| !is_lido(key)).copied();
+        Split {
+            own,
+            to_upload: advice.unpaid.iter().filter(|key| is_lido(key)).count(),
+            uploads: advice
+                .deposits
+                .iter()
+                .filter(|deposit| is_lido(&GroupKey(deposit.pubkey)))
+                .copied()
+                .collect(),
+            stranded: misplaced
+                .chain(advice.top_ups.iter().map(|top_up| top_up.key))
+                .filter(has_vault)
+                .collect(),
+        }
+    }
+
+    /// Whether there is a deposit to make, or a key to upload.
+    pub(super) fn has_next_step(&self) -> bool {
+        self.own.asks_for_payment() || self.to_upload > 0
+    }
+}

@@ -1,0 +1,66 @@
+//! Checks the fee recipients of an existing cluster against Lido's rules. The lock alone does not show them, since they can be changed.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use cluster::{GroupKey, Lock};
+use diagnosis::lido::{self, Payout, WrongFees};
+use eth::ValidatorRegistration;
+use store::{cluster_files, fees};
+
+/// Where the stake and the fees of each validator of a lock go now.
+pub(super) struct Payouts {
+    chain: eth::Version,
+    validators: Vec<Payout>,
+}
+
+impl Payouts {
+    /// Takes the fee recipients from the registrations that are in effect.
+    pub(super) fn new(lock: &Lock, registrations: &BTreeMap<GroupKey, ValidatorRegistration>) -> Payouts {
+        let payout = |(validator, withdrawal): (&cluster::Validator, _)| Payout {
+            key: validator.group_key,
+            withdrawal,
+            fee_recipient: registrations
+                .get(&validator.group_key)
+                .map(|one| one.fee_recipient)
+                .unwrap_or_default(),
+        };
+        let validators = lock.validators.iter().zip(lido::withdrawal_addresses(&lock.definition));
+        Payouts { chain: lock.definition.fork_version, validators: validators.map(payout).collect() }
+    }
+
+    /// Reads the changes from the node's file. If that is unusable, the lock's fee recipients count, as they do for a starting node.
+    pub(super) fn read(lock: &Lock, lock_file: &Path, overrides_file: &Path) -> Payouts {
+        let mut registrations = fees::in_lock(lock);
+        let entries = fees::read(overrides_file).unwrap_or_default();
+
+        // Verifying the changes takes seconds in a large cluster, and matters only if a vault is involved.
+        let recipients =
+            registrations.values().chain(entries.iter().map(|one| &one.message)).map(|one| one.fee_recipient);
+        let has_vault = recipients.chain(lido::withdrawal_addresses(&lock.definition)).any(lido::is_vault);
+        if has_vault
+            && !entries.is_empty()
+            && let Ok(keys) = cluster_files::key_table(lock, lock_file)
+        {
+            let changed = fees::effective(lock, &keys, entries, fees::latest_time()).changed;
+            registrations.extend(changed.into_iter().map(|(key, changed)| (key, changed.message)));
+        }
+        Payouts::new(lock, &registrations)
+    }
+
+    pub(super) fn wrong_fees(&self) -> Option<WrongFees> {
+        WrongFees::find(self.chain, self.validators.iter().copied(), self.validators.len())
+    }
+
+    /// A warning for each wrong fee recipient, and one with the command that fixes those of Lido's validators.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = lido::fee_warnings(
+            self.chain,
+            self.validators.iter().map(|one| (one.withdrawal, one.fee_recipient)),
+        );
+        warnings.extend(
+            self.wrong_fees().map(|wrong| format!("{}. To fix it, run `{}`", wrong.title(), wrong.command())),
+        );
+        warnings
+    }
+}
