@@ -165,6 +165,17 @@ pub enum Problem {
 }
 
 impl Error {
+    /// The HTTP status with which a beacon node has rejected a liveness request. `None` for a timeout, an overload or an outage.
+    ///
+    /// Without their flags for it, Teku responds with 400 and Grandine with 500. The other codes come from proxies and providers.
+    pub fn liveness_rejection(&self) -> Option<u16> {
+        let Error::Failed { failures, .. } = self else { return None };
+        match failures.first()?.problem {
+            Problem::Status { code: code @ (400 | 401 | 403 | 404 | 405 | 500 | 501), .. } => Some(code),
+            _ => None,
+        }
+    }
+
     /// Whether every endpoint refused the content of the submission. Retrying is useless then.
     pub fn is_refusal(&self) -> bool {
         let refuses = |failure: &EndpointFailure| match failure.problem {

@@ -65,6 +65,9 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::Stall => sees_chain && verdict.margin.able >= facts.needed,
         // The count is zero unless a healthy beacon node has reported one.
         Subject::Finality => facts.epochs_without_finality > 0,
+        Subject::Lapse(Lapse::Liveness) => {
+            facts.ruled_out.contains(&subject) && !facts.lapses.contains_key(&Lapse::Liveness)
+        }
         Subject::Lapse(Lapse::Events(position)) => {
             facts.beacon_nodes.get(position).is_none_or(|(_, condition)| *condition != Condition::Down)
         }

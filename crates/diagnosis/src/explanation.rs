@@ -12,6 +12,7 @@ use qbft::PeerIndex;
 use crate::beacon_nodes;
 use crate::facts::{Facts, Obstacle};
 use crate::readiness::Readiness;
+use crate::risk::Lapse;
 use crate::step::Step;
 use crate::words::{Advice, listed};
 
@@ -32,7 +33,19 @@ pub fn readiness_text(facts: &Facts) -> String {
 /// Why the node is not ready, as exactly as it knows.
 pub fn explain(facts: &Facts) -> Advice {
     let general = || Advice::new(facts.readiness.cause(), Step::BecomeReady(facts.readiness));
-    details(facts).or_else(|| failing_beacon_node(facts)).unwrap_or_else(general)
+
+    // The usual advice for a wait is to keep the node running, which would not end this one.
+    let endless_wait = facts.wait.and_then(|_| liveness_rejected(facts));
+    endless_wait.or_else(|| details(facts)).or_else(|| failing_beacon_node(facts)).unwrap_or_else(general)
+}
+
+/// `None` while a beacon node's outage is the present problem.
+pub(crate) fn liveness_rejected(facts: &Facts) -> Option<Advice> {
+    let response = facts.lapses.get(&Lapse::Liveness).filter(|_| !facts.readiness.blames_beacon_node())?;
+    let cause = format!(
+        "the doppelganger check needs liveness requests, and every synced beacon node rejects them ({response})"
+    );
+    Some(Advice::new(cause, Step::EnableLiveness))
 }
 
 fn details(facts: &Facts) -> Option<Advice> {

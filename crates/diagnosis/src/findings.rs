@@ -38,6 +38,7 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     troubles.extend(own_node::outdated_lock(facts));
     troubles.extend(peers::standstill(facts, nodes));
     troubles.extend(own_node::not_ready(facts, nodes));
+    troubles.extend(beacon_nodes::liveness(facts, nodes));
     troubles.extend(beacon_nodes::split(facts));
     troubles.extend(beacon_nodes::two_client_rule(facts));
     troubles.extend(risks::disk(facts));

@@ -14,6 +14,8 @@ pub enum Lapse {
     Registrations,
     /// It gets blocks, and their events do not arrive.
     Events(usize),
+    /// All that are synced reject the liveness requests of the doppelganger check.
+    Liveness,
 }
 
 /// A lasting risk. The costliest comes first. Peers, signers and receivers go by their positions.

@@ -48,6 +48,8 @@ pub enum Step {
     SpeedUpHeads,
     /// Get a beacon node to pass on what it accepts.
     ConnectBeaconNode,
+    /// Get a beacon node to serve liveness requests.
+    EnableLiveness,
     /// Find out why a beacon node builds no block.
     RepairBuilding,
     /// Get a beacon node to build faster.
@@ -133,6 +135,10 @@ impl fmt::Display for Step {
                 "Check the beacon node's peers, its line, and how long its execution client takes for a block."
             }
             Step::ConnectBeaconNode => "Check the beacon node and its peers.",
+            Step::EnableLiveness => {
+                "Enable liveness tracking on a beacon node (Teku: --beacon-liveness-tracking-enabled, Grandine: --track-liveness), and \
+                 allow /eth/v1/validator/liveness in any proxy."
+            }
             Step::RepairBuilding => {
                 "Find the error in the logs of that beacon node and its execution client."
             }

@@ -176,6 +176,7 @@ impl ChainClient {
             _ = endpoints.join_next() => {}
             () = self.keep_subscribed() => {}
             () = self.keep_reminding() => {}
+            () = self.watch_liveness_support() => {}
             () = self.watch_slashings(&inputs) => {}
         }
     }

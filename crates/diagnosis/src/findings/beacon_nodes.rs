@@ -6,7 +6,9 @@ use duty::beacon_nodes::Condition;
 use eth::{Difference, Epoch};
 
 use crate::beacon_nodes as words;
+use crate::explanation::liveness_rejected;
 use crate::facts::{Facts, ForkDissent};
+use crate::nodes::Nodes;
 use crate::risk::Lapse;
 use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
@@ -113,6 +115,23 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     )))
 }
 
+/// The doppelganger check also ends when enough peers attest, so this is only a warning while they can.
+pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
+    let advice = liveness_rejected(facts)?;
+    let (level, consequence) = if nodes.able >= facts.needed {
+        (Level::Poor, "This node signs nothing until it has seen its peers attest.")
+    } else {
+        (
+            Level::Wrong,
+            "This node signs nothing until that is fixed, or until enough peers attest without it.",
+        )
+    };
+
+    let title = "The doppelganger check is stuck: liveness requests are rejected";
+    let finding = Finding::new(Subject::Lapse(Lapse::Liveness), level, title, consequence, advice.step);
+    Some(finding.because(&advice.cause))
+}
+
 /// The condition of a beacon node that is not healthy explains its lapses.
 pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
     let healthy = |position: usize| match facts.beacon_nodes.get(position) {
@@ -131,6 +150,8 @@ pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
                 "The fees of a block that it builds would be lost.",
                 format!("Read its log ({answer:.ANSWER_CHARS$})."),
             ),
+            // It can stop the node, so `liveness` ranks higher.
+            Lapse::Liveness => return None,
             Lapse::Registrations => {
                 (0..facts.beacon_nodes.len()).find_map(healthy)?;
                 (

@@ -1,6 +1,6 @@
 //! Peers that fail, and a cluster that lacks too many nodes.
 
-use super::beacon_nodes::{two_client_rule, unhealthy};
+use super::beacon_nodes::{liveness, two_client_rule, unhealthy};
 use super::own_node::not_ready;
 use super::risks::unusable_signer;
 use crate::facts::Facts;
@@ -48,7 +48,7 @@ fn own_failure(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
             not_ready(facts, nodes).or_else(|| unhealthy(facts).next()).or_else(|| unusable_signer(facts))
         }
         _ if facts.nodes[facts.me].lacks_second_client => two_client_rule(facts),
-        _ => None,
+        _ => liveness(facts, nodes),
     }
 }
 

@@ -97,7 +97,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 62] {
+fn names(position: usize) -> [(Subject, &'static str); 63] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -137,6 +137,7 @@ fn names(position: usize) -> [(Subject, &'static str); 62] {
         (Subject::Lapse(Lapse::Events(position)), "events"),
         (Subject::Lapse(Lapse::FeeRecipients(position)), "fee_recipients"),
         (Subject::Lapse(Lapse::Registrations), "registrations"),
+        (Subject::Lapse(Lapse::Liveness), "liveness"),
         (Subject::Loss(DutyKind::Proposer), "blocks"),
         (Subject::Loss(DutyKind::Payload), "payloads"),
         (Subject::Loss(DutyKind::SyncMessage), "sync_messages"),

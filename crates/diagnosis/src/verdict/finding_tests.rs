@@ -8,8 +8,8 @@ use crate::attempts::{Fault, FeeLoss, LostBids};
 use crate::facts::BackupNeed;
 use crate::gloas::{Gap, GapKinds};
 use crate::rewards::Shortfall;
-use crate::risk::{Risk, StoredFile};
-use crate::samples::{fail, healthy};
+use crate::risk::{Lapse, Risk, StoredFile};
+use crate::samples::{fail, healthy, restart};
 use crate::status::{Change, ChangeKind};
 
 type Plant = fn(&mut Facts);
@@ -201,4 +201,36 @@ fn a_peer_that_is_away_during_a_ceremony_gets_time_for_its_restart() {
         Facts { changes: vec![Change { restarts_nodes: true, ..Change::default() }], ..healthy(4) };
     facts.nodes[3].is_connected = false;
     assert!(diagnose(&facts).troubles[0].step.starts_with("Wait a minute"));
+}
+
+#[test]
+fn rejected_liveness_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_only_on_evidence() {
+    const KEY: Subject = Subject::Lapse(Lapse::Liveness);
+    let waiting = |nodes: &[usize], wait| {
+        let mut facts = healthy(4);
+        restart(&mut facts, nodes);
+        facts.readiness = Readiness::DoppelgangerCheck;
+        facts.wait = Some(wait);
+        facts.lapses.insert(Lapse::Liveness, "HTTP 400".to_owned());
+        facts
+    };
+
+    for wait in [Wait::OtherClient, Wait::RestoredShares] {
+        for (nodes, level) in [(&[0][..], Level::Poor), (&[0, 1, 2, 3], Level::Wrong)] {
+            let facts = waiting(nodes, wait);
+            let [finding] = &diagnose(&facts).troubles[..] else { panic!("{wait:?} {nodes:?}") };
+            assert_eq!((String::from(finding.key).as_str(), finding.level), ("liveness", level));
+            assert!(finding.step.contains("--beacon-liveness-tracking-enabled"));
+            assert_eq!(crate::explanation::explain(&facts).step, finding.action);
+        }
+    }
+
+    let is_over = |facts: &Facts| crate::is_proven_over(KEY, facts, &diagnose(facts));
+    let mut facts = waiting(&[0], Wait::OtherClient);
+    facts.readiness = Readiness::BeaconNodeDown;
+    facts.ruled_out.push(KEY);
+    assert!(!diagnose(&facts).has(KEY) && !is_over(&facts), "an outage only hides it");
+
+    assert!(!is_over(&healthy(4)), "a restart has forgotten it");
+    assert!(is_over(&Facts { ruled_out: vec![KEY], ..healthy(4) }));
 }

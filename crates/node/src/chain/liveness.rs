@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 use beacon::client::Client;
 use cluster::GroupKey;
+use diagnosis::risk::Lapse;
 use duty::Input;
 use eth::{Epoch, ValidatorIndex};
 
@@ -36,6 +37,41 @@ impl ChainClient {
             live = None;
         }
         Input::Liveness { epoch, live }
+    }
+
+    /// Probes the beacon nodes in each slot of the doppelganger check, and never returns. The check's own first request comes only after
+    /// a whole epoch, and the next one an epoch after a fix.
+    pub(super) async fn watch_liveness_support(&self) {
+        let status = &self.config.status;
+        while status.read(|state| state.is_checking_for_doppelgangers) {
+            self.quiet_moment().await;
+            self.probe_liveness().await;
+        }
+
+        status.note_lapse(Lapse::Liveness, None);
+        std::future::pending().await
+    }
+
+    /// Changes nothing unless one beacon node responds, or all reject the request. The response never counts for the check itself.
+    pub(super) async fn probe_liveness(&self) {
+        // Validators that are not on the chain need no liveness request.
+        let Some(index) = self.state.indices.lock().keys().next().copied() else { return };
+        let slot = self.current_slot();
+        let epoch = Epoch(self.config.spec.epoch_of(slot).0.saturating_sub(1));
+
+        let mut rejections = Vec::new();
+        for position in self.synced_since(slot) {
+            match self.config.client.at(position).liveness(epoch, &[index]).await {
+                Ok(_) => return self.config.status.note_lapse(Lapse::Liveness, None),
+                Err(error) => rejections.push(error.liveness_rejection()),
+            }
+        }
+
+        if let Some(Some(code)) = rejections.first()
+            && rejections.iter().all(Option::is_some)
+        {
+            self.config.status.note_lapse(Lapse::Liveness, Some(format!("HTTP {code}")));
+        }
     }
 
     async fn ask_synced_beacon_nodes(&self, epoch: Epoch) -> Option<BTreeSet<GroupKey>> {

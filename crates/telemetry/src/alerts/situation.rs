@@ -286,6 +286,11 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Lapse(Lapse::FeeRecipients(_)), _) => {
             with(&key, "The beacon node takes the fee recipients again")
         }
+        (Subject::Lapse(Lapse::Liveness), _) => {
+            // Peers that attest end the check within an epoch.
+            let patience_s = if trouble.level == Level::Wrong { PATIENCE_S } else { 2 * epoch_s };
+            with(&key, "Rejected liveness requests no longer block this node").after(patience_s)
+        }
         (Subject::Lapse(Lapse::Registrations), _) => {
             with(&key, "The builder registrations are accepted again")
         }

@@ -103,3 +103,56 @@ async fn a_beacon_node_that_only_loads_old_blocks_counts_as_synced() {
         }
     }
 }
+
+#[tokio::test]
+async fn liveness_counts_as_rejected_only_while_every_synced_beacon_node_rejects_it() {
+    let codes = [0, 1].map(|_| Arc::new(AtomicUsize::new(200)));
+    let mut endpoints = Vec::new();
+    for code in codes.clone() {
+        let respond = move || {
+            let status = StatusCode::from_u16(code.load(Ordering::SeqCst) as u16).expect("a status");
+            async move { (status, axum::Json(json!({ "data": [] }))) }
+        };
+        let routes = Router::new()
+            .route("/eth/v1/beacon/genesis", get(axum::Json(json!({ "data": genesis() }))))
+            .route("/eth/v1/validator/liveness/{epoch}", axum::routing::post(respond));
+        endpoints.push(serve(routes).await);
+    }
+
+    let chain = chain_with(Fork::Fulu, ClientConfig { endpoints, ..ClientConfig::default() });
+    chain.state.indices.lock().insert(ValidatorIndex(0), KEYS[0]);
+    polled(&chain, 0, Some(false));
+    let synced = Syncing {
+        head_slot: Slot(0),
+        sync_distance: Slot(0),
+        is_syncing: false,
+        is_optimistic: false,
+        el_offline: false,
+    };
+    chain.state.endpoints.lock().note_status(1, Some(synced), Slot(0));
+
+    for (responses, is_rejected) in [
+        ([400, 200], false),
+        ([400, 504], false),
+        ([503, 429], false),
+        ([400, 404], true),
+        ([503, 504], true),
+        ([400, 200], false),
+        ([405, 501], true),
+        ([200, 400], false),
+        ([500, 403], true),
+    ] {
+        codes.iter().zip(responses).for_each(|(code, response)| code.store(response, Ordering::SeqCst));
+        chain.probe_liveness().await;
+
+        let facts = chain.config.status.read(|state| {
+            let identity = Identity::default();
+            diagnosis::Facts::gather(&identity, 0, state, duty::Time(0), &chain.config.spec)
+        });
+        assert_eq!(
+            facts.lapses.contains_key(&diagnosis::risk::Lapse::Liveness),
+            is_rejected,
+            "{responses:?}"
+        );
+    }
+}
