@@ -14,6 +14,7 @@ pub mod member;
 pub mod network;
 pub mod running_node;
 pub mod signers;
+pub mod validators;
 
 use eth::{Slot, Spec};
 
@@ -82,6 +83,7 @@ impl Probes {
 
         let mut findings = self.machine.findings(node);
         findings.extend(member.findings(spec.is_some()));
+        findings.extend(member.on_chain.findings());
         findings.extend(self.beacon_nodes.findings(self.now, node));
         findings.push(member.spares(self.beacon_nodes.endpoints.len()));
         findings.extend(node.iter().flat_map(|node| node.beacon_node_findings()));

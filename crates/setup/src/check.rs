@@ -5,6 +5,7 @@ mod builders;
 mod machine;
 mod network;
 mod signers;
+mod validators;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,6 +15,7 @@ use cluster::Lock;
 use diagnosis::Readiness;
 use diagnosis::probes::member::{Confinement, Ledger, Member};
 use diagnosis::probes::running_node::RunningNode;
+use diagnosis::probes::validators::Validators;
 use diagnosis::probes::{Cluster, Probes, unusable_files};
 use diagnosis::status::Finding;
 use eth::Spec;
@@ -50,6 +52,8 @@ pub struct Config {
     pub validator_keys_passphrase: Option<custody::Passphrase>,
     /// Remote signers that have this node's key shares, or a part of them.
     pub remote_signers: Vec<RemoteSignerConfig>,
+    /// The length of a doppelganger check in epochs, or zero for no check.
+    pub doppelganger_epochs: u64,
     /// The address of metrics and health.
     pub monitoring_address: SocketAddr,
     /// The addresses to listen on for peers; empty: outgoing connections only.
@@ -112,6 +116,10 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
         }
         None => None,
     };
+    let on_chain = match spec {
+        Some(spec) => validators::probe(config, lock, &clients, spec, running_node.is_some()).await,
+        None => Validators::default(),
+    };
 
     let peers = if running_node.as_ref().is_some_and(|node| node.wait().is_some()) {
         Ok(Vec::new())
@@ -124,6 +132,7 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
         operators,
         threshold: usize::try_from(lock.definition.threshold).unwrap_or(operators),
         validators: lock.validators.len(),
+        on_chain,
         obstacles: store::damage::find_obstacles(data),
         damaged_files: store::damage::find_damaged_files(data, &config.overrides_file),
         ledger: try_ledger(config, lock, spec),

@@ -33,7 +33,8 @@ use declaration::Declaration;
 pub(crate) use markers::write_doppelganger_marker;
 pub use markers::{
     awaits_doppelganger_check, begin_doppelganger_check, begin_doppelganger_check_at_import,
-    declare_after_charon, remove_charon_marker, remove_doppelganger_marker, trace_of_phalanx,
+    declare_after_charon, needs_doppelganger_check, remove_charon_marker, remove_doppelganger_marker,
+    trace_of_phalanx,
 };
 
 /// Checks that the node has a ledger or a readable signing history. This does not prove that a ledger can be created from that history. The

@@ -6,6 +6,7 @@ use qbft::PeerIndex;
 use super::network::Peers;
 use super::running_node::RunningNode;
 use super::signers::Signers;
+use super::validators::Validators;
 use crate::gloas::Gap;
 use crate::readiness::Readiness;
 use crate::status::{Finding, Level};
@@ -20,6 +21,8 @@ pub struct Member {
     pub threshold: usize,
     /// How many validators its lock has.
     pub validators: usize,
+    /// What their state on the chain means for it.
+    pub on_chain: Validators,
     /// What is wrong with each of its other files that is damaged.
     pub damaged_files: Vec<String>,
     /// The same for the files with which it does not start.

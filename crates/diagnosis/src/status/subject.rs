@@ -91,13 +91,15 @@ pub enum Subject {
     Untested,
     /// It has found a node that is starting, and does not work yet.
     Starting,
+    /// It has found that the node is not running, although validators are active.
+    Stopped,
     /// A subject that only another release knows.
     #[default]
     Unknown,
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 63] {
+fn names(position: usize) -> [(Subject, &'static str); 64] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -162,6 +164,7 @@ fn names(position: usize) -> [(Subject, &'static str); 63] {
         (Subject::Probe, "probe"),
         (Subject::Untested, "untested"),
         (Subject::Starting, "starting"),
+        (Subject::Stopped, "stopped"),
     ]
 }
 

@@ -81,6 +81,7 @@ fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Conf
         validator_keys_dir: config.validator_keys_dir,
         validator_keys_passphrase: config.validator_keys_passphrase,
         remote_signers: config.remote_signers,
+        doppelganger_epochs: config.doppelganger_epochs,
         monitoring_address: config.monitoring_address,
         p2p_tcp_addresses: config.p2p_tcp_addresses,
         p2p_udp_addresses: config.p2p_udp_addresses,
@@ -146,11 +147,13 @@ fn page(findings: &[Finding]) -> String {
     }
 
     let warnings = count(sections.get(&Section::Poor).map_or(0, Vec::len), "warning");
+    let is_stopped = findings.iter().any(|finding| finding.key == Subject::Stopped);
     let title = match sections.last_key_value() {
         Some((Section::Wrong, faults)) => {
             format!("Something is wrong: {} and {warnings}", count(faults.len(), "fault"))
         }
         Some((Section::Starting, _)) => format!("The node is starting: no fault and {warnings}"),
+        Some((Section::Poor, _)) if is_stopped => format!("The node is not running: {warnings} below"),
         Some((Section::Poor, _)) => format!("No fault, but {warnings} below"),
         Some((Section::Good | Section::Untested, _)) | None => "All is well".to_owned(),
     };
@@ -195,6 +198,8 @@ WRONG  clock: seen"
         );
         assert!(page(&findings[1..]).starts_with("No fault, but 1 warning below\n"));
         assert!(page(&findings[2..]).starts_with("All is well\n"));
+        let stopped = Finding { key: Subject::Stopped, ..findings[1].clone() };
+        assert!(page(&[stopped]).starts_with("The node is not running: 1 warning below\n"));
         assert_eq!(
             json(&findings[..1]).expect("JSON"),
             "[\n  {\n    \"subject\": \"clock\",\n    \"verdict\": \"wrong\",\n    \"text\": \"seen\"\n  }\n]"

@@ -214,3 +214,45 @@ fn a_running_node_tells_what_its_peers_see() {
         .says("clock", "wrong", "peers")
         .says("builders", "poor", "differ");
 }
+
+/// The flag for a beacon node on whose chain this node's validators have this status. It rejects liveness requests.
+fn chain_with_validators(place: &Path, status: &str) -> String {
+    let lock = store::cluster_files::load_lock(&place.join("cluster-lock.json")).expect("a lock");
+    let keys = lock.validators.iter().map(|validator| validator.group_key.to_string());
+    let validators = (0..).zip(keys).map(|(index, key)| beacon_node::validator(index, &key, status, None));
+    format!("--beacon-node-endpoints={}", beacon_node::start_of(HOODI, validators.collect()))
+}
+
+#[test]
+fn a_stopped_node_is_reported_only_after_its_first_start_and_with_active_validators() {
+    let place = node_directory();
+    let active = chain_with_validators(place.path(), "active_ongoing");
+    let before_first_start = Report::of_node(place.path(), &[&active]);
+    assert!(before_first_start.about("node").is_none());
+
+    fs::write(place.path().join("earnings.sqlite"), "").expect("written");
+    Report::of_node(place.path(), &[&active]).says("node", "poor", "the node is not running");
+
+    assert!(Report::of_node(place.path(), &[]).about("node").is_none(), "before the deposit");
+    for status in ["pending_queued", "exited_unslashed"] {
+        let chain = chain_with_validators(place.path(), status);
+        assert!(Report::of_node(place.path(), &[&chain]).about("node").is_none(), "{status}");
+    }
+}
+
+#[test]
+fn liveness_is_tested_only_if_a_doppelganger_check_lies_ahead() {
+    let place = node_directory();
+    let chain = chain_with_validators(place.path(), "active_ongoing");
+    assert!(Report::of_node(place.path(), &[&chain]).about("liveness").is_none());
+
+    fs::write(place.path().join("keys-split"), "").expect("written");
+    Report::of_node(place.path(), &[&chain]).says("liveness", "wrong", "--beacon-liveness-tracking-enabled");
+    assert!(!place.path().join("keys-watched").exists(), "the command begins no check");
+    assert!(Report::of_node(place.path(), &[&chain, "--doppelganger-epochs=0"]).about("liveness").is_none());
+
+    for marker in ["keys-watched", "restored"] {
+        fs::write(place.path().join(marker), "").expect("written");
+    }
+    Report::of_node(place.path(), &[&chain]).says("liveness", "poor", "HTTP 404");
+}

@@ -25,6 +25,18 @@ use crate::{DataDirectory, Error, directory, names};
 /// # Errors
 /// A declared history cannot be read, or the marker cannot be written.
 pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
+    let needs_check = needs_doppelganger_check(data, now)?;
+    if needs_check && data.node_state().wait.is_none() {
+        write_doppelganger_marker(data)?;
+    }
+    Ok(needs_check)
+}
+
+/// Returns what [`begin_doppelganger_check`] would, without writing anything.
+///
+/// # Errors
+/// A declared history cannot be read.
+pub fn needs_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool, Error> {
     // `wait` is set during an unfinished doppelganger check.
     let has_unfinished_check = data.node_state().wait.is_some();
     if has_unfinished_check {
@@ -36,11 +48,7 @@ pub fn begin_doppelganger_check(data: &DataDirectory, now: Epoch) -> Result<bool
     // keystores. The other is a signing history that ends before the current epoch. A history that reaches the current epoch does not
     // count, because it probably comes from this cluster itself.
     let may_sign_elsewhere = are_keys_split(data) || has_only_past_attestations(&history, now);
-    let needs_check = is_first_start && may_sign_elsewhere;
-    if needs_check {
-        write_doppelganger_marker(data)?;
-    }
-    Ok(needs_check)
+    Ok(is_first_start && may_sign_elsewhere)
 }
 
 /// Whether this node still has to run the doppelganger check of its first start. This applies only if the cluster was made by splitting

@@ -320,7 +320,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Risk(Risk::ForeignBlock), _) => with(&key, ""),
         (Subject::Risk(_), _) => with(&key, &format!("No longer seen: {}", trouble.title)),
         // Only `phalanx check` has these.
-        (Subject::Probe | Subject::Untested | Subject::Starting, _) => return None,
+        (Subject::Probe | Subject::Untested | Subject::Starting | Subject::Stopped, _) => return None,
         // `gloas` and `approval` make the alerts of these.
         (Subject::Gloas | Subject::Approval, _) => return None,
         (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),

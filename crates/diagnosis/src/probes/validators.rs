@@ -1,0 +1,99 @@
+//! What depends on the validators' state on the chain: whether a stopped node is missed, and whether a doppelganger check can finish.
+
+use cluster::words::count;
+
+use crate::status::{Finding, Level, Subject};
+use crate::step::Step;
+
+/// The results of the probes that need the validators. The default means that none applied.
+#[derive(Debug, Default)]
+pub struct Validators {
+    /// How many are active, if the node has run before and is stopped now.
+    pub active_while_stopped: usize,
+    /// Whether the node has yet to finish the check of a restore, which attesting peers usually end.
+    pub is_restored: bool,
+    /// Each beacon node's response to a liveness request, if a doppelganger check lies ahead.
+    pub liveness: Vec<(String, Liveness)>,
+}
+
+/// How a liveness request has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Liveness {
+    /// The beacon node tracks liveness.
+    Served,
+    /// It responded with this HTTP status.
+    Rejected(u16),
+    /// It timed out, or is unavailable.
+    Unknown,
+}
+
+impl Validators {
+    pub(super) fn findings(&self) -> impl Iterator<Item = Finding> {
+        self.stopped().into_iter().chain(self.liveness())
+    }
+
+    /// Only a warning, because scripts run `phalanx check` before they start a node.
+    fn stopped(&self) -> Option<Finding> {
+        if self.active_while_stopped == 0 {
+            return None;
+        }
+
+        let active = count(self.active_while_stopped, "active validator");
+        let finding = Finding::probed(
+            "node",
+            Level::Poor,
+            format!("the node is not running, and the cluster has {active}"),
+        )
+        .with_step("read the end of its log, and start it, unless it runs on another machine");
+        Some(Finding { key: Subject::Stopped, ..finding })
+    }
+
+    fn liveness(&self) -> Option<Finding> {
+        const TITLE: &str = "liveness";
+
+        let mut rejections = Vec::new();
+        for (name, response) in &self.liveness {
+            match response {
+                Liveness::Served => {
+                    let seen = format!("{name} serves the requests of the doppelganger check");
+                    return Some(Finding::probed(TITLE, Level::Good, seen));
+                }
+                Liveness::Rejected(code) => rejections.push(format!("{name} (HTTP {code})")),
+                Liveness::Unknown => {}
+            }
+        }
+        if rejections.is_empty() {
+            return None;
+        }
+
+        let may_still_finish = self.is_restored || rejections.len() < self.liveness.len();
+        let level = if may_still_finish { Level::Poor } else { Level::Wrong };
+        let seen = format!(
+            "the doppelganger check needs liveness requests, which are rejected by {}",
+            rejections.join(", ")
+        );
+        Some(Finding::probed(TITLE, level, seen).with_step(Step::EnableLiveness))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Liveness::{Rejected, Served, Unknown};
+    use super::*;
+
+    #[test]
+    fn liveness_fails_only_if_all_beacon_nodes_reject_it_and_no_peers_will_end_the_wait() {
+        for (responses, is_restored, expected) in [
+            (&[][..], false, None),
+            (&[Unknown], false, None),
+            (&[Rejected(400), Served], false, Some(Level::Good)),
+            (&[Rejected(400), Unknown], false, Some(Level::Poor)),
+            (&[Rejected(400)], true, Some(Level::Poor)),
+            (&[Rejected(400), Rejected(501)], false, Some(Level::Wrong)),
+        ] {
+            let liveness = responses.iter().map(|response| ("a".to_owned(), *response)).collect();
+            let probed = Validators { liveness, is_restored, ..Validators::default() };
+            assert_eq!(probed.findings().next().map(|finding| finding.level), expected, "{responses:?}");
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Looks the validators up on the chain, if the node is stopped or has a doppelganger check ahead.
+
+use beacon::api::Validator;
+use beacon::client::Client;
+use cluster::Lock;
+use diagnosis::probes::validators::{Liveness, Validators};
+use eth::{Epoch, Spec, ValidatorIndex};
+use futures::future::join_all;
+use store::clock::EpochClock;
+use store::{DataDirectory, ledger_setup, names};
+
+use super::Config;
+
+/// Each client has one beacon node. `has_responded` says whether the node answers at its monitoring address.
+pub(super) async fn probe(
+    config: &Config,
+    lock: &Lock,
+    clients: &[Client],
+    spec: &Spec,
+    has_responded: bool,
+) -> Validators {
+    let data = &config.files.data;
+    let state = data.node_state();
+    let epoch = EpochClock::of(spec).current_epoch();
+
+    let is_stopped = !has_responded && has_stopped(data);
+    let has_new_shares = state.wait.is_none() && state.unused_shares(lock.lock_hash).is_some();
+    let has_check_ahead = config.doppelganger_epochs > 0
+        && !has_new_shares
+        && ledger_setup::needs_doppelganger_check(data, epoch).unwrap_or(false);
+    if !is_stopped && !has_check_ahead {
+        return Validators::default();
+    }
+
+    let validators = look_up(lock, clients).await;
+    let mut probed = Validators { is_restored: state.is_restored(), ..Validators::default() };
+    if is_stopped {
+        probed.active_while_stopped =
+            validators.iter().filter(|validator| validator.status.is_active()).count();
+    }
+
+    // The doppelganger check makes no liveness request for validators that are not on the chain.
+    if has_check_ahead && let Some(validator) = validators.first() {
+        let previous = Epoch(epoch.0.saturating_sub(1));
+        probed.liveness =
+            join_all(clients.iter().map(|client| liveness(client, previous, validator.index))).await;
+    }
+    probed
+}
+
+/// Commands can create the slashing ledger before the first start, but only a node writes these files. A node that holds the ledger is
+/// running, with another monitoring address or in another container.
+fn has_stopped(data: &DataDirectory) -> bool {
+    let has_run = [names::PEER_WATERMARKS, names::EARNINGS].iter().any(|name| data.path(name).exists());
+    has_run && !custody::SqliteStore::is_in_use(data.ledger())
+}
+
+/// A beacon node that is syncing may not know the validators yet, so an empty list sends the query to the next one.
+async fn look_up(lock: &Lock, clients: &[Client]) -> Vec<Validator> {
+    let keys: Vec<_> = lock.validators.iter().map(|validator| validator.group_key.0).collect();
+    for client in clients {
+        if let Ok(validators) = client.validators_by_pubkey(&keys).await
+            && !validators.is_empty()
+        {
+            return validators;
+        }
+    }
+    Vec::new()
+}
+
+async fn liveness(client: &Client, epoch: Epoch, index: ValidatorIndex) -> (String, Liveness) {
+    let response = match client.liveness(epoch, &[index]).await {
+        Ok(_) => Liveness::Served,
+        Err(error) => error.liveness_rejection().map_or(Liveness::Unknown, Liveness::Rejected),
+    };
+    (client.endpoints().concat(), response)
+}
