@@ -58,7 +58,9 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         }
         Subject::Rewards => facts.earning.shortfall.is_none(),
 
-        Subject::Split | Subject::TwoClientRule => sees_cluster && sees_chain,
+        // The finding of a beacon node without peers can hide a split.
+        Subject::Split => sees_cluster && sees_chain && !facts.is_split,
+        Subject::TwoClientRule => sees_cluster && sees_chain,
         Subject::OwnLock | Subject::Relayed | Subject::Relaying | Subject::Risk(Risk::SecondNode) => {
             sees_cluster
         }

@@ -74,10 +74,20 @@ fn failing_beacon_node(facts: &Facts) -> Option<Advice> {
     if !facts.readiness.blames_beacon_node() {
         return None;
     }
-    facts.beacon_nodes.iter().find_map(|(name, condition)| {
-        let cause = format!("{}: {name} is {}", facts.readiness.cause(), beacon_nodes::condition(*condition));
-        Some(Advice::new(cause, beacon_nodes::remedy(*condition)?))
+    (0..facts.beacon_nodes.len()).find_map(|position| {
+        let (problem, step) = beacon_node_problem(facts, position)?;
+        Some(Advice::new(format!("{}: {problem}", facts.readiness.cause()), step))
     })
+}
+
+/// The name of one of this node's beacon nodes with what is wrong there, and the fix. `None` if nothing is wrong.
+pub(crate) fn beacon_node_problem(facts: &Facts, position: usize) -> Option<(String, Step)> {
+    let (name, condition) = facts.beacon_nodes.get(position)?;
+    if facts.isolation.positions.contains(&position) {
+        let step = Step::ReconnectBeaconNode { needs_second_main: facts.isolation.covers_all_main };
+        return Some((format!("{name} has no peers, and is stuck at an old block"), step));
+    }
+    Some((format!("{name} is {}", beacon_nodes::condition(*condition)), beacon_nodes::remedy(*condition)?))
 }
 
 /// What is wrong when none of the node's keystores opens.

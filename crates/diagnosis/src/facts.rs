@@ -1,6 +1,7 @@
 //! What the diagnosis follows from, at one moment. Facts hold numbers, states and names. The sentences are in the findings.
 
 mod builders;
+mod isolation;
 mod lido;
 mod money;
 mod stages;
@@ -17,6 +18,7 @@ use eth::{Difference, Epoch, Slot, ValidatorIndex};
 use qbft::PeerIndex;
 
 pub use self::builders::BuilderStatus;
+pub use self::isolation::Isolation;
 pub use self::lido::LidoFacts;
 pub use self::money::{BookedBlock, BrokenTrust};
 pub use self::stages::Stages;
@@ -90,6 +92,8 @@ pub struct Facts {
 
     /// This node's beacon nodes by their names without secrets.
     pub beacon_nodes: Vec<(String, Condition)>,
+    /// Which of them are stuck without peers.
+    pub isolation: Isolation,
     /// What they fail to do, with their answers.
     pub lapses: BTreeMap<Lapse, String>,
     /// Whether blocks keep reaching them after the attestations are due.

@@ -11,7 +11,7 @@ use wire::charon::Ability;
 
 use crate::attempts::{Attempt, Party};
 use crate::exits;
-use crate::facts::{Age, Facts, Failure, LidoFacts, NodeFacts, Obstacle, Stages, Tally, Wait};
+use crate::facts::{Age, Facts, Failure, Isolation, LidoFacts, NodeFacts, Obstacle, Stages, Tally, Wait};
 use crate::history::{History, KEPT_ATTESTATIONS, KINDS, Steps};
 use crate::identity::Identity;
 use crate::nicknames::with_nicknames;
@@ -104,6 +104,7 @@ impl Facts {
             proposer_config: observed.proposer_config.clone(),
             changes,
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
+            isolation: Isolation::of(&overview, &observed.peerless_beacon_nodes, me),
             lapses: observed.lapses.clone(),
             are_heads_late: observed.heads.are_late(),
             is_split: !overview.split.is_empty(),

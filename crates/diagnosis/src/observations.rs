@@ -102,6 +102,8 @@ pub struct Observations {
     pub beacon: Option<BeaconNode>,
     /// The names of this node's beacon nodes without secrets, in the configured order.
     pub beacon_endpoints: Vec<String>,
+    /// The positions of those that report zero peers.
+    pub peerless_beacon_nodes: BTreeSet<usize>,
     /// The engine's latest review of the cluster's beacon nodes.
     pub beacon_overview: Option<Arc<Overview>>,
     /// The present lapses, each with what the beacon node has answered.

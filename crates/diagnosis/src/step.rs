@@ -38,6 +38,11 @@ pub enum Step {
     CatchUpInSplit,
     /// The same if no beacon node of the cluster imports blocks.
     CompareWithExplorer,
+    /// Get peers to a beacon node that is stuck without any.
+    ReconnectBeaconNode {
+        /// Whether the node has no other main beacon node to go on with.
+        needs_second_main: bool,
+    },
     /// Find out why a beacon node gives no usable answers.
     RelieveBeaconNode,
     /// Get an execution client to verify blocks.
@@ -128,6 +133,17 @@ impl fmt::Display for Step {
             Step::CompareWithExplorer => {
                 "Compare with a block explorer. If the chain goes on, check the beacon node's execution client and its peers."
             }
+            // The valid side of a real split loses its peers too.
+            Step::ReconnectBeaconNode { needs_second_main } => &format!(
+                "Check its P2P port, firewall and network. If its log shows invalid blocks, read docs/operate/chain-trouble.md before you \
+                 change anything.{}",
+                if *needs_second_main {
+                    " Otherwise, add a second main beacon node to --beacon-node-endpoints: a fallback does not take over from one that \
+                     still responds."
+                } else {
+                    ""
+                }
+            ),
             Step::RelieveBeaconNode => "Check its log and its load.",
             Step::RepairExecutionClient => "Check that its execution client runs and is synced.",
             Step::SettleSplit => SPLIT_ADVICE,

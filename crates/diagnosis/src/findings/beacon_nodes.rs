@@ -6,8 +6,8 @@ use duty::beacon_nodes::Condition;
 use eth::{Difference, Epoch};
 
 use crate::beacon_nodes as words;
-use crate::explanation::liveness_rejected;
-use crate::facts::{Facts, ForkDissent};
+use crate::explanation::{beacon_node_problem, liveness_rejected};
+use crate::facts::{Facts, ForkDissent, Isolation};
 use crate::nodes::Nodes;
 use crate::risk::Lapse;
 use crate::status::{Finding, Level, Subject};
@@ -24,7 +24,7 @@ const STALLED_AFTER_SLOTS: u64 = 16;
 
 /// A split is an alarm even while every duty is done, since the cluster may be on the wrong side of it.
 pub(super) fn split(facts: &Facts) -> Option<Finding> {
-    if !facts.is_split {
+    if !facts.is_split || facts.isolation.explains_split {
         return None;
     }
     let consequence = "Attesting on the wrong side can cost a large part of the stake.";
@@ -88,15 +88,18 @@ pub(super) fn unhealthy(facts: &Facts) -> impl Iterator<Item = Finding> {
     } else {
         "The cluster cannot count on this node."
     };
-    facts.beacon_nodes.iter().enumerate().filter_map(move |(position, (name, condition))| {
-        let title = format!("The beacon node {name} is {}", words::condition(*condition));
-        Some(Finding::new(
-            Subject::BeaconNode(position),
-            Level::Poor,
-            &title,
-            consequence,
-            words::remedy(*condition)?,
-        ))
+    (0..facts.beacon_nodes.len()).filter_map(move |position| {
+        let (problem, step) = beacon_node_problem(facts, position)?;
+        let Isolation { positions, covers_all_main, explains_split } = &facts.isolation;
+
+        // This finding then replaces the alarm of a split.
+        let (level, consequence) = if *covers_all_main && *explains_split && positions.contains(&position) {
+            (Level::Wrong, "This node cannot attest with the cluster, even if it has a healthy fallback.")
+        } else {
+            (Level::Poor, consequence)
+        };
+        let title = format!("The beacon node {problem}");
+        Some(Finding::new(Subject::BeaconNode(position), level, &title, consequence, step))
     })
 }
 

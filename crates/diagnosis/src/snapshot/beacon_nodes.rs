@@ -6,6 +6,7 @@ use qbft::PeerIndex;
 
 use crate::attempts::{Attempts, Party, Work};
 use crate::beacon_nodes as words;
+use crate::facts::Isolation;
 use crate::observations::Observations;
 use crate::status::{self, BeaconNodes, Exposure, OperatorClients, OwnBeaconNode};
 
@@ -24,6 +25,14 @@ impl BeaconNodes {
             let endpoints = report.iter().flat_map(|report| &report.endpoints);
             OperatorClients { name: name.clone(), clients: endpoints.map(describe).collect() }
         };
+
+        // The sides stay, in case that beacon node has lost its peers by rejecting an invalid block.
+        let mut split = words::split(overview, name);
+        if Isolation::of(overview, &observed.peerless_beacon_nodes, me).explains_split {
+            "A beacon node of this node has no peers and is stuck at an old block. All others agree on source and target."
+                .clone_into(&mut split[0]);
+        }
+
         Some(BeaconNodes {
             own: observed
                 .beacon_endpoints
@@ -32,7 +41,7 @@ impl BeaconNodes {
                 .map(|(name, detail)| own(name, detail, &observed.attempts))
                 .collect(),
             operators: (0..=u8::MAX).zip(peers.iter().zip(&overview.reports)).map(operator).collect(),
-            split: words::split(overview, name),
+            split,
             exposure: Exposure {
                 harm: match overview.exposure.harm() {
                     Harm::Nothing => status::Harm::Nothing,

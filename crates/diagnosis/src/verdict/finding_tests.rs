@@ -234,3 +234,30 @@ fn rejected_liveness_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_on
     assert!(!is_over(&healthy(4)), "a restart has forgotten it");
     assert!(is_over(&Facts { ruled_out: vec![KEY], ..healthy(4) }));
 }
+
+#[test]
+fn a_main_beacon_node_without_peers_replaces_only_the_split_that_it_explains() {
+    use duty::beacon_nodes::Condition;
+
+    let mut facts = Facts { is_split: true, ..healthy(4) };
+    facts.beacon_nodes =
+        vec![("main".to_owned(), Condition::Behind), ("fallback".to_owned(), Condition::Healthy)];
+    facts.isolation =
+        crate::facts::Isolation { positions: [0].into(), covers_all_main: true, explains_split: true };
+
+    let verdict = diagnose(&facts);
+    let [finding] = &verdict.troubles[..] else { panic!("{:?}", verdict.troubles) };
+    assert_eq!((finding.key, finding.level), (Subject::BeaconNode(0), Level::Wrong));
+    assert!(
+        verdict.title.contains("main has no peers") && finding.step.contains("add a second main beacon node")
+    );
+    assert!(!crate::is_proven_over(Subject::Split, &facts, &verdict), "an earlier alert of the split stays");
+
+    facts.isolation.covers_all_main = false;
+    let verdict = diagnose(&facts);
+    assert!(verdict.level == Level::Poor && !verdict.troubles[0].step.contains("second main"));
+
+    facts.isolation.explains_split = false;
+    let verdict = diagnose(&facts);
+    assert!(verdict.troubles[0].key == Subject::Split && verdict.troubles[1].title.contains("no peers"));
+}

@@ -3,7 +3,7 @@
 //! | request | when |
 //! |---|---|
 //! | sync status | each slot, and at least every six seconds |
-//! | peer count | once an epoch, and with each sync status while it is zero |
+//! | peer count | once an epoch, every four slots while the endpoint is behind, and with each sync status while it is zero |
 //! | client names and version | at the start, after a reconnect, and every 16 epochs; each epoch while the answer lacks a name |
 //!
 //! With slots below twelve seconds the last two take longer than an epoch, see [`rare_pauses`].
@@ -30,6 +30,9 @@ const BETWEEN_POLLS: Duration = Duration::from_secs(6);
 
 /// Epochs between two requests for the names of a beacon node's clients. An execution client can change without a reconnect.
 const BETWEEN_NAMES_EPOCHS: u32 = 16;
+
+/// Slots between two peer counts of a beacon node that is behind. Having no peers may be the reason.
+const BETWEEN_PEERS_BEHIND_SLOTS: u32 = 4;
 
 /// The pause between two log lines about a beacon node that stays in trouble.
 const BETWEEN_REMINDERS: Duration = Duration::from_secs(600);
@@ -159,7 +162,9 @@ impl ChainClient {
         let spec = &self.config.spec;
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
         let (between_peers, between_names) = rare_pauses(Duration::from_millis(spec.slot_duration_ms), epoch);
+        let between_peers_behind = BETWEEN_PEERS_BEHIND_SLOTS * Duration::from_millis(spec.slot_duration_ms);
         let mut peers_at = Instant::now();
+        let mut peers_behind_at = Instant::now();
         let mut names_at = Instant::now();
         let mut connections = 1;
         loop {
@@ -169,7 +174,9 @@ impl ChainClient {
             let is_reconnected = opened != connections;
             connections = opened;
             let now = Instant::now();
-            if is_reconnected || now >= peers_at {
+            let is_behind = self.state.endpoints.lock().slots_behind_peers(position).is_some();
+            if is_reconnected || now >= peers_at || (is_behind && now >= peers_behind_at) {
+                peers_behind_at = now + between_peers_behind;
                 let peers = client.at(position).peer_count().await.ok().map(|count| count.connected);
                 peers_at = if peers == Some(0) { now } else { now + between_peers };
                 self.update_findings(|findings| match peers {
@@ -234,7 +241,11 @@ impl ChainClient {
         if let BeaconNode::Up { peers: Some(peers), .. } = beacon {
             self.config.metrics.upstream.peers(peers);
         }
-        self.config.status.update(|state| state.beacon = Some(beacon));
+        self.config.status.update(|state| {
+            state.beacon = Some(beacon);
+            state.peerless_beacon_nodes =
+                findings.peers.iter().filter(|(_, peers)| **peers == 0).map(|(at, _)| *at).collect();
+        });
     }
 
     /// Has the beacon nodes asked in this order from now on.

@@ -280,7 +280,13 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             with(OWN_NODE, "This node works again")
         }
         (Subject::BeaconNode(position), _) => {
-            with(&key, &format!("The beacon node {} is healthy again", facts.beacon_nodes[position].0))
+            let mut concern =
+                with(&key, &format!("The beacon node {} is healthy again", facts.beacon_nodes[position].0));
+            // The peer count may arrive after the first alert, and changes the advice.
+            if facts.isolation.positions.contains(&position) {
+                concern.causes.insert("no_peers".to_owned());
+            }
+            concern
         }
         (Subject::Lapse(Lapse::Events(_)), _) => with(&key, "The beacon node's events arrive again"),
         (Subject::Lapse(Lapse::FeeRecipients(_)), _) => {

@@ -1,0 +1,82 @@
+//! Beacon nodes that are stuck at an old block and have no peers. From the next epoch on, they look like one side of a chain split.
+
+use std::collections::BTreeSet;
+
+use duty::beacon_nodes::{Condition, Overview, Role, Side};
+
+/// Which of this node's beacon nodes are cut off from the network.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Isolation {
+    /// Their positions.
+    pub positions: BTreeSet<usize>,
+    /// Whether all main beacon nodes are among them.
+    pub covers_all_main: bool,
+    /// Whether there is a split, and all other beacon nodes of the cluster agree.
+    pub explains_split: bool,
+}
+
+impl Isolation {
+    /// `peerless` are the beacon nodes that report zero peers.
+    pub(crate) fn of(overview: &Overview, peerless: &BTreeSet<usize>, me: usize) -> Isolation {
+        let own = || overview.local.iter().map(|own| own.report).enumerate();
+        let positions: BTreeSet<usize> = own()
+            .filter(|(at, own)| {
+                peerless.contains(at) && matches!(own.condition, Condition::Behind | Condition::Syncing)
+            })
+            .map(|(at, _)| at)
+            .collect();
+        let main = || own().filter(|(_, own)| own.role == Role::Main).map(|(at, _)| positions.contains(&at));
+
+        // This node follows its main beacon nodes, even if they trail too far to be listed on a side.
+        let follows_isolated = main().any(|is_isolated| is_isolated);
+        let is_isolated = |side: &&Side| {
+            side.nodes.iter().all(|node| usize::from(node.0) == me && follows_isolated)
+                && side
+                    .endpoints
+                    .iter()
+                    .all(|(node, id)| usize::from(node.0) == me && positions.contains(&id.0.into()))
+        };
+        let other_sides = overview.split.iter().filter(|side| !is_isolated(side)).count();
+
+        Isolation {
+            covers_all_main: follows_isolated && main().all(|is_isolated| is_isolated),
+            explains_split: !overview.split.is_empty() && other_sides <= 1,
+            positions,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use duty::BeaconNodeId;
+    use qbft::PeerIndex;
+
+    use super::*;
+    use crate::samples::in_trouble;
+
+    #[test]
+    fn a_split_is_explained_only_if_nothing_else_is_on_the_side_of_a_stuck_beacon_node_without_peers() {
+        let explains = |peerless: &[usize], change: fn(&mut Overview)| {
+            let mut overview = in_trouble();
+            overview.split[0].nodes = vec![PeerIndex(0)];
+            overview.split[0].endpoints.clear();
+            change(&mut overview);
+            Isolation::of(&overview, &peerless.iter().copied().collect(), 0).explains_split
+        };
+
+        assert!(explains(&[0], |_| ()));
+        assert!(explains(&[0], |it| it.split[0].endpoints.push((PeerIndex(0), BeaconNodeId(0)))));
+
+        assert!(!explains(&[], |_| ()), "it has peers");
+        assert!(!explains(&[0], |it| it.local[0].report.condition = Condition::Healthy), "it gets blocks");
+        assert!(
+            !explains(&[0], |it| it.local[0].report.role = Role::Fallback),
+            "this node does not follow it"
+        );
+        assert!(!explains(&[0], |it| it.split[0].nodes.push(PeerIndex(1))));
+        assert!(!explains(&[0], |it| it.split[0].endpoints.push((PeerIndex(0), BeaconNodeId(1)))));
+        assert!(!explains(&[0], |it| it.split[0].endpoints.push((PeerIndex(1), BeaconNodeId(0)))));
+        assert!(!explains(&[0], |it| it.split.push(it.split[1].clone())), "the others disagree too");
+        assert!(!explains(&[0], |it| it.split.clear()));
+    }
+}
