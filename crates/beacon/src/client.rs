@@ -63,7 +63,7 @@ use endpoint::Endpoint;
 use followed::Heads;
 use metrics::ClientMetrics;
 pub(crate) use metrics::latency_buckets;
-use publication::RequestedValidation;
+use publication::{PublicationObserver, RequestedValidation};
 
 pub use blocks::ProducedBlock;
 pub use call::Limits;
@@ -95,6 +95,8 @@ pub struct Client {
     only: Option<usize>,
     /// When the answers become useless, if [`until`](Client::until) has said so.
     deadline: Option<tokio::time::Instant>,
+    /// The callback of [`observing_publications`](Client::observing_publications).
+    publication_observer: Option<PublicationObserver>,
 }
 
 pub(crate) struct Inner {
@@ -134,6 +136,7 @@ impl Client {
             source: None,
             only: None,
             deadline: None,
+            publication_observer: None,
             inner: Arc::new(Inner {
                 ranking: watch::Sender::new(Ranking::configured(&config)),
                 heads: Mutex::new(Heads::new(endpoints.len())),

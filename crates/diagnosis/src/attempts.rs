@@ -45,6 +45,8 @@ pub enum Party {
 pub enum Work {
     /// Its part of a duty.
     Duty(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
+    /// To publish a block or a payload.
+    Publishing(#[serde(serialize_with = "write_kind", deserialize_with = "read_kind")] DutyKind),
     /// To sign this kind of message under Gloas.
     Message(String),
     /// To bid for a block.
@@ -61,6 +63,11 @@ pub enum Fault {
     Missed(Miss),
     /// A beacon node has built no good block.
     Building(BuildFault),
+    /// A beacon node has not accepted a block or a payload.
+    Publishing {
+        /// The HTTP status, if it has responded.
+        status: Option<u16>,
+    },
     /// The party's signature was due, and has not come.
     Unsigned,
     /// A block was built without the builders' bids.

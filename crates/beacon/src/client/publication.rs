@@ -38,6 +38,16 @@ const PAYLOAD_IMPORT: Duration = Duration::from_millis(1_500);
 
 const VALIDATION_QUERY: &str = "?broadcast_validation=";
 
+pub(super) type PublicationObserver = Arc<dyn Fn(usize, Result<(), &Problem>) + Send + Sync>;
+
+/// How an endpoint has come to have a block or a payload.
+enum Delivery {
+    /// It has accepted the request, or called it a duplicate.
+    Accepted,
+    /// The request has failed like this, but the endpoint has it anyway.
+    Despite(Problem),
+}
+
 /// How strictly validator clients want the block of a slot to be checked before it is broadcast.
 #[derive(Default)]
 pub(crate) struct RequestedValidation {
@@ -51,6 +61,8 @@ struct Publication {
     ssz: Call,
     /// Whether it is a blinded block, which the beacon node only hands to a relay.
     is_for_relay: bool,
+    /// Whether the request has all data. Otherwise, a healthy beacon node rejects it if it lacks the relay or the blobs.
+    is_complete: bool,
     /// Encoded only if an endpoint needs it, because a block's JSON is expensive.
     json: LazyLock<Call, Box<dyn FnOnce() -> Call + Send>>,
     /// The end of the duty.
@@ -76,6 +88,17 @@ impl Client {
         let mut requested = self.inner.validation.lock();
         let of_others = if requested.slot == slot { requested.level } else { None };
         *requested = RequestedValidation { slot, level: of_others.max(level) };
+    }
+
+    /// The same client, which reports by position whether each endpoint has accepted a block or a payload, or has failed to. A failure
+    /// counts even if the endpoint got a peer's copy. Nothing is reported if an error may only mean that a peer was first.
+    ///
+    /// A report can come after the submission has returned.
+    pub fn observing_publications(
+        &self,
+        observer: impl Fn(usize, Result<(), &Problem>) + Send + Sync + 'static,
+    ) -> Client {
+        Client { publication_observer: Some(Arc::new(observer)), ..self.clone() }
     }
 
     /// Submits a signed block to all endpoints, in SSZ, or in JSON to those that do not accept SSZ. No request starts
@@ -113,7 +136,8 @@ impl Client {
         let ssz = Call { headers, ..Call::submit(config, "submit_payload", path, MediaType::Ssz, body) };
         let ssz = ssz.with_fork(payload.payload().fork());
         let signed = payload.clone();
-        self.publish(Publication::new(published, ssz, move || signed.to_json(), until)).await
+        let publication = Publication::new(published, ssz, move || signed.to_json(), until);
+        self.publish(Publication { is_complete: has_blobs, ..publication }).await
     }
 
     /// Waits until a beacon node has the block of a payload: it would refuse the payload before.
@@ -171,7 +195,11 @@ impl Client {
         let ssz = ssz.with_fork(block.fork());
         let signed = block.clone();
         let published = Published::Block(block.block_root());
-        Publication { is_for_relay, ..Publication::new(published, ssz, move || signed.to_json(), until) }
+        Publication {
+            is_for_relay,
+            is_complete: !is_for_relay,
+            ..Publication::new(published, ssz, move || signed.to_json(), until)
+        }
     }
 
     fn validation_query(&self) -> String {
@@ -198,18 +226,27 @@ impl Client {
         let mut media =
             if endpoint.takes_plainer_form(publication.ssz.name) { MediaType::Json } else { MediaType::Ssz };
         let import_ends = Instant::now() + IMPORT;
+        let mut lasting_problem = None;
         let last_problem = loop {
-            let Err(problem) = self.try_publish(&pursuit, endpoint, publication, media).await else {
-                self.log_result(endpoint, publication.ssz.name, None);
-                if let Published::Block(root) = publication.published {
-                    self.inner.published_block.send_replace(root);
+            let is_import_over = Instant::now() >= import_ends;
+            let problem = match self.try_publish(&pursuit, endpoint, publication, media).await {
+                Ok(delivery) => {
+                    self.log_result(endpoint, publication.ssz.name, None);
+                    publication.taken.cancel();
+                    if is_judge {
+                        publication.done.cancel();
+                    }
+                    if let Published::Block(root) = publication.published {
+                        self.inner.published_block.send_replace(root);
+                    }
+                    self.report_delivery(endpoint, publication, &delivery, lasting_problem.as_ref());
+                    return Ok(());
                 }
-                publication.taken.cancel();
-                if is_judge {
-                    publication.done.cancel();
-                }
-                return Ok(());
+                Err(problem) => problem,
             };
+            if is_import_over && publication.is_failure_if_lasting(&problem) {
+                lasting_problem = Some(problem.clone());
+            }
 
             // A gateway that spoils one encoding makes the block look invalid.
             if problem.is_refusal() || matches!(problem, Problem::Status { code: 500, .. }) {
@@ -230,7 +267,35 @@ impl Client {
         };
 
         self.log_result(endpoint, publication.ssz.name, Some(&last_problem));
+        if publication.is_failure(&last_problem) {
+            self.report_publication(endpoint, Err(&last_problem));
+        }
         Err(last_problem)
+    }
+
+    /// `lasting_problem` is an unclear error that went on while the endpoint lacked the block. It counts only now, because the endpoint
+    /// has imported the block after all, so the block was valid.
+    fn report_delivery(
+        &self,
+        endpoint: &Endpoint,
+        publication: &Publication,
+        delivery: &Delivery,
+        lasting_problem: Option<&Problem>,
+    ) {
+        match (delivery, lasting_problem) {
+            (Delivery::Accepted, _) => self.report_publication(endpoint, Ok(())),
+            (Delivery::Despite(problem), _) if publication.is_failure(problem) => {
+                self.report_publication(endpoint, Err(problem))
+            }
+            (Delivery::Despite(_), Some(problem)) => self.report_publication(endpoint, Err(problem)),
+            (Delivery::Despite(_), None) => {}
+        }
+    }
+
+    fn report_publication(&self, endpoint: &Endpoint, result: Result<(), &Problem>) {
+        if let Some(observer) = &self.publication_observer {
+            observer(endpoint.position, result);
+        }
     }
 
     /// Sends the block once. If there is no answer, it also sends it on a second connection, because a reused one may
@@ -242,7 +307,7 @@ impl Client {
         endpoint: &Arc<Endpoint>,
         publication: &Arc<Publication>,
         media: MediaType,
-    ) -> Result<(), Problem> {
+    ) -> Result<Delivery, Problem> {
         let request = || {
             let client = self.clone();
             let endpoint = endpoint.clone();
@@ -267,7 +332,7 @@ impl Client {
         endpoint: &Endpoint,
         publication: &Publication,
         media: MediaType,
-    ) -> Result<(), Problem> {
+    ) -> Result<Delivery, Problem> {
         let left = publication.until.saturating_duration_since(Instant::now());
         let limit = left + self.inner.config.submit_timeout;
         let mut result = self.post_publication(limit, endpoint, publication.call(media)).await;
@@ -278,12 +343,14 @@ impl Client {
         }
 
         let problem = match result {
-            Ok(Accepted { is_imported: true, .. }) => return Ok(()),
-            Ok(Accepted { message, .. }) if is_already_known(&message) => return Ok(()),
+            Ok(Accepted { is_imported: true, .. }) => return Ok(Delivery::Accepted),
+            Ok(Accepted { message, .. }) if is_already_known(&message) => return Ok(Delivery::Accepted),
             // Since Fulu the relay publishes the block itself, and Teku reports that it has taken it with an empty 202.
-            Ok(Accepted { message, .. }) if publication.is_for_relay && message.is_empty() => return Ok(()),
+            Ok(Accepted { message, .. }) if publication.is_for_relay && message.is_empty() => {
+                return Ok(Delivery::Accepted);
+            }
             Ok(Accepted { message, .. }) => Problem::NotImported(message),
-            Err(problem) if problem.is_duplicate() => return Ok(()),
+            Err(problem) if problem.is_duplicate() => return Ok(Delivery::Accepted),
             Err(problem) => problem,
         };
 
@@ -299,7 +366,7 @@ impl Client {
             _ => self.has_published(endpoint, publication.published).await,
         };
         if has_it {
-            return Ok(());
+            return Ok(Delivery::Despite(problem));
         }
         let refused = Err(problem);
         // Only now: a beacon node that already has the block works, whatever it answered.
@@ -396,6 +463,24 @@ fn other_encoding(media: MediaType) -> MediaType {
 }
 
 impl Publication {
+    /// Whether no working beacon node responds like this, even if it has a peer's copy or finds the block invalid.
+    fn is_failure(&self, problem: &Problem) -> bool {
+        match problem {
+            Problem::Status { code: 401 | 403 | 413, .. } => true,
+            Problem::Status { .. } | Problem::TimedOut(_) => self.is_complete && !problem.may_be_repetition(),
+            _ => false,
+        }
+    }
+
+    /// Whether this is a failure if it goes on for longer than the import of a peer's copy.
+    fn is_failure_if_lasting(&self, problem: &Problem) -> bool {
+        match problem {
+            Problem::Status { message, .. } => self.is_complete && !may_be_importing(message),
+            Problem::Broke(_) => self.is_complete,
+            _ => false,
+        }
+    }
+
     fn call(&self, media: MediaType) -> &Call {
         match media {
             MediaType::Ssz => &self.ssz,
@@ -417,6 +502,7 @@ impl Publication {
             published,
             ssz,
             is_for_relay: false,
+            is_complete: true,
             json: LazyLock::new(Box::new(in_json)),
             until,
             done,

@@ -245,3 +245,38 @@ async fn a_strict_validation_is_dropped_if_the_beacon_node_cannot_do_it_but_not_
         assert_eq!(posts, [strict, second]);
     }
 }
+
+#[tokio::test]
+async fn a_failed_request_is_reported_although_a_peer_saves_the_block_and_a_duplicate_is_not() {
+    // The beacon node gets the peer's copy after this delay. Returns whether each report is a success.
+    let reports = async |responses: &[(u16, &'static str)], delay_ms| {
+        let root = block().block_root();
+        let arrives = Instant::now() + Duration::from_millis(delay_ms);
+        let header = move || async move {
+            if Instant::now() < arrives {
+                Err(StatusCode::NOT_FOUND)
+            } else {
+                Ok(axum::Json(json!({ "data": { "root": root } })))
+            }
+        };
+        let responses =
+            responses.iter().map(|(code, body)| (StatusCode::from_u16(*code).expect("a status"), *body));
+        let routes =
+            answering(responses.collect()).route(&format!("/eth/v1/beacon/headers/{root}"), get(header));
+        let node = Node::start(routes).await;
+
+        let (sender, reports) = std::sync::mpsc::channel();
+        let client = client([node.url()])
+            .observing_publications(move |_, result| sender.send(result.is_ok()).expect("sent"));
+        client.submit_block(&block(), soon()).await.expect("it has the block in the end");
+        reports.try_iter().collect::<Vec<_>>()
+    };
+
+    assert_eq!(reports(&[(413, "")], 0).await, [false]);
+    assert_eq!(reports(&[(502, "")], 0).await, [false]);
+    assert_eq!(reports(&[(500, "internal error")], 4_000).await, [false]);
+
+    assert_eq!(reports(&[(503, ""), (200, "")], 60_000).await, [true]);
+    assert_eq!(reports(&[(202, r#"{"code":202,"message":"duplicate block"}"#)], 0).await, [true]);
+    assert!(reports(&[(400, "a duplicate in unknown words")], 0).await.is_empty());
+}

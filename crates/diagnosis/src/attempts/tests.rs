@@ -69,3 +69,23 @@ fn the_stored_attempts_of_0_7_0_open_whole_except_those_of_the_future() {
     assert_eq!(failed_slots(&Attempts::restore(stored.clone(), Slot(9))), [1, 2, 3, 4, 5, 6, 7]);
     assert_eq!(failed_slots(&Attempts::restore(stored, Slot(2))), [1, 2]);
 }
+
+/// Release 0.7.0 skips an entry with an unknown kind of work. With a known one, it would take this entry for the building of a block.
+#[test]
+fn a_failed_publication_keeps_its_stored_format() {
+    let sample = serde_json::json!([{
+        "party": { "beacon_node": "a" }, "work": { "publishing": "proposer" }, "slot": "8",
+        "fault": { "publishing": { "status": 413 } }, "failures_before": 0, "is_dismissed": false,
+    }]);
+    let mut attempts = Attempts::default();
+    let fault = Fault::Publishing { status: Some(413) };
+    attempts.note(
+        Party::BeaconNode("a".to_owned()),
+        Work::Publishing(DutyKind::Proposer),
+        Slot(8),
+        Some(fault),
+    );
+
+    assert_eq!(serde_json::to_value(attempts.all()).expect("JSON"), sample);
+    assert_eq!(Vec::<Attempt>::deserialize(&sample).expect("attempts"), attempts.all());
+}

@@ -26,7 +26,7 @@ pub fn remembered(facts: &Facts) -> Vec<Finding> {
         facts.failures.iter().filter_map(|failure| finding(failure, facts)).collect();
     findings.sort_by_key(|finding| match finding.key {
         Subject::Loss(DutyKind::Proposer) => 0,
-        Subject::Building(_) | Subject::Unsigned(_) => 1,
+        Subject::Building(_) | Subject::Publishing(_) | Subject::Unsigned(_) => 1,
         Subject::Fees => 2,
         _ => 3,
     });
@@ -37,7 +37,7 @@ pub fn remembered(facts: &Facts) -> Vec<Finding> {
 pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut findings = remembered(facts);
     findings.retain(|finding| match finding.key {
-        Subject::Building(position) => {
+        Subject::Building(position) | Subject::Publishing(position) => {
             facts.beacon_nodes.get(position).is_none_or(|(_, condition)| remedy(*condition).is_none())
         }
         Subject::Unsigned(position) => {
@@ -83,6 +83,7 @@ fn finding(failure: &Failure, facts: &Facts) -> Option<Finding> {
         (Fault::Missed(miss), Work::Duty(kind)) => missed(failure, miss, *kind)?,
         (Fault::Unsigned, Work::Duty(kind)) => unsigned(failure, *kind, facts)?,
         (Fault::Building(fault), _) => building(failure, *fault)?,
+        (Fault::Publishing { status }, Work::Publishing(kind)) => publishing(failure, *kind, *status)?,
         (Fault::Fees(loss), _) => lost_fees(failure, loss, facts),
         (Fault::Bids(lost), _) => lost_bids(lost),
         // The findings of Gloas have those gaps.
@@ -128,6 +129,24 @@ fn building(failure: &Failure, fault: BuildFault) -> Option<Finding> {
     let title = format!("The beacon node {name} {what}");
     let finding = Finding::new(Subject::Building(failure.position?), Level::Poor, &title, consequence, step);
     Some(finding.because(&format!("In {}, the beacon node {name} {what}", when(failure))))
+}
+
+fn publishing(failure: &Failure, kind: DutyKind, status: Option<u16>) -> Option<Finding> {
+    let Party::BeaconNode(name) = &failure.party else { return None };
+    let what = if kind == DutyKind::Payload { "payload" } else { "block" };
+    let response = status.map_or_else(|| "no response".to_owned(), |code| format!("HTTP {code}"));
+    let step = match status {
+        Some(413) => "Raise the request size limit of its proxy to 16 MiB (nginx: client_max_body_size).",
+        Some(401 | 403) => "Check that its proxy or provider allows publishing with these credentials.",
+        _ => "Find the error in the logs of that beacon node and of any proxy in front of it.",
+    };
+
+    let title = format!("The beacon node {name} failed to publish a {what}");
+    let consequence =
+        format!("The next {what} is lost unless another beacon node of the cluster publishes it in time.");
+    let finding =
+        Finding::new(Subject::Publishing(failure.position?), Level::Poor, &title, &consequence, step);
+    Some(finding.because(&format!("{title} in {}: {response}", when(failure))))
 }
 
 fn unsigned(failure: &Failure, kind: DutyKind, facts: &Facts) -> Option<Finding> {

@@ -1,5 +1,6 @@
 //! What beacon nodes and builders do for the cluster's blocks.
 
+use duty::beacon_nodes::Condition;
 use duty::{BeaconNodeId, Content, Duty, DutyKind, Engine, Time};
 use eth::{Slot, Spec};
 
@@ -45,6 +46,22 @@ impl Observations {
             build.is_empty = proposal.is_payload_empty();
             build.pays_other_address = engine.pays_other_address(duty, content);
         });
+    }
+
+    /// Notes whether a beacon node has accepted a block or a payload. One that is not healthy has a finding of its own.
+    pub fn note_publication(&mut self, duty: Duty, position: usize, fault: Option<Fault>) {
+        let Some(name) = self.beacon_endpoints.get(position) else { return };
+        let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));
+        let is_healthy = own.is_none_or(|own| own.report.condition == Condition::Healthy);
+
+        if fault.is_none() || is_healthy {
+            self.attempts.note(
+                Party::BeaconNode(name.clone()),
+                Work::Publishing(duty.kind),
+                duty.slot,
+                fault,
+            );
+        }
     }
 
     /// Notes how a request for a block has ended. If one of the node's beacon nodes has asked all builders, the slot has lost no bid.

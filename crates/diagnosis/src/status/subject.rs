@@ -75,6 +75,8 @@ pub enum Subject {
     BeaconNode(usize),
     /// One of them has built no good block when it was last asked.
     Building(usize),
+    /// One of them has not accepted the latest block or payload.
+    Publishing(usize),
     /// A node has left out its latest signature for a rare duty.
     Unsigned(usize),
     /// The chain's blocks keep arriving after the attestations are due.
@@ -99,7 +101,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 64] {
+fn names(position: usize) -> [(Subject, &'static str); 65] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -134,6 +136,7 @@ fn names(position: usize) -> [(Subject, &'static str); 64] {
         (Subject::PeerSigning(position), "signing"),
         (Subject::BeaconNode(position), "beacon_node"),
         (Subject::Building(position), "building"),
+        (Subject::Publishing(position), "publishing"),
         (Subject::Unsigned(position), "unsigned"),
         (Subject::LateHeads, "late_heads"),
         (Subject::Lapse(Lapse::Events(position)), "events"),
@@ -181,6 +184,7 @@ impl Subject {
             | Subject::PeerSigning(position)
             | Subject::BeaconNode(position)
             | Subject::Building(position)
+            | Subject::Publishing(position)
             | Subject::Unsigned(position)
             | Subject::Lapse(Lapse::Events(position) | Lapse::FeeRecipients(position))
             | Subject::Risk(Risk::PeerRunsTwice(position) | Risk::WrongSignatures(position))

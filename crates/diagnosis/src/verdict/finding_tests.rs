@@ -261,3 +261,32 @@ fn a_main_beacon_node_without_peers_replaces_only_the_split_that_it_explains() {
     let verdict = diagnose(&facts);
     assert!(verdict.troubles[0].key == Subject::Split && verdict.troubles[1].title.contains("no peers"));
 }
+
+#[test]
+fn a_failed_publication_is_remembered_until_the_same_kind_succeeds_or_it_is_dismissed() {
+    use duty::{Duty, DutyKind, Time};
+
+    let mut observed = crate::Observations::new(2, Time(0));
+    observed.beacon_endpoints = vec!["http://one".to_owned()];
+    let mut after = |slot, kind, has_failed: bool, is_dismissed: bool| {
+        let fault = has_failed.then_some(Fault::Publishing { status: Some(413) });
+        observed.note_publication(Duty::new(eth::Slot(slot), kind), 0, fault);
+        observed.attempts.dismiss(|_| is_dismissed);
+
+        let gathered =
+            Facts::gather(&crate::Identity::default(), 0, &observed, Time(0), &crate::samples::spec());
+        diagnose(&Facts { failures: gathered.failures, ..healthy(4) }).troubles
+    };
+
+    let [finding] = &after(8, DutyKind::Payload, true, false)[..] else { panic!("one finding") };
+    assert_eq!(String::from(finding.key), "publishing/0");
+    assert!(
+        finding.cause.contains("payload in slot 8") && finding.step.contains("--dismiss 8"),
+        "{finding:?}"
+    );
+
+    assert_eq!(after(9, DutyKind::Proposer, false, false).len(), 1, "a Gloas block is much smaller");
+    assert_eq!(after(9, DutyKind::Payload, false, false), []);
+    assert_eq!(after(10, DutyKind::Proposer, true, false).len(), 1);
+    assert_eq!(after(10, DutyKind::Proposer, true, true), []);
+}

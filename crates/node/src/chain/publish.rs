@@ -1,7 +1,11 @@
 //! Publishes complete signatures through the beacon nodes.
 
+use std::sync::Arc;
+
 use beacon::api::IndexedFailure;
-use duty::{Duty, Input, Publication, Seat};
+use beacon::{Client, Problem};
+use diagnosis::attempts::Fault;
+use duty::{Duty, DutyKind, Input, Publication, Seat};
 use eth::{SignedVoluntaryExit, Slot};
 use repetition::{Pauses, Priority, Terms};
 use tokio::sync::mpsc;
@@ -166,12 +170,20 @@ impl ChainClient {
         let fork = || self.config.spec.fork_at(self.config.spec.epoch_of(slot));
         match what {
             Publication::Attestations(attestations) => client.submit_attestations(fork(), attestations).await,
-            Publication::Block(block) => client.submit_block(block, until).await,
+            Publication::Block(block) => {
+                self.remembering_results(&client, Duty::new(slot, DutyKind::Proposer))
+                    .submit_block(block, until)
+                    .await
+            }
             Publication::Aggregates(aggregates) => client.submit_aggregates(fork(), aggregates).await,
             Publication::SyncMessages(messages) => client.submit_sync_messages(messages).await,
             Publication::Contributions(contributions) => client.submit_contributions(contributions).await,
             Publication::Exit(_) => unreachable!("`publish` sends every exit past its guard in exits.rs"),
-            Publication::Payload(payload) => client.submit_payload(payload, until).await,
+            Publication::Payload(payload) => {
+                self.remembering_results(&client, Duty::new(slot, DutyKind::Payload))
+                    .submit_payload(payload, until)
+                    .await
+            }
             Publication::PayloadAttestations(votes) => {
                 client.submit_payload_attestations(fork(), votes).await
             }
@@ -183,6 +195,18 @@ impl ChainClient {
                 Ok(())
             }
         }
+    }
+
+    /// A submission also succeeds if a peer's copy reaches the beacon node, so its result hides a beacon node that cannot publish.
+    fn remembering_results(&self, client: &Client, duty: Duty) -> Client {
+        let observed = Arc::clone(&self.config.status);
+        client.observing_publications(move |position, result| {
+            let fault = result.err().map(|problem| match problem {
+                Problem::Status { code, .. } => Fault::Publishing { status: Some(*code) },
+                _ => Fault::Publishing { status: None },
+            });
+            observed.update(|state| state.note_publication(duty, position, fault));
+        })
     }
 
     fn count_publication(&self, duty: Duty) {

@@ -269,12 +269,19 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         // `lasting_loss` tells a present loss as far as this node has seen it.
         (Subject::Loss(_), _) if trouble.failed_slot.is_none() => return None,
         // The news of that block has this remedy too.
-        (Subject::Building(_) | Subject::Unsigned(_), _) if is_of_missed_block(trouble, facts) => {
+        (Subject::Building(_) | Subject::Publishing(_) | Subject::Unsigned(_), _)
+            if is_of_missed_block(trouble, facts) =>
+        {
             return None;
         }
-        (Subject::Loss(_) | Subject::Building(_) | Subject::Unsigned(_) | Subject::Bids, _) => {
-            with(&key, &format!("Settled: {}", trouble.title))
-        }
+        (
+            Subject::Loss(_)
+            | Subject::Building(_)
+            | Subject::Publishing(_)
+            | Subject::Unsigned(_)
+            | Subject::Bids,
+            _,
+        ) => with(&key, &format!("Settled: {}", trouble.title)),
         // The trouble of the only beacon node is the node's, and is told once.
         (Subject::BeaconNode(_), _) if facts.beacon_nodes.len() == 1 => {
             with(OWN_NODE, "This node works again")
