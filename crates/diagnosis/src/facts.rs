@@ -119,6 +119,8 @@ pub struct Facts {
     pub gloas_gaps: Vec<Gap>,
     /// Whether this node takes builders' blocks, and no list says which builders to ask from Gloas on.
     pub are_builders_unlisted: bool,
+    /// Whether most peers use builders, and this node does not for lack of a setting. `None` until enough peers have reported.
+    pub lacks_builder_setting: Option<bool>,
 
     /// How many validators the lock has.
     pub validators: usize,

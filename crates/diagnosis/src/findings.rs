@@ -56,6 +56,7 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     troubles.extend(income::broken_trust(facts));
     troubles.extend(beacon_nodes::lapses(facts));
     troubles.extend(income::builders_off(facts));
+    troubles.extend(income::builder_setting(facts));
     troubles.extend(bottleneck::finding(facts, nodes));
     troubles.extend(own_node::fork_ahead(facts));
     troubles.extend(beacon_nodes::fork_schedule(facts));

@@ -117,6 +117,7 @@ impl Facts {
             is_gloas_test_pending: observed.gloas.is_any_pending(),
             gloas_gaps: observed.gloas_gaps(),
             are_builders_unlisted: observed.builders.are_unlisted,
+            lacks_builder_setting: observed.builders.is_left_out(identity.peers.len().saturating_sub(1)),
             validators: identity.validators,
             active: unslashed
                 .filter(|validator| validator.is_active || validator.has_activated(epoch))

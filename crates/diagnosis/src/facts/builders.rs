@@ -1,6 +1,6 @@
 //! Whether the cluster has settled which builders it asks from Gloas on.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use qbft::PeerIndex;
 
@@ -15,4 +15,45 @@ pub struct BuilderStatus {
     pub blocking: BTreeSet<PeerIndex>,
     /// The names of the builders that this node asks.
     pub asked: Vec<String>,
+    /// Whether this node's operator has set `builder-api`, to either value.
+    pub has_own_setting: bool,
+    /// Whether this node asks only for local blocks.
+    pub is_off: bool,
+    /// Whether each peer that has reported uses builders, by its setting or by following.
+    pub peers: BTreeMap<PeerIndex, bool>,
+}
+
+impl BuilderStatus {
+    /// Whether most of the `peers` use builders, and this node does not for lack of a setting. `None` until enough have reported.
+    pub(crate) fn is_left_out(&self, peers: usize) -> Option<bool> {
+        let using = self.peers.values().filter(|is_on| **is_on).count();
+        let not_using = self.peers.len() - using;
+
+        if self.has_own_setting || !self.is_off || 2 * not_using >= peers {
+            Some(false)
+        } else {
+            (2 * using > peers).then_some(true)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_without_a_setting_is_left_out_and_only_by_most_of_its_peers() {
+        let is_left_out = |has_own_setting, is_off, reports: &str| {
+            let known = (1..).map(PeerIndex).zip(reports.chars()).filter(|(_, report)| *report != '?');
+            let peers = known.map(|(peer, report)| (peer, report == '+')).collect();
+            BuilderStatus { has_own_setting, is_off, peers, ..BuilderStatus::default() }
+                .is_left_out(reports.len())
+        };
+
+        assert_eq!(
+            ["+++", "++?", "+--", "++--", "+-?", "???"].map(|reports| is_left_out(false, true, reports)),
+            [Some(true), Some(true), Some(false), Some(false), None, None]
+        );
+        assert_eq!([is_left_out(true, true, "+++"), is_left_out(false, false, "+++")], [Some(false); 2]);
+    }
 }

@@ -110,6 +110,20 @@ pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     )
 }
 
+/// Peers that only follow do not switch builders on at this node, so a newcomer can stay without them.
+pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
+    let own = &facts.nodes[facts.me];
+    // The next peer to connect may switch them on, and `builders_off` has the same fix.
+    if facts.lacks_builder_setting != Some(true) || own.age == Age::Connecting || own.blocks_builders {
+        return None;
+    }
+
+    let title = "Most peers use builders, but this node does not";
+    let consequence = "The blocks that this node chooses earn no builder payments.";
+    let step = "Set up MEV-boost, set `builder-api = true`, and restart the node. To keep builders off, set `builder-api = false`.";
+    Some(Finding::new(Subject::BuilderSetting, Level::Poor, title, consequence, step))
+}
+
 /// How many signatures succeeded, and how many were expected. Duties whose outcome is unknown do not count.
 pub(crate) fn sum(tallies: &[Tally]) -> (usize, usize) {
     tallies

@@ -43,6 +43,8 @@ pub enum Subject {
     LidoFees,
     /// Blocks are built without the builders' bids.
     Bids,
+    /// Most peers use builders, and this node does not for lack of a setting.
+    BuilderSetting,
     /// A scheduled fork needs a newer release.
     Fork,
     /// The beacon nodes disagree about a fork.
@@ -101,7 +103,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 65] {
+fn names(position: usize) -> [(Subject, &'static str); 66] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -120,6 +122,7 @@ fn names(position: usize) -> [(Subject, &'static str); 65] {
         (Subject::Fees, "fees"),
         (Subject::LidoFees, "lido_fees"),
         (Subject::Bids, "bids"),
+        (Subject::BuilderSetting, "builder_setting"),
         (Subject::Fork, "fork"),
         (Subject::ForkSchedule, "fork_schedule"),
         (Subject::Gloas, "gloas"),

@@ -290,3 +290,17 @@ fn a_failed_publication_is_remembered_until_the_same_kind_succeeds_or_it_is_dism
     assert_eq!(after(10, DutyKind::Proposer, true, false).len(), 1);
     assert_eq!(after(10, DutyKind::Proposer, true, true), []);
 }
+
+#[test]
+fn a_missing_builder_setting_is_reported_once_and_is_not_over_while_peers_are_unknown() {
+    let is_over = |facts: &Facts| crate::is_proven_over(Subject::BuilderSetting, facts, &diagnose(facts));
+    let keys = |facts: &Facts| Vec::from_iter(diagnose(facts).troubles.iter().map(|it| String::from(it.key)));
+
+    let mut facts = Facts { lacks_builder_setting: Some(true), ..healthy(4) };
+    assert_eq!(keys(&facts), ["builder_setting"]);
+    facts.nodes[0].blocks_builders = true;
+    assert!(keys(&facts) == ["bids"] && !is_over(&facts));
+
+    assert!(!is_over(&Facts { lacks_builder_setting: None, ..healthy(4) }));
+    assert!(is_over(&Facts { lacks_builder_setting: Some(false), ..healthy(4) }));
+}

@@ -16,6 +16,8 @@ impl Runtime {
         } else {
             BuilderStance::Chosen(info.builder_api)
         };
+        self.parts.status.update(|state| _ = state.builders.peers.insert(peer, info.builder_api));
+
         let was_on = self.parts.builder_setting.is_on();
         self.parts.builder_setting.note_peer(peer, stance);
         let is_on = self.parts.builder_setting.is_on();
@@ -45,9 +47,14 @@ impl Runtime {
         let mut blocking = self.parts.builder_setting.blocking_nodes(self.parts.engine.threshold());
         // From Gloas on, the cluster's list switches bids on at every node.
         let has_list = !self.parts.chain.config.builders.list.borrow().builders.is_empty();
-        if has_list && self.parts.spec.fork_at(epoch) >= Fork::Gloas {
+        let uses_list = has_list && self.parts.spec.fork_at(epoch) >= Fork::Gloas;
+        if uses_list {
             blocking.clear();
         }
-        self.parts.status.update(|state| state.builders.blocking = blocking);
+
+        self.parts.status.update(|state| {
+            state.builders.blocking = blocking;
+            state.builders.is_off = !uses_list && !self.parts.builder_setting.is_on();
+        });
     }
 }

@@ -116,6 +116,7 @@ impl Node {
         status.update(|state| {
             state.ignored_settings.clone_from(&config.ignored_settings);
             state.beacon_endpoints = client.endpoints();
+            state.builders.has_own_setting = config.builder_api.is_some();
             state.peer_names = settings::identity(config, &membership).peers;
             state.expects_transactions = diagnosis::gloas::public_network(&spec).is_some();
         });

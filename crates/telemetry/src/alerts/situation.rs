@@ -307,6 +307,9 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Lapse(Lapse::Registrations), _) => {
             with(&key, "The builder registrations are accepted again")
         }
+        (Subject::BuilderSetting, _) => {
+            with(&key, "This node no longer needs a builder setting").after(epoch_s)
+        }
         (Subject::Disk, _) => with(&key, "The disk has room again"),
         (Subject::Stall, _) => with(&key, "The beacon nodes get blocks again"),
         (Subject::Finality, _) => with(&key, "The chain finalizes again"),
