@@ -76,6 +76,7 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
 
         Subject::LidoFees => !facts.stages.is_empty(),
         Subject::BuilderSetting => facts.lacks_builder_setting == Some(false),
+        Subject::Permissions => facts.exposed_secrets.is_some(),
         Subject::Disk => facts.free_bytes.is_some(),
         Subject::Gloas => !facts.is_gloas_test_pending,
         // A stop that has come is no good news.

@@ -85,6 +85,8 @@ pub struct Facts {
     pub backup_need: Option<BackupNeed>,
     /// Why lines of the operator's settings are unknown or invalid.
     pub ignored_settings: Vec<String>,
+    /// The files and directories with secrets that other users can read. `None` until the node has looked.
+    pub exposed_secrets: Option<Vec<String>>,
     /// The state of the validator client's proposer config.
     pub proposer_config: ProposerConfigState,
     /// The suggested changes, the oldest first.

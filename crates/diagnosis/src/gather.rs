@@ -101,6 +101,7 @@ impl Facts {
             free_bytes: observed.free_bytes,
             backup_need: observed.backup_need,
             ignored_settings: observed.ignored_settings.clone(),
+            exposed_secrets: observed.exposed_secrets.clone(),
             proposer_config: observed.proposer_config.clone(),
             changes,
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),

@@ -174,6 +174,8 @@ pub struct Observations {
     pub backup_need: Option<BackupNeed>,
     /// Why lines of the operator's settings are unknown or invalid.
     pub ignored_settings: Vec<String>,
+    /// The files and directories with secrets that other users can read. `None` until the node has looked.
+    pub exposed_secrets: Option<Vec<String>>,
     /// The state of the validator client's proposer config.
     pub proposer_config: crate::facts::ProposerConfigState,
     /// What becomes of this node's former key shares. The text is only shown.

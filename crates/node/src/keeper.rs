@@ -37,6 +37,7 @@ use store::chain_file::{self, ChainFile};
 use store::clock::EpochClock;
 use store::ledger_control::ControlServer;
 use store::lock_rotation::{self, FormerShares};
+use store::permissions::SecretFiles;
 use store::{backups, cluster_files, ledger_setup, names, recovery};
 use tokio::sync::watch;
 use tokio::task::block_in_place;
@@ -75,6 +76,8 @@ pub(crate) struct Keeper {
     control_server: Mutex<Option<ControlServer>>,
     decryption: watch::Sender<Decryption>,
     urgent_validators: OnceLock<UrgentValidators>,
+    /// Listed once, because that reads every keystore.
+    secret_files: OnceLock<SecretFiles>,
     /// Ensures that only one *parcel* is made at a time. A parcel is an encrypted backup of the key shares. Making one decrypts all
     /// keystores, which takes much memory.
     sealing: tokio::sync::Mutex<()>,
@@ -103,6 +106,7 @@ impl Keeper {
             control_server: Mutex::default(),
             decryption: watch::Sender::default(),
             urgent_validators: OnceLock::new(),
+            secret_files: OnceLock::new(),
             sealing: tokio::sync::Mutex::default(),
         })
     }
@@ -171,6 +175,9 @@ impl Keeper {
                 let mut writer = Arc::clone(&self.member()?.proposer_config).lock_owned().await;
                 let outcome = tokio::task::spawn_blocking(move || writer.update(facts)).await;
                 outcome.map(Answer::ProposerConfig).map_err(refused)
+            }
+            Request::ExposedSecrets => {
+                Ok(Answer::ExposedSecrets(block_in_place(|| self.secret_files().exposed())))
             }
             Request::Seal(recipients) => {
                 let _guard = self.sealing.lock().await;
@@ -419,6 +426,19 @@ impl Keeper {
             return Err(refused(TOO_RECENT_OR_NO_BACKUP));
         }
         Ok(former_shares.iter().try_for_each(FormerShares::delete)?)
+    }
+
+    fn secret_files(&self) -> &SecretFiles {
+        let Config { data, private_key_file, validator_keys_dir, validator_keys_passphrase, .. } =
+            &self.config;
+        self.secret_files.get_or_init(|| {
+            SecretFiles::find(
+                data,
+                private_key_file,
+                validator_keys_dir.as_deref(),
+                validator_keys_passphrase.as_ref(),
+            )
+        })
     }
 
     fn member(&self) -> Result<&Member, Error> {

@@ -1,6 +1,7 @@
 //! What the node's parts share with each other and with monitoring. The crate `diagnosis` draws the conclusions.
 
 pub(crate) mod attempts;
+pub(crate) mod permissions;
 pub(crate) mod proposer_config;
 pub(crate) mod watch;
 

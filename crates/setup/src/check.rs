@@ -23,6 +23,7 @@ use net::{PeerAddress, peers};
 use signer::RemoteSignerConfig;
 use store::clock::unix_now;
 use store::cluster_files::{Membership, MembershipConfig};
+use store::permissions::SecretFiles;
 use url::Url;
 
 use crate::gloas::test_execution_client;
@@ -127,6 +128,12 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
         network::peers(config, membership, running_node.as_ref()).await
     };
     let operators = lock.definition.operators.len();
+    let secrets = SecretFiles::find(
+        data,
+        &config.files.private_key_file,
+        config.validator_keys_dir.as_deref(),
+        config.validator_keys_passphrase.as_ref(),
+    );
     let member = Member {
         me: *me,
         operators,
@@ -135,6 +142,7 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
         on_chain,
         obstacles: store::damage::find_obstacles(data),
         damaged_files: store::damage::find_damaged_files(data, &config.overrides_file),
+        exposed_secrets: secrets.exposed(),
         ledger: try_ledger(config, lock, spec),
         confinement: config.confinement.clone(),
         signers: signers::probe(config, membership, spec).await,

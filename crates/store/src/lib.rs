@@ -52,6 +52,7 @@ pub mod names;
 mod node_state;
 pub mod parcels;
 pub mod peer_watermarks;
+pub mod permissions;
 pub mod prohibitions;
 pub mod proposer_config;
 #[cfg(test)]

@@ -115,6 +115,14 @@ impl KeystoreDirectory {
         self.keystores.iter().map(|found| (found.path.as_path(), found.keystore.public_key()))
     }
 
+    /// Each keystore's file, and its password file if it has one to itself.
+    pub fn files(&self) -> impl Iterator<Item = (&Path, Option<&Path>)> {
+        self.keystores.iter().map(|found| match &found.password {
+            Some(OwnPassword::File(password)) => (found.path.as_path(), Some(password.as_path())),
+            _ => (found.path.as_path(), None),
+        })
+    }
+
     /// Returns every keystore, together with its individual password. The password is `None` if the keystore relies on the shared
     /// passphrase. An unreadable password file yields an error.
     pub fn with_passwords(&self) -> impl Iterator<Item = Result<(&Keystore, Option<Passphrase>), Error>> {

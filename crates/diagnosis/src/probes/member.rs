@@ -7,6 +7,7 @@ use super::network::Peers;
 use super::running_node::RunningNode;
 use super::signers::Signers;
 use super::validators::Validators;
+use crate::findings::of_exposed_secrets;
 use crate::gloas::Gap;
 use crate::readiness::Readiness;
 use crate::status::{Finding, Level};
@@ -27,6 +28,8 @@ pub struct Member {
     pub damaged_files: Vec<String>,
     /// The same for the files with which it does not start.
     pub obstacles: Vec<String>,
+    /// The files and directories with secrets that other users can read.
+    pub exposed_secrets: Vec<String>,
     /// Its slashing ledger.
     pub ledger: Ledger,
     /// Whether a start with its settings would be confined.
@@ -85,6 +88,8 @@ impl Member {
         findings.extend(self.obstacles.iter().map(|why| Finding::probed("other files", Level::Wrong, why)));
         findings
             .extend(self.damaged_files.iter().map(|why| Finding::probed("other files", Level::Poor, why)));
+        let exposed = of_exposed_secrets(&self.exposed_secrets);
+        findings.extend(exposed.map(|finding| Finding::probed("permissions", finding.level, finding.remedy)));
         findings.push(self.ledger(is_network_known));
         findings.push(self.confinement());
         findings

@@ -175,7 +175,8 @@ impl RunningNode {
             let key = if is_also_checked { trouble.key } else { finding.key };
             findings.push(Finding { key, ..finding });
         }
-        for task in verdict.tasks.iter().flatten() {
+        // The command looks at the permissions itself, and the node may not have seen a fix yet.
+        for task in verdict.tasks.iter().flatten().filter(|task| task.key != Subject::Permissions) {
             findings.push(Finding::probed("to do", Level::Poor, &task.remedy));
         }
         findings

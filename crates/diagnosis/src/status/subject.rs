@@ -61,6 +61,8 @@ pub enum Subject {
     Backup,
     /// Lines of the settings are unknown or invalid.
     Settings,
+    /// Other users of the machine can read secrets.
+    Permissions,
     /// The validator client's proposer config differs from the cluster's settings.
     ProposerConfig,
     /// The validator client needs a restart to read its new proposer config.
@@ -103,7 +105,7 @@ pub enum Subject {
 }
 
 /// Every subject with its name.
-fn names(position: usize) -> [(Subject, &'static str); 66] {
+fn names(position: usize) -> [(Subject, &'static str); 67] {
     [
         (Subject::Brake, "brake"),
         (Subject::Slashed, "slashed"),
@@ -131,6 +133,7 @@ fn names(position: usize) -> [(Subject, &'static str); 66] {
         (Subject::Approval, "approval"),
         (Subject::Backup, "backup"),
         (Subject::Settings, "settings"),
+        (Subject::Permissions, "permissions"),
         (Subject::ProposerConfig, "proposer_config"),
         (Subject::ClientRestart, "client_restart"),
         (Subject::Deposit, "deposit"),

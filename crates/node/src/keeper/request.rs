@@ -44,6 +44,8 @@ pub(crate) enum Request {
     StoreChain(String),
     /// Write or check the validator client's proposer config.
     UpdateProposerConfig(NodeFacts),
+    /// Return the paths of the secrets that other users can read.
+    ExposedSecrets,
     /// Encrypt the current key shares as a parcel for these recovery keys.
     Seal(Vec<String>),
     /// Delete the former key shares.
@@ -74,6 +76,7 @@ pub(crate) enum Answer {
     Custody(Option<custody::request::Answer>),
     StartupChecks(StartupChecks),
     ProposerConfig(Outcome),
+    ExposedSecrets(Vec<String>),
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The node's key shares, encrypted for its backups, as JSON.
     Parcel(String),

@@ -228,6 +228,10 @@ impl Parts<'_> {
                 self.config.relies_on_validator_client(),
             ),
         );
+        tasks.spawn(
+            "the task that checks the secrets' permissions",
+            status::permissions::follow(Arc::clone(&self.status), self.keeper.clone()),
+        );
         let turns = chain.clone();
         tasks.spawn(
             "the task that follows the fork schedule",

@@ -256,3 +256,29 @@ fn liveness_is_tested_only_if_a_doppelganger_check_lies_ahead() {
     }
     Report::of_node(place.path(), &[&chain]).says("liveness", "poor", "HTTP 404");
 }
+
+#[test]
+fn readable_passwords_are_a_warning_whose_command_ends_it() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let set_mode =
+        |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("changed");
+    let (_place, cluster) = create(&[]);
+    // The default directory for temporary files may be private.
+    let place = tempfile::tempdir_in("/tmp").expect("a directory");
+    let copied =
+        std::process::Command::new("cp").arg("-Rp").arg(cluster.join("node0/.")).arg(place.path()).status();
+    assert!(copied.expect("cp runs").success());
+
+    let keystores = place.path().canonicalize().expect("a path").join("validator_keys");
+    let check = || Report::of_node(place.path(), &["--validator-keys-dir=validator_keys"]);
+    set_mode(place.path(), 0o755);
+    set_mode(&keystores, 0o755);
+    assert!(check().about("permissions").is_none(), "a keystore is useless without its password");
+
+    set_mode(&keystores.join("keystore-insecure-0.txt"), 0o644);
+    check().says("permissions", "poor", &format!("`chmod o= {}`", keystores.display()));
+
+    set_mode(&keystores, 0o750);
+    assert!(check().about("permissions").is_none());
+}

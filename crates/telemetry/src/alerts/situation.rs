@@ -321,6 +321,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Exit, _) => with(&key, "").after(epoch_s),
         // Only the operator ends it, so its end is no news.
         (Subject::Backup, _) => with(&key, "").after(3_600),
+        (Subject::Permissions, _) => with(&key, "Other users can no longer read this node's secrets"),
         (Subject::ClientRestart, _) => with(&key, ""),
         (Subject::ProposerConfig, _) => with(&key, "The proposer config matches the cluster again"),
         // A message about a failing receiver would mostly go to that receiver.

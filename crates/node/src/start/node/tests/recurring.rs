@@ -85,6 +85,7 @@ const WITHOUT_ACTION: &[(&str, &str)] = &[
     ("the task that measures the disk", "it pauses for a minute, whatever the result"),
     ("the task that watches the keymanager", "it only copies the imports' results"),
     ("the task that updates the proposer config", "it only asks the keeper, whose tests cover the retries"),
+    ("the task that checks the secrets' permissions", "it pauses for a minute, and only asks the keeper"),
     ("the task that releases memory", "nothing in it can fail"),
     ("the task that stores the peers' watermarks", "`testing::kills` has it write again and again"),
     ("the server of monitoring", "it only answers"),

@@ -1,0 +1,32 @@
+//! Shows in the status whether other users can read the node's secrets. Only the keeper can see those files.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use diagnosis::findings::of_exposed_secrets;
+
+use super::Status;
+use crate::keeper::link::Link;
+use crate::keeper::request::{Answer, Request};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The operator looks at the status right after the fix.
+const POLL_INTERVAL_WHILE_EXPOSED: Duration = Duration::from_secs(5);
+
+/// Runs until the task is aborted.
+pub(crate) async fn follow(status: Arc<Status>, keeper: Link) {
+    let mut is_exposed = false;
+
+    loop {
+        if let Ok(Answer::ExposedSecrets(paths)) = keeper.ask(Request::ExposedSecrets).await {
+            if !is_exposed && let Some(finding) = of_exposed_secrets(&paths) {
+                tracing::warn!(topic = "app", "{}", finding.remedy);
+            }
+            is_exposed = !paths.is_empty();
+            status.update(|observed| observed.exposed_secrets = Some(paths));
+        }
+
+        tokio::time::sleep(if is_exposed { POLL_INTERVAL_WHILE_EXPOSED } else { POLL_INTERVAL }).await;
+    }
+}
