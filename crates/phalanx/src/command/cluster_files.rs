@@ -38,7 +38,21 @@ pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
         }
     }
     terminal::warn(address_warnings(&file, arguments.source.as_ref(), &arguments.node));
+    terminal::warn(hash_warning(&file));
     Ok(ExitCode::SUCCESS)
+}
+
+/// An edited address would otherwise look as if the operators had agreed on it.
+fn hash_warning(file: &ClusterFile) -> Option<String> {
+    let checked = match file {
+        ClusterFile::Definition(definition) => definition.check_hashes(),
+        ClusterFile::Lock(lock) => lock.check_hashes(),
+    };
+    checked.is_err().then(|| {
+        "this file does not match its hash, so it was edited or damaged. Do not rely on its addresses or keys. Run `phalanx cluster \
+         verify` for details, and get the original from another operator"
+            .to_owned()
+    })
 }
 
 /// The file that is named, or the node's lock.

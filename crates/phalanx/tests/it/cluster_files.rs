@@ -304,3 +304,33 @@ fn whoever_signs_a_definition_sees_the_address_that_only_its_last_validator_has(
         assert!(screen.to_lowercase().contains(&format!("{}  100 validators", wallet(1))), "{screen}");
     }
 }
+
+#[test]
+fn show_warns_of_a_file_that_does_not_match_its_hash() {
+    const WARNING: &str = "does not match its hash";
+
+    let (scene, node) = (Scene::new(operators()), node_directory());
+    let lock = node.path().join("cluster-lock.json");
+    let edited = node.path().join("edited.json");
+    for (original, field, value) in [
+        (scene.file(), "/timestamp", "2020-01-01T00:00:00Z".to_owned()),
+        (
+            lock.clone(),
+            "/cluster_definition/validators/0/withdrawal_address",
+            format!("0x{}", "12".repeat(20)),
+        ),
+        (lock, "/lock_hash", format!("0x{}", "12".repeat(32))),
+    ] {
+        assert!(!cluster("show", &original, &[]).well().stderr.contains(WARNING));
+
+        let mut json: serde_json::Value =
+            serde_json::from_slice(&fs::read(original).expect("a file")).expect("JSON");
+        *json.pointer_mut(field).expect(field) = value.into();
+        fs::write(&edited, json.to_string()).expect("written");
+
+        assert!(cluster("show", &edited, &[]).well().stderr.contains(WARNING), "{field}");
+        let said = cluster("show", &edited, &["--json"]).well();
+        assert!(said.stderr.contains(WARNING), "{field}");
+        serde_json::from_str::<serde_json::Value>(&said.stdout).expect("still only JSON");
+    }
+}
