@@ -51,13 +51,17 @@ fn kinds() -> Vec<Kind> {
             carried_out: Some(&[
                 (Difference::Added, names::FEE_OVERRIDES),
                 (Difference::Added, names::FORMER_FEE_RECIPIENTS),
+                (Difference::Changed, names::PROPOSER_CONFIG),
             ]),
         },
         Kind {
             content: Content::Builders(builder_list("https://new.example", unix_now())),
             shown: &["new.example is new", "present.example is removed"],
             deleted: &[],
-            carried_out: Some(&[(Difference::Changed, names::BUILDERS)]),
+            carried_out: Some(&[
+                (Difference::Changed, names::BUILDERS),
+                (Difference::Changed, names::PROPOSER_CONFIG),
+            ]),
         },
         Kind {
             content: Content::ExitFiles {

@@ -63,6 +63,7 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
     }
     scene.exchange();
     let _nodes = OPERATORS.map(|node| start(&scene, node, &beacon, &addresses));
+    wait_until(|| OPERATORS.into_iter().all(|node| scene.node(node).join(names::PROPOSER_CONFIG).exists()));
 
     let mut approved = Vec::new();
     for kind in kinds() {
@@ -96,10 +97,8 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
                 differences.retain(|(_, file)| !may_always_differ(file, &approved));
                 differences
             };
-            // A node may note a change of fees as done just before it has stored that change.
-            let has_stored_fees =
-                || !matches!(kind.content, Content::Fees { .. }) || differences().is_superset(&expected);
-            wait_until(has_stored_fees);
+            // A node may note a change as done just before it has stored all of its files.
+            wait_until(|| differences().is_superset(&expected));
             assert_eq!(differences(), expected, "{} at operator {node}", kind.name());
         }
     }
