@@ -22,6 +22,7 @@ pub(crate) mod addresses;
 mod builders;
 mod ceremony;
 mod context;
+mod details;
 mod ends;
 mod exchange;
 mod invitations;
@@ -134,7 +135,7 @@ async fn run(
                 block_in_place(|| changes.start_due_actions())?;
                 block_in_place(|| context.ends.add_reports_from(&changes.stored.board));
                 block_in_place(|| builders::follow_peers(context, exchange.builder_reports()))?;
-                report.show(&changes.stored.board, changes.progress());
+                block_in_place(|| report.show(&changes.stored.board, changes.progress()));
             }
             event = exchange.next() => block_in_place(|| exchange.handle(event, &mut changes.stored))?,
         }

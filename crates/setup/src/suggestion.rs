@@ -1,5 +1,7 @@
 //! What a suggestion changes, in words. `phalanx approve` and the dashboard show the same ones.
 
+pub mod warnings;
+
 use std::collections::BTreeSet;
 
 use change::{Content, Exiting, NewValidators};
@@ -71,6 +73,7 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
             lines
                 .extend(lido::deposit_notice(groups.iter().map(|group| group.withdrawal)).map(str::to_owned));
             warnings.extend(burn::validator_warnings(chain, &new_addresses(groups)));
+            warnings.extend(unknown_withdrawal_addresses(lock, groups));
         }
         Content::NewShares
         | Content::ReplaceOperator { .. }
@@ -96,6 +99,20 @@ pub fn new_addresses(groups: &[NewValidators]) -> Vec<ValidatorAddresses> {
         fee_recipient: group.fee_recipient.into(),
     };
     groups.iter().map(addresses).collect()
+}
+
+/// Returns a warning for each group of new validators whose withdrawal address no existing validator has.
+pub fn unknown_withdrawal_addresses(lock: &Lock, groups: &[NewValidators]) -> Vec<String> {
+    let address_at = |position| lock.definition.addresses_of(position)?.withdrawal.address();
+    let known: BTreeSet<_> = (0..lock.validators.len()).filter_map(address_at).collect();
+
+    let warning = |group: &NewValidators| {
+        format!(
+            "no validator of the cluster has the withdrawal address {} yet. It can never be changed: check it with its owner",
+            shown_address(group.withdrawal)
+        )
+    };
+    groups.iter().filter(|group| !known.contains(&group.withdrawal)).map(warning).collect()
 }
 
 fn exiting(lock: &Lock, validators: &[Exiting]) -> String {

@@ -78,6 +78,33 @@ impl ChainView {
     }
 }
 
+/// Returns why a validator's exit cannot be signed in `epoch`, if so. An exit in a file `can_wait` until the chain accepts it. Nodes of
+/// Charon and of earlier releases give up when a beacon node refuses an exit.
+pub fn exit_obstacle(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait: bool) -> Option<String> {
+    use ValidatorStatus::{
+        ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,
+        PendingQueued, WithdrawalDone, WithdrawalPossible,
+    };
+    match validator.status {
+        PendingInitialized | PendingQueued => Some("waits for its activation".to_owned()),
+        ActiveExiting => Some("is exiting already".to_owned()),
+        ActiveSlashed => Some("was slashed, and exits by itself".to_owned()),
+        ExitedUnslashed | ExitedSlashed | WithdrawalPossible | WithdrawalDone => {
+            Some("has exited already".to_owned())
+        }
+        ActiveOngoing => {
+            let first = validator.activation_epoch?.0.saturating_add(spec.shard_committee_period);
+            if first <= epoch.0 || can_wait {
+                return None;
+            }
+            Some(format!(
+                "is too young: the chain accepts its exit from epoch {first} on. Sign then, or now with \
+                 `phalanx exit sign --output-dir`"
+            ))
+        }
+    }
+}
+
 /// Submits an exit that is signed with one key share to a node of the cluster, through its validator API.
 ///
 /// # Errors

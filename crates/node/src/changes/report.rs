@@ -10,6 +10,7 @@ use qbft::PeerIndex;
 use store::clock::unix_now;
 
 use super::context::Context;
+use super::details::Details;
 
 /// How many of the latest closed suggestions the status shows.
 const CLOSED: usize = 5;
@@ -19,13 +20,12 @@ pub(super) struct Report {
     /// The last logged state of each suggestion, or `None` before the first call of `show`.
     logged: Option<BTreeMap<Id, String>>,
     trouble: Option<String>,
-    /// What each open suggestion changes. It is worded once, because that checks the records of all operators.
-    details: BTreeMap<Id, Vec<String>>,
+    details: Details,
 }
 
 impl Report {
     pub(super) fn new(context: Arc<Context>) -> Report {
-        Report { context, logged: None, trouble: None, details: BTreeMap::new() }
+        Report { context, logged: None, trouble: None, details: Details::default() }
     }
 
     /// Logs an error that keeps the node from tracking suggested changes. Logs nothing if the previous error was the same.
@@ -50,7 +50,7 @@ impl Report {
         for entry in board.entries() {
             let mut view = self.view(board, entry, progress.as_deref(), now);
             if !view.is_closed {
-                view.details = self.details(board, entry);
+                view.details = self.details.of(&self.context, board, entry, now);
             }
             let state = entry.state_text(now);
             let should_log = match &self.logged {
@@ -70,19 +70,11 @@ impl Report {
             states.insert(entry.id, state);
             views.push(view);
         }
-        self.details.retain(|id, _| states.contains_key(id));
+        self.details.retain(|id| states.contains_key(id));
         self.logged = Some(states);
         drop_oldest_closed(&mut views);
         self.context.status.update(|state| state.changes = views);
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), false);
-    }
-
-    fn details(&mut self, board: &Board, entry: &Entry) -> Vec<String> {
-        let describe = || {
-            let builders = store::builders::read(&self.context.config.data);
-            setup::suggestion::details(board.lock(), &builders, entry.content())
-        };
-        self.details.entry(entry.id).or_insert_with(describe).clone()
     }
 
     fn view(&self, board: &Board, entry: &Entry, progress: Option<&str>, now: u64) -> Change {

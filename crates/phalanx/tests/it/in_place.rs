@@ -9,6 +9,7 @@ mod fleet;
 mod restored;
 mod snapshot;
 mod switch;
+mod warnings;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

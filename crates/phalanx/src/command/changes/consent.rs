@@ -15,6 +15,7 @@ use custody::{Consent, EnvelopeKey};
 use diagnosis::lido;
 use eth::{SignatureBytes, Spec, ValidatorRegistration};
 use remedy::Explanation;
+use setup::suggestion::warnings::{conflicts, signed_exits};
 use signer::ShareSigner;
 use staking::burn;
 use staking::chain_view::ChainView;
@@ -23,7 +24,7 @@ use store::exits::ExitStore;
 use store::lock_rotation::NodePaths;
 
 pub(super) use self::texts::describe_next_steps;
-use self::texts::{describe_group, describe_notice_period, exit_file_warnings, unknown_withdrawal_warning};
+use self::texts::{describe_group, describe_notice_period};
 use super::pending_changes::PendingChanges;
 use super::{builders, screen};
 use crate::arguments::Approver;
@@ -256,8 +257,7 @@ impl CheckedChange {
         let before = pending_changes.lock.validators.len();
         self.lines.push(format!("validators: {before} → {}", before + added));
         self.lines.extend(groups.iter().map(describe_group));
-        self.warnings
-            .extend(groups.iter().filter_map(|group| unknown_withdrawal_warning(pending_changes, group)));
+        self.warnings.extend(setup::suggestion::unknown_withdrawal_addresses(&pending_changes.lock, groups));
         let me = Holder::Operator(pending_changes.key.public_key());
         let exit_file_record = exit::record::read(pending_changes.node);
         let holds_exit_files = !exit_file_record.validators_of(me).is_empty();
@@ -286,18 +286,21 @@ impl CheckedChange {
         let whole_key_warnings = screen::whole_keys(&lock.definition, &after);
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
-        self.warnings.extend(exit_file_warnings(pending_changes, content));
         // If the change lowers the threshold, the partial exits are dropped. Keeping them could complete an exit with fewer signatures than
         // its signers expected.
         let keeps_partial_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !keeps_partial_exits {
             self.notes.push(texts::PARTIAL_EXITS_ARE_DROPPED.to_owned());
         }
-        if !content.removes(pending_changes.board().me()) {
-            let partial_exits = ExitStore::partial(&pending_changes.node.data());
+
+        let me = pending_changes.board().me();
+        let partial_exits = ExitStore::partial(&pending_changes.node.data());
+        if !content.removes(me) {
             partial_exits.require_readable()?;
-            self.warnings.extend(screen::pending_exits(partial_exits.by_validator(), keeps_partial_exits));
         }
+        let record = exit::record::read(pending_changes.node);
+        self.warnings.extend(signed_exits(lock, content, me, &record, || partial_exits.by_validator()));
+
         if matches!(content, Content::NewShares) {
             let caveat = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
             self.notes.push(caveat.to_owned());
@@ -323,7 +326,7 @@ impl CheckedChange {
             lines.extend(screen::operators(lock, content, &new_definition));
             warnings.extend(screen::lost_margin(&lock.definition, &new_definition));
         }
-        warnings.extend(screen::conflicts(pending_changes.board(), entry));
+        warnings.extend(conflicts(pending_changes.board(), entry, unix_now()));
         let warnings: Vec<_> = warnings.iter().map(|warning| format!("warning: {warning}")).collect();
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }

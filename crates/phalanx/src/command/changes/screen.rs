@@ -3,8 +3,7 @@
 
 use change::{Board, Content, Entry, FeeGroup, Kind, NewValidators, State};
 use cluster::words::count;
-use cluster::{GroupKey, Lock, OperatorName, shown_address, utc_time};
-use eth::SignedVoluntaryExit;
+use cluster::{Lock, OperatorName, shown_address, utc_time};
 use qbft::PeerIndex;
 use setup::joining::fingerprint;
 pub(in crate::command) use setup::suggestion::{lost_margin, names, operators, signers, whole_keys};
@@ -79,34 +78,6 @@ pub(super) fn named_values(content: &Content) -> Vec<String> {
     }
 }
 
-/// A warning for each other suggestion that cannot be carried out beside this one, or of which one may end the other.
-pub(super) fn conflicts(board: &Board, entry: &Entry) -> Vec<String> {
-    let conflicts = |other: &&Entry| {
-        let has_made_lock = other.content().changes_lock() && other.state(unix_now()) == State::Done;
-        other.id != entry.id
-            && (is_open(other) || has_made_lock)
-            && other.content().conflicts_with(entry.content())
-    };
-    let warning = |other: &Entry| {
-        let consequence = match (entry.content().publishes_exits(), other.content().publishes_exits()) {
-            (true, _) => {
-                "changes the lock. If this exit lacks approvals when the nodes switch, suggest it again"
-            }
-            (_, true) => {
-                "waits too. If it lacks approvals when the nodes switch, it has to be suggested again"
-            }
-            _ => "waits too, and you can approve only one of the two at a time",
-        };
-        format!(
-            "suggestion {} of {} ({}) {consequence}",
-            other.id,
-            OperatorName::at(other.author.0),
-            other.content().title()
-        )
-    };
-    board.entries().into_iter().filter(conflicts).map(warning).collect()
-}
-
 /// Whether it waits for approvals, or is being carried out.
 pub(super) fn is_open(entry: &Entry) -> bool {
     matches!(entry.state(unix_now()), State::Open | State::Agreed)
@@ -139,30 +110,6 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
         format!("{id}  {}, by {}\n  {state}", entry.content().title(), OperatorName::at(entry.author.0))
     };
     entries.iter().map(lines).collect::<Vec<_>>().join("\n")
-}
-
-/// The exits that this operator has signed, and whether its new key shares will sign them too.
-pub(super) fn pending_exits(
-    mut exits: Vec<(GroupKey, SignedVoluntaryExit)>,
-    are_carried: bool,
-) -> Option<String> {
-    exits.sort_by_key(|(_, exit)| (exit.message.validator_index, exit.message.epoch));
-    let line = |(key, exit): &(GroupKey, SignedVoluntaryExit)| {
-        format!("\n  {}  {key}  for epoch {}", exit.message.validator_index, exit.message.epoch)
-    };
-    let fate = if are_carried {
-        "signs again with its new key shares. To prevent that, run `phalanx exit drop` before they begin"
-    } else {
-        "deletes when its new key shares begin"
-    };
-    if exits.is_empty() {
-        return None;
-    }
-    Some(format!(
-        "you have signed {}, which your node {fate}:{}",
-        count(exits.len(), "pending exit"),
-        exits.iter().map(line).collect::<String>()
-    ))
 }
 
 /// What all operators and the newcomer compare; `None` without a newcomer. It takes a third of a second.

@@ -5,7 +5,8 @@ use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::{Epoch, ValidatorIndex, VoluntaryExit};
 use remedy::Explanation;
-use staking::chain_view::{ChainView, Validator, ValidatorStatus};
+use setup::suggestion::warnings::{BLOCKED_EXITS_ARE_SIGNED, blocked_exits};
+use staking::chain_view::{ChainView, exit_obstacle};
 
 use super::forecast::forecast;
 
@@ -20,7 +21,8 @@ pub(in crate::command) fn able(
     let mut left_out = Vec::new();
     for key in lock.validators.iter().map(|validator| validator.group_key).filter(is_named) {
         let known = chain.validators.get(&key).ok_or_else(|| "is not on the chain yet".to_owned());
-        match known.and_then(|known| obstacle(known, chain, can_wait).map_or(Ok(known.index), Err)) {
+        let obstacle = |known| exit_obstacle(known, &chain.spec, chain.epoch(), can_wait);
+        match known.and_then(|known| obstacle(known).map_or(Ok(known.index), Err)) {
             Ok(index) => able.push((key, index)),
             Err(why) => left_out.push(format!("  {key} {why}")),
         }
@@ -75,53 +77,16 @@ pub(in crate::command) fn compare(
     chain: &ChainView,
 ) -> anyhow::Result<Vec<String>> {
     require_indices(exits, chain)?;
-    let unable = |(key, exit): &(GroupKey, VoluntaryExit)| {
-        Some(format!(
-            "validator {} {}",
-            exit.validator_index,
-            obstacle(chain.validators.get(key)?, chain, false)?
-        ))
-    };
-    let mut warnings: Vec<String> = exits.iter().filter_map(unable).collect();
+    let mut warnings = blocked_exits(exits, |key| chain.validators.get(key), &chain.spec, chain.epoch());
     ensure!(
         warnings.len() < exits.len(),
         "there is nothing to sign: {}",
         warnings.first().map_or("", String::as_str)
     );
     if !warnings.is_empty() {
-        warnings.push(
-            "your approval signs these exits too, and the nodes publish each as soon as the chain takes it"
-                .to_owned(),
-        );
+        warnings.push(BLOCKED_EXITS_ARE_SIGNED.to_owned());
     }
     Ok(warnings)
-}
-
-/// Why a validator's exit cannot be signed now, if so. A file can wait until the chain accepts the exit. Nodes of
-/// Charon and of earlier releases give up when a beacon node refuses it.
-fn obstacle(validator: &Validator, chain: &ChainView, can_wait: bool) -> Option<String> {
-    use ValidatorStatus::{
-        ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,
-        PendingQueued, WithdrawalDone, WithdrawalPossible,
-    };
-    match validator.status {
-        PendingInitialized | PendingQueued => Some("waits for its activation".to_owned()),
-        ActiveExiting => Some("is exiting already".to_owned()),
-        ActiveSlashed => Some("was slashed, and exits by itself".to_owned()),
-        ExitedUnslashed | ExitedSlashed | WithdrawalPossible | WithdrawalDone => {
-            Some("has exited already".to_owned())
-        }
-        ActiveOngoing => {
-            let first = validator.activation_epoch?.0.saturating_add(chain.spec.shard_committee_period);
-            if first <= chain.epoch().0 || can_wait {
-                return None;
-            }
-            Some(format!(
-                "is too young: the chain accepts its exit from epoch {first} on. Sign then, or now with \
-                 `phalanx exit sign --output-dir`"
-            ))
-        }
-    }
 }
 
 /// The validators that end, and what follows from that.

@@ -29,7 +29,9 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     require_sound(&messages, store::clock::unix_now())?;
     let path = arguments.node.overrides();
     let before = Holding::read(&lock, &keys, path.clone())?;
-    if let Some((message, known)) = before.first_outdated(&messages) {
+    if let Some((message, known)) =
+        setup::suggestion::warnings::first_outdated(&messages, &before.registrations)
+    {
         bail!(
             "nothing was changed: the change of {} is not newer than the registration that holds, which pays {} with the gas \
              limit {}. Begin again with `phalanx fee-recipient sign`, at an operator whose `phalanx fee-recipient list` shows that",

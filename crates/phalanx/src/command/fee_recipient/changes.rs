@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use cluster::{GroupKey, Lock, shown_address};
+use cluster::{GroupKey, shown_address};
 use eth::{PublicKeyBytes, ValidatorRegistration};
 use remedy::Explanation;
-use store::fees::{self, CLOCK_TOLERANCE_S, LastPaid, too_early};
+use store::fees::{CLOCK_TOLERANCE_S, LastPaid, too_early};
 
 use super::holding::Holding;
 
@@ -111,29 +111,6 @@ pub(super) fn require_kept_recipients(
         }
     }
     Ok(())
-}
-
-/// The first registration that changes the gas limit and returns to the lock's fee recipient or a former one. It may be a
-/// mistake, whatever its file says: earlier releases do not mark a change of the gas limit alone, and no signature covers the mark.
-pub(super) fn first_return<'a>(
-    messages: &'a [ValidatorRegistration],
-    lock: &Lock,
-    holding: &Holding,
-    paid: &LastPaid,
-) -> Option<&'a ValidatorRegistration> {
-    let in_lock = fees::in_lock(lock);
-    let missing = holding.missing_changes(paid);
-    messages.iter().find(|message| {
-        let key = GroupKey(message.pubkey);
-        let address = message.fee_recipient;
-        let Some(known) = holding.of(message) else { return false };
-        let mut former = paid.validators.get(&key).into_iter().flat_map(|one| &one.former_recipients);
-        let was_paid = address == known.fee_recipient
-            || in_lock.get(&key).is_some_and(|first| first.fee_recipient == address)
-            || former.any(|(former, _)| *former == address);
-        let current = missing.get(&key).unwrap_or(&known.fee_recipient);
-        message.gas_limit != known.gas_limit && address != *current && was_paid
-    })
 }
 
 #[cfg(test)]

@@ -43,15 +43,6 @@ impl Holding {
         self.registrations.get(&GroupKey(registration.pubkey))
     }
 
-    /// The first of these that neither holds nor can take effect, with the registration that holds in its place.
-    pub(super) fn first_outdated<'a>(
-        &'a self,
-        messages: &'a [ValidatorRegistration],
-    ) -> Option<(&'a ValidatorRegistration, &'a ValidatorRegistration)> {
-        let mut pairs = messages.iter().filter_map(|message| Some((message, self.of(message)?)));
-        pairs.find(|(message, known)| message != known && message.timestamp <= known.timestamp)
-    }
-
     /// The validators for which the node pays a changed fee recipient that the file lacks. That node runs with another file.
     /// An entry in a file that is newer than the node's note may be a change that the node has yet to read.
     pub(super) fn missing_changes(&self, paid: &LastPaid) -> BTreeMap<GroupKey, Address> {

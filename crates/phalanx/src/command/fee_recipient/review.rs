@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use anyhow::{bail, ensure};
 use cluster::create::DEFAULT_GAS_LIMIT;
-use cluster::{GroupKey, Lock, shown_address};
+use cluster::{GroupKey, Lock};
 use diagnosis::lido;
 use eth::{Address, PublicKeyBytes, ValidatorRegistration};
+use setup::suggestion::warnings::{outdated_fees, returning_fees};
 use staking::burn::{self, Money};
 use store::cluster_files;
 use store::fees::{self, LastPaid};
 
-use super::changes::{first_return, in_words, require_kept_recipients, require_sound};
+use super::changes::{in_words, require_kept_recipients, require_sound};
 use super::holding::Holding;
 use crate::arguments::NodeFiles;
 use crate::arguments::values::GAS_LIMITS;
@@ -118,20 +119,12 @@ impl<'a> Fees<'a> {
             lock.definition.fork_version,
             messages.iter().filter_map(|new| Some((*withdrawals.get(&new.pubkey)?, new.fee_recipient))),
         );
-        let outdated = holding.first_outdated(messages).map(|(message, _)| {
-            format!(
-                "a later registration of {} holds already, so this change cannot be applied",
-                message.pubkey
-            )
-        });
-        let returning = if names_address { None } else { first_return(messages, lock, holding, paid) };
-        let returning = returning.map(|ValidatorRegistration { pubkey, fee_recipient, .. }| {
-            format!(
-                "besides the gas limit, this takes the fees of {pubkey} back to the former address {}. Ask the operator who \
-                 began it whether that is meant",
-                shown_address(*fee_recipient)
-            )
-        });
+        let outdated = outdated_fees(messages, &holding.registrations);
+        let returning = if names_address {
+            None
+        } else {
+            returning_fees(messages, lock, &holding.registrations, paid, &holding.missing_changes(paid))
+        };
         let is_return = returning.is_some();
         Ok(Review {
             text: in_words(&pairs),

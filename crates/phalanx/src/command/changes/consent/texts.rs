@@ -1,7 +1,6 @@
 //! Descriptions and warnings that an operator reads before and after approving a change.
 
-use change::exit_record::Holder;
-use change::{Content, Entry, NewValidators};
+use change::{Entry, NewValidators};
 use cluster::shown_address;
 use cluster::words::{count, duration};
 use dkg::NOTICE_EPOCHS;
@@ -11,7 +10,6 @@ use store::clock::EpochClock;
 use super::SAFE_DIGITS;
 use crate::command::changes::pending_changes::PendingChanges;
 use crate::command::changes::screen;
-use crate::command::exit;
 
 pub(super) const NO_SAVED_BEACON_NODE: &str =
     "no start of the node is saved, so name its beacon node with --beacon-node";
@@ -26,26 +24,6 @@ pub(super) const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exits do not carry o
     signs it after the switch. A node of release 0.3.0 or older does carry them over, so its operator first runs \
     `phalanx exit drop --all`.";
 
-/// Returns a warning for each leaving operator who holds *exit files*. An exit file is a fully signed exit, which its holder can publish at
-/// any time.
-pub(super) fn exit_file_warnings(pending_changes: &PendingChanges<'_>, content: &Content) -> Vec<String> {
-    let record = exit::record::read(pending_changes.node);
-    let mut warnings = Vec::new();
-    for (position, operator) in (0..=u8::MAX).zip(pending_changes.lock.operators().unwrap_or_default()) {
-        let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
-        if has_files && content.removes(qbft::PeerIndex(position)) {
-            // The leaving operator may run the cluster's *ejector*, a program that publishes exit files on request. Another operator must
-            // then run the ejector, and needs its own exit files to do so.
-            warnings.push(format!(
-                "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
-                 operator has to collect exit files now",
-                cluster::OperatorName::at(position)
-            ));
-        }
-    }
-    warnings
-}
-
 /// Describes a group of new validators: how many, their fee recipient and their withdrawal address.
 pub(super) fn describe_group(group: &NewValidators) -> String {
     format!(
@@ -54,24 +32,6 @@ pub(super) fn describe_group(group: &NewValidators) -> String {
         shown_address(group.fee_recipient),
         shown_address(group.withdrawal)
     )
-}
-
-/// Returns a warning if no existing validator has the same withdrawal address as the new validators.
-pub(super) fn unknown_withdrawal_warning(
-    pending_changes: &PendingChanges<'_>,
-    group: &NewValidators,
-) -> Option<String> {
-    let lock = &pending_changes.lock;
-    let withdrawal_address_at = |position| lock.definition.addresses_of(position)?.withdrawal.address();
-    let is_known =
-        (0..lock.validators.len()).any(|position| withdrawal_address_at(position) == Some(group.withdrawal));
-    if is_known {
-        return None;
-    }
-    Some(format!(
-        "no validator of the cluster has the withdrawal address {} yet. It can never be changed: check it with its owner",
-        shown_address(group.withdrawal)
-    ))
 }
 
 /// Describes how long after a ceremony the new key shares begin to sign. The text gives a duration if the chain is known, and otherwise a

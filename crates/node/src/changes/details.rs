@@ -1,0 +1,99 @@
+//! What the status says that an open suggestion changes, with every warning that `phalanx approve` shows.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use change::exit_record::ExitRecord;
+use change::{Board, Content, Entry, Id};
+use cluster::GroupKey;
+use setup::suggestion::warnings;
+use store::exits::ExitStore;
+
+use super::context::Context;
+
+/// How long the warnings are reused. Some of them read a file for each validator.
+const WARNINGS_MAX_AGE: Duration = Duration::from_secs(5);
+
+/// The details of the open suggestions.
+#[derive(Default)]
+pub(super) struct Details {
+    /// What each suggestion changes. This is worded once, because it checks the records of all operators.
+    descriptions: BTreeMap<Id, Vec<String>>,
+    /// The warnings that can change while a suggestion waits, and when they were made.
+    warnings: BTreeMap<Id, (Instant, Vec<String>)>,
+}
+
+impl Details {
+    pub(super) fn of(&mut self, context: &Context, board: &Board, entry: &Entry, now: u64) -> Vec<String> {
+        let describe = || {
+            let builders = store::builders::read(&context.config.data);
+            setup::suggestion::details(board.lock(), &builders, entry.content())
+        };
+        let mut lines = self.descriptions.entry(entry.id).or_insert_with(describe).clone();
+
+        // After the approval, the change itself would cause warnings, such as that a validator is exiting already.
+        if !board.waits_for_me(entry, now) {
+            return lines;
+        }
+
+        self.warnings.retain(|_, (made, _)| made.elapsed() < WARNINGS_MAX_AGE);
+        let (_, of_state) = self
+            .warnings
+            .entry(entry.id)
+            .or_insert_with(|| (Instant::now(), warnings_of_state(context, board, entry.content())));
+        let conflicts = warnings::conflicts(board, entry, now);
+        lines.extend(of_state.iter().chain(&conflicts).map(|warning| format!("warning: {warning}")));
+        lines
+    }
+
+    /// Forgets the suggestions for which `is_known` is false.
+    pub(super) fn retain(&mut self, is_known: impl Fn(&Id) -> bool) {
+        self.descriptions.retain(|id, _| is_known(id));
+        self.warnings.retain(|id, _| is_known(id));
+    }
+}
+
+/// Returns the warnings that follow from the node's files and from the chain.
+fn warnings_of_state(context: &Context, board: &Board, content: &Content) -> Vec<String> {
+    let lock = board.lock();
+    let data = &context.config.data;
+    match content {
+        Content::Fees { .. } => {
+            let messages = content.registrations(lock);
+            let present = context.in_effect().registrations;
+            let paid = store::fees::last_paid(data);
+
+            // The running node pays exactly the fee recipients that are in effect.
+            let returning = warnings::returning_fees(&messages, lock, &present, &paid, &BTreeMap::new());
+            warnings::outdated_fees(&messages, &present).into_iter().chain(returning).collect()
+        }
+        Content::Exit { .. } => {
+            let validators = context.status.chain_validators();
+            let by_key: BTreeMap<_, _> = validators.iter().map(|one| (GroupKey(one.pubkey), one)).collect();
+
+            let on_chain = |key: &GroupKey| by_key.get(key).copied();
+            let mut blocked =
+                warnings::blocked_exits(&content.exits(lock), on_chain, &context.spec, context.epoch());
+            if !blocked.is_empty() {
+                blocked.push(warnings::BLOCKED_EXITS_ARE_SIGNED.to_owned());
+            }
+            blocked
+        }
+        Content::ExitFiles { .. } | Content::Builders(_) | Content::Validators(_) => Vec::new(),
+        Content::NewShares
+        | Content::ReplaceOperator { .. }
+        | Content::AddOperators(_)
+        | Content::RemoveOperators { .. } => match store::exit_record::read(data) {
+            Ok(record) => signed_exits(context, content, &record),
+            Err(error) => {
+                let others = signed_exits(context, content, &ExitRecord::default());
+                [error.to_string()].into_iter().chain(others).collect()
+            }
+        },
+    }
+}
+
+fn signed_exits(context: &Context, content: &Content, record: &ExitRecord) -> Vec<String> {
+    let partial_exits = || ExitStore::partial(&context.config.data).by_validator();
+    warnings::signed_exits(&context.lock, content, context.me, record, partial_exits)
+}

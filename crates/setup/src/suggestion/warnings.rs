@@ -1,0 +1,180 @@
+//! Warnings about a suggestion that depend on more than the lock: on other suggestions, the node's files, or the chain. They can change
+//! while the suggestion waits.
+//!
+//! `phalanx approve` and the dashboard both take them from here. An operator without a shell decides on the dashboard alone.
+
+use std::collections::BTreeMap;
+
+use change::exit_record::{ExitRecord, Holder};
+use change::{Board, Content, Entry, State};
+use cluster::words::count;
+use cluster::{GroupKey, Lock, OperatorName, shown_address};
+use eth::{Address, Epoch, SignedVoluntaryExit, Spec, ValidatorRegistration, VoluntaryExit};
+use qbft::PeerIndex;
+use staking::chain_view::{Validator, exit_obstacle};
+use store::fees::{self, LastPaid};
+
+/// The registration that is in effect for each validator.
+pub type Registrations = BTreeMap<GroupKey, ValidatorRegistration>;
+
+/// Returns a warning for each other suggestion that cannot be carried out beside this one, or of which one may end the other.
+pub fn conflicts(board: &Board, entry: &Entry, now: u64) -> Vec<String> {
+    let conflicts = |other: &&Entry| {
+        let counts = match other.state(now) {
+            State::Open | State::Agreed => true,
+            state => state == State::Done && other.content().changes_lock(),
+        };
+        other.id != entry.id && counts && other.content().conflicts_with(entry.content())
+    };
+    let warning = |other: &Entry| {
+        let consequence = match (entry.content().publishes_exits(), other.content().publishes_exits()) {
+            (true, _) => {
+                "changes the lock. If this exit lacks approvals when the nodes switch, suggest it again"
+            }
+            (_, true) => {
+                "waits too. If it lacks approvals when the nodes switch, it has to be suggested again"
+            }
+            _ => "waits too, and you can approve only one of the two at a time",
+        };
+        format!(
+            "suggestion {} of {} ({}) {consequence}",
+            other.id,
+            OperatorName::at(other.author.0),
+            other.content().title()
+        )
+    };
+    board.entries().into_iter().filter(conflicts).map(warning).collect()
+}
+
+/// Returns the warnings about signed exits for a change that replaces the key shares, and none for other changes.
+///
+/// `partial_exits` loads the exits that this operator, `me`, has signed and that are still incomplete.
+pub fn signed_exits(
+    lock: &Lock,
+    content: &Content,
+    me: PeerIndex,
+    record: &ExitRecord,
+    partial_exits: impl FnOnce() -> Vec<(GroupKey, SignedVoluntaryExit)>,
+) -> Vec<String> {
+    if matches!(content, Content::Validators(_)) {
+        return Vec::new();
+    }
+    let Ok(Some(after)) = content.new_definition(lock) else { return Vec::new() };
+
+    let mut warnings = leaving_with_exit_files(lock, content, record);
+    if !content.removes(me) {
+        let are_carried = change::switch::carries_exits(lock.definition.threshold, after.threshold);
+        warnings.extend(pending_exits(partial_exits(), are_carried));
+    }
+    warnings
+}
+
+/// Returns a warning for each leaving operator who holds exit files. Such a file is a fully signed exit, which its holder can publish at
+/// any time.
+fn leaving_with_exit_files(lock: &Lock, content: &Content, record: &ExitRecord) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (position, operator) in (0..=u8::MAX).zip(lock.operators().unwrap_or_default()) {
+        let has_files = !record.validators_of(Holder::Operator(operator.public_key)).is_empty();
+        if has_files && content.removes(PeerIndex(position)) {
+            // An ejector publishes exit files on request, so whoever takes it over needs exit files of their own.
+            warnings.push(format!(
+                "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
+                 operator has to collect exit files now",
+                OperatorName::at(position)
+            ));
+        }
+    }
+    warnings
+}
+
+/// Lists the exits that this operator has signed, and says whether its new key shares will sign them too.
+fn pending_exits(mut exits: Vec<(GroupKey, SignedVoluntaryExit)>, are_carried: bool) -> Option<String> {
+    if exits.is_empty() {
+        return None;
+    }
+
+    exits.sort_by_key(|(_, exit)| (exit.message.validator_index, exit.message.epoch));
+    let line = |(key, exit): &(GroupKey, SignedVoluntaryExit)| {
+        format!("\n  {}  {key}  for epoch {}", exit.message.validator_index, exit.message.epoch)
+    };
+    let fate = if are_carried {
+        "signs again with its new key shares. To prevent that, run `phalanx exit drop` before they begin"
+    } else {
+        "deletes when its new key shares begin"
+    };
+    Some(format!(
+        "you have signed {}, which your node {fate}:{}",
+        count(exits.len(), "pending exit"),
+        exits.iter().map(line).collect::<String>()
+    ))
+}
+
+/// Returns a warning for each of the validators that cannot exit in `epoch`.
+pub fn blocked_exits<'a>(
+    exits: &[(GroupKey, VoluntaryExit)],
+    on_chain: impl Fn(&GroupKey) -> Option<&'a Validator>,
+    spec: &Spec,
+    epoch: Epoch,
+) -> Vec<String> {
+    let warning = |(key, exit): &(GroupKey, VoluntaryExit)| {
+        let obstacle = exit_obstacle(on_chain(key)?, spec, epoch, false)?;
+        Some(format!("validator {} {obstacle}", exit.validator_index))
+    };
+    exits.iter().filter_map(warning).collect()
+}
+
+/// The warning that follows those of [`blocked_exits`].
+pub const BLOCKED_EXITS_ARE_SIGNED: &str =
+    "your approval signs these exits too, and the nodes publish each as soon as the chain takes it";
+
+/// Returns the first of these registrations that neither is in effect nor can take effect, with the one that is in effect instead.
+pub fn first_outdated<'a>(
+    messages: &'a [ValidatorRegistration],
+    present: &'a Registrations,
+) -> Option<(&'a ValidatorRegistration, &'a ValidatorRegistration)> {
+    let mut pairs =
+        messages.iter().filter_map(|message| Some((message, present.get(&GroupKey(message.pubkey))?)));
+    pairs.find(|(message, known)| message != known && message.timestamp <= known.timestamp)
+}
+
+/// Returns a warning if a later registration is in effect than one of these.
+pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations) -> Option<String> {
+    let (message, _) = first_outdated(messages, present)?;
+    Some(format!(
+        "a later registration of {} holds already, so this change cannot be applied",
+        message.pubkey
+    ))
+}
+
+/// Returns a warning if a registration changes the gas limit and also returns to the lock's fee recipient or a former one. That may be a
+/// mistake: earlier releases do not mark a change of the gas limit alone, and no signature covers the mark.
+///
+/// `paid_instead` has the fee recipients that the node uses in place of those in `present`.
+pub fn returning_fees(
+    messages: &[ValidatorRegistration],
+    lock: &Lock,
+    present: &Registrations,
+    paid: &LastPaid,
+    paid_instead: &BTreeMap<GroupKey, Address>,
+) -> Option<String> {
+    let in_lock = fees::in_lock(lock);
+    let returning = messages.iter().find(|message| {
+        let key = GroupKey(message.pubkey);
+        let address = message.fee_recipient;
+        let Some(known) = present.get(&key) else { return false };
+
+        let mut former = paid.validators.get(&key).into_iter().flat_map(|one| &one.former_recipients);
+        let was_paid = address == known.fee_recipient
+            || in_lock.get(&key).is_some_and(|first| first.fee_recipient == address)
+            || former.any(|(former, _)| *former == address);
+        let current = paid_instead.get(&key).unwrap_or(&known.fee_recipient);
+        message.gas_limit != known.gas_limit && address != *current && was_paid
+    })?;
+
+    Some(format!(
+        "besides the gas limit, this takes the fees of {} back to the former address {}. Ask the operator who began it whether that \
+         is meant",
+        returning.pubkey,
+        shown_address(returning.fee_recipient)
+    ))
+}
