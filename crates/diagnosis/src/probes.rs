@@ -14,6 +14,8 @@ pub mod member;
 pub mod network;
 pub mod running_node;
 pub mod signers;
+#[cfg(test)]
+mod tests;
 pub mod validators;
 
 use eth::{Slot, Spec};

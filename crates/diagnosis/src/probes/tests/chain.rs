@@ -1,0 +1,135 @@
+//! Beacon nodes, builders and blocks.
+
+use eth::NewerFork;
+
+use super::*;
+use crate::probes::chain_views::{ChainViews, View};
+
+#[test]
+fn a_beacon_node_is_graded_by_its_health_and_a_broken_one_is_not_asked_for_proposals() {
+    let health = Health::default;
+    for (health, level, part) in [
+        (Health { sync_distance: 32, peers: Some(1), latency: ms(250), ..health() }, GOOD, "1 peer"),
+        (Health { sync_distance: 33, ..health() }, WRONG, "it is syncing"),
+        (Health { sync_distance: 900, ..health() }, WRONG, "it is syncing"),
+        (Health { peers: Some(0), ..health() }, WRONG, "it has no peers"),
+        (Health { latency: ms(251), ..health() }, POOR, "it is slow"),
+    ] {
+        let found = after(|probes| probes.answers().health = Ok(health));
+        found.assert("beacon node a", level, part);
+        assert_eq!(found.level("proposals at a").is_some(), level != WRONG);
+    }
+}
+
+#[test]
+fn an_unknown_fork_is_a_warning_until_it_begins() {
+    for (now, level) in [(EPOCH_10 - 1, POOR), (EPOCH_10, WRONG)] {
+        let found = after(|probes| {
+            probes.now = now;
+            probes.answers().spec.newer_fork = Some(NewerFork { epoch: Epoch(10), name: "later".to_owned() });
+        });
+        found.assert("forks", level, "later");
+    }
+}
+
+#[test]
+fn heads_are_compared_up_to_their_limits() {
+    let of_heads = |heads: &[u64]| {
+        let view = |(name, head): (char, &u64)| View {
+            name: name.to_string(),
+            head: Slot(*head),
+            checkpoints: None,
+        };
+        let views = ('a'..='z').zip(heads).map(view).collect();
+        after(|probes| probes.beacon_nodes.views = ChainViews { slot: Slot(100), views })
+    };
+
+    assert_eq!([101, 102].map(|head| of_heads(&[head]).level("head of a")), [GOOD, WRONG]);
+    // An epoch has eight slots here.
+    assert_eq!([85, 84].map(|head| of_heads(&[head]).level("head of a")), [POOR, WRONG]);
+    assert_eq!([99, 98].map(|head| of_heads(&[100, head]).level("checkpoints")), [POOR, None]);
+}
+
+#[test]
+fn a_builder_that_fails_is_a_warning() {
+    let of = |asked: AskedBuilder| after(|probes| probes.builders.asked = vec![asked]);
+
+    of(asked_builder()).assert("builder b", GOOD, "answers in 999 ms; its promises do not count");
+    of(AskedBuilder { answer: Ok(ms(1_000)), ..asked_builder() }).assert(
+        "builder b",
+        POOR,
+        "too late for a bid",
+    );
+    of(AskedBuilder { answer: Err("refused".to_owned()), ..asked_builder() }).assert(
+        "builder b",
+        POOR,
+        "refused",
+    );
+    of(AskedBuilder { is_named_by_host: false, ..asked_builder() }).assert(
+        "builder b for b",
+        GOOD,
+        "answers",
+    );
+}
+
+#[test]
+fn a_trusted_builder_is_shown_with_its_limit_its_unverified_keys_and_a_broken_promise() {
+    let trusted = |change: fn(&mut Probes)| {
+        after(|probes| {
+            let mut asked = asked_builder();
+            asked.builder.keys = vec![PublicKeyBytes([1; 48])];
+            asked.builder.trusted_gwei = 500_000_000;
+            probes.builders.asked = vec![asked];
+            change(probes);
+        })
+    };
+
+    assert_eq!(trusted(|_| ()).text("builder b"), "answers in 999 ms; its promises count up to 0.5 ETH");
+    trusted(|probes| probes.builders.is_before_keys = true).assert("builder b", GOOD, "only from Gloas on");
+    trusted(|probes| probes.node().status.promise_broken_by = Some("b".to_owned())).assert(
+        "builder b",
+        POOR,
+        "has broken one",
+    );
+    trusted(|probes| probes.node().status.promise_broken_by = Some("c".to_owned())).assert(
+        "builder b",
+        GOOD,
+        "answers",
+    );
+}
+
+#[test]
+fn operators_who_differ_on_builders_are_warned() {
+    for (settings, level) in [(vec![false], GOOD), (vec![false, true], POOR)] {
+        assert_eq!(
+            after(|probes| probes.node().metrics.builder_settings = settings).level("builders"),
+            level
+        );
+    }
+}
+
+#[test]
+fn a_blocks_time_and_size_follow_the_protocol_and_the_fork() {
+    let blocks = |old: &[&str], full: &[&str], now| {
+        after(|probes| {
+            let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+            probes.schedule_gloas().now = now;
+            probes.member().peers.as_mut().expect("peers")[0].reach = Reach::Connected(ms(80));
+            probes.node().metrics.old_peers = Some(names(old));
+            probes.node().metrics.full_block_nodes = names(full);
+        })
+    };
+
+    blocks(&[], &[], EPOCH_10 - 1).assert(
+        "blocks",
+        GOOD,
+        "under the fast protocol a block takes about 175 of 2499 ms",
+    );
+    blocks(&[], &["bob"], EPOCH_10 - 1).assert("blocks", GOOD, "a full block of 2048 KiB");
+    blocks(&[], &["bob"], EPOCH_10).assert(
+        "blocks",
+        GOOD,
+        "a full block of 256 KiB takes about 223 of 1500 ms",
+    );
+    blocks(&["bob"], &["bob"], EPOCH_10).assert("blocks", GOOD, "under Charon's protocol");
+}
