@@ -18,8 +18,9 @@ COPY --from=build /phalanx /usr/bin/phalanx
 COPY packaging/debian/phalanx.toml /etc/phalanx/phalanx.toml
 # The DAppNode package begins with it, as root.
 COPY packaging/dappnode/start /usr/lib/phalanx/dappnode-start
+COPY packaging/dappnode/run-command /usr/lib/phalanx/dappnode-run-command
 # A copy keeps the modes of the clone, which may be private.
-RUN chmod 644 /etc/phalanx/phalanx.toml /usr/lib/phalanx/dappnode-start
+RUN chmod 644 /etc/phalanx/phalanx.toml /usr/lib/phalanx/dappnode-*
 ENV PHALANX_CONFIG_FILE=/etc/phalanx/phalanx.toml
 # As under systemd, the file validator-keys-password in this directory has the passphrase of the keystores, if it exists.
 ENV CREDENTIALS_DIRECTORY=/var/lib/phalanx-passphrase

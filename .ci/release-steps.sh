@@ -204,6 +204,7 @@ step_packages() {
   bash e2e/packages/packages.sh
   packages
   .ci/in-wall-time "$packed_program" devnet --ceremony --signer mixed --slots 6
+  PHALANX=$packed_program .ci/in-wall-time bash e2e/packages/dappnode.sh
 }
 
 step_reproducible() {

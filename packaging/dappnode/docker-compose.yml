@@ -12,11 +12,20 @@ services:
     command: ["up", "invitation.txt"]
     environment:
       PHALANX_BEACON_NODE_ENDPOINTS: "http://beacon-chain.hoodi.dncore.dappnode:3500"
+      PHALANX_NICKNAME: ""
+      PHALANX_P2P_EXTERNAL_HOSTNAME: ""
+      PHALANX_P2P_RELAYS: ""
+      NEW_WITHDRAWAL_ADDRESS: ""
+      NEW_FEE_RECIPIENT: ""
+      NEW_NODES: "4"
+      NEW_VALIDATORS: "1"
       PHALANX_ACCEPT_TERMS: ""
       PHALANX_NOTIFY: ""
       SUGGESTION_ANSWER: ""
+      COMMAND: ""
       BACKUP_NAME: ""
       BACKUP_PASSPHRASE: ""
+      EXTRA_OPTS: ""
       PHALANX_MONITORING_ADDRESS: "0.0.0.0:3620"
     ports:
       - "3610:3610/tcp"

@@ -11,18 +11,91 @@ fields:
       - "http://beacon-chain.hoodi.dncore.dappnode:3500"
       - "http://beacon-chain.mainnet.dncore.dappnode:3500"
     required: true
+  - id: nickname
+    title: Nickname
+    description: >-
+      The name that the other operators see for your node.
+    target:
+      type: environment
+      name: PHALANX_NICKNAME
+      service: node
+    required: false
+  - id: publicAddress
+    title: Public address
+    description: >-
+      Your public IP address or dynamic DNS name, such as your DAppNode's. Forward port 3610 to this machine. The creator of a cluster
+      needs this or a relay.
+    target:
+      type: environment
+      name: PHALANX_P2P_EXTERNAL_HOSTNAME
+      service: node
+    required: false
+  - id: relay
+    title: P2P relay
+    description: >-
+      The URL of a relay, for nodes that cannot open a port. All operators should use the same one.
+    target:
+      type: environment
+      name: PHALANX_P2P_RELAYS
+      service: node
+    required: false
   - id: invitation
-    title: Invitation
-    description: A text file with the invitation that the cluster's first operator sent you.
+    title: "Join a cluster: invitation"
+    description: A text file with the invitation that the cluster's creator sent you. Skip this to create a cluster.
     target:
       type: fileUpload
       path: /var/lib/phalanx/invitation.txt
       service: node
-  - id: acceptTerms
-    title: Confirmation
+  - id: withdrawalAddress
+    title: "Create a cluster: withdrawal address"
     description: >-
-      When all operators have joined, the log of this package shows the terms and a number. If every operator has the same
-      number and the terms are right, write the number here.
+      The address that receives the stake. It can never be changed. The package's log then shows an invitation for each other
+      operator. Leave this empty to join a cluster.
+    target:
+      type: environment
+      name: NEW_WITHDRAWAL_ADDRESS
+      service: node
+    pattern: "^(0x[0-9a-fA-F]{40})?$"
+    patternErrorMessage: An address is 0x followed by 40 hex digits.
+    required: false
+  - id: feeRecipient
+    title: "Create a cluster: fee recipient"
+    description: >-
+      The address that receives the block fees. The default is the withdrawal address. With Lido, enter Lido's rewards vault.
+    target:
+      type: environment
+      name: NEW_FEE_RECIPIENT
+      service: node
+    pattern: "^(0x[0-9a-fA-F]{40})?$"
+    patternErrorMessage: An address is 0x followed by 40 hex digits.
+    required: false
+  - id: nodes
+    title: "Create a cluster: number of nodes"
+    description: >-
+      One for each operator. Four nodes tolerate one that is offline or malicious.
+    target:
+      type: environment
+      name: NEW_NODES
+      service: node
+    pattern: "^[0-9]*$"
+    patternErrorMessage: Enter a whole number.
+    required: false
+  - id: validators
+    title: "Create a cluster: number of validators"
+    description: >-
+      Each needs a deposit of 32 ETH.
+    target:
+      type: environment
+      name: NEW_VALIDATORS
+      service: node
+    pattern: "^[0-9]*$"
+    patternErrorMessage: Enter a whole number.
+    required: false
+  - id: acceptTerms
+    title: Verification code
+    description: >-
+      When all operators have joined, the package's log shows the cluster's configuration and a code. Compare both with the other
+      operators by phone. If they match, enter the code here.
     target:
       type: environment
       name: PHALANX_ACCEPT_TERMS
@@ -41,10 +114,20 @@ fields:
     title: Answer to a suggestion
     description: >-
       The dashboard shows what a suggestion changes, and its hash. Compare the hash with its author, and write approve or decline and then
-      the hash. If a newcomer joins, add the number that all operators have compared. The log of this package shows the result.
+      the hash. If a newcomer joins, add the code that all operators have compared. It is tried once, and the log shows the result.
     target:
       type: environment
       name: SUGGESTION_ANSWER
+      service: node
+    required: false
+  - id: command
+    title: Command
+    description: >-
+      A phalanx command, such as "deposit check", "suggest new-shares" or "suggest exit --validators 1234567". It runs once, without
+      asking again, and the log shows the result. To repeat it, add " # 2".
+    target:
+      type: environment
+      name: COMMAND
       service: node
     required: false
   - id: backupName
@@ -65,4 +148,13 @@ fields:
       name: BACKUP_PASSPHRASE
       service: node
     secret: true
+    required: false
+  - id: extraOptions
+    title: Extra flags
+    description: >-
+      More flags for the node, such as --builder-api.
+    target:
+      type: environment
+      name: EXTRA_OPTS
+      service: node
     required: false

@@ -19,6 +19,7 @@ mod cluster_files;
 mod combine;
 mod create_cluster;
 mod create_dkg;
+mod dappnode_fields;
 mod dashboard;
 mod deposits;
 mod devnet_flags;
