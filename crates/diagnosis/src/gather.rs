@@ -200,14 +200,15 @@ impl Moment<'_> {
         // The peer's signatures of the slot in which the link began may have been sent before.
         node.signed = self.signatures_after(spec.slot_at_ns(linked.0), peer);
         if let Some(report) = report {
-            // A peer can claim any start, so its link has to be as young.
+            // A peer can claim any start, so its link or its last shutdown has to be as young. A quick restart leaves no gap in the link.
+            let shutdown = observed.peers.shutdown(peer);
+            let last_break = shutdown.map_or(linked, |it| it.announced_at.max(linked));
             let claimed_s = unix_time(now, spec).saturating_sub(report.started_s);
-            let uptime_s = claimed_s.max(seconds_between(linked, now));
+            let uptime_s = claimed_s.max(seconds_between(last_break, now));
             node.age = age_after(uptime_s, spec);
             node.is_too_new_to_judge = is_within(uptime_s, SELF_CHECK_SLOTS);
             node.is_waiting = report.ability == Some(Ability::Waits);
 
-            let shutdown = observed.peers.shutdown(peer);
             let shutdown =
                 shutdown.filter(|it| is_within(seconds_between(it.announced_at, now), PLANNED_RESTART_SLOTS));
             node.may_be_restarting = shutdown.is_some();

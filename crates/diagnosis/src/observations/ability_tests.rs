@@ -162,11 +162,12 @@ fn peer(observed: &Observations, slot: i64) -> NodeFacts {
 }
 
 #[test]
-fn a_peers_ability_replaces_the_field_of_earlier_releases() {
+fn a_peer_is_unable_if_either_field_says_so_unless_it_waits() {
     for (ability, is_able, expected) in [
         (None, true, (false, false)),
         (None, false, (true, false)),
-        (Some(Ability::Signs), false, (false, false)),
+        (Some(Ability::Signs), true, (false, false)),
+        (Some(Ability::Signs), false, (true, false)),
         (Some(Ability::Waits), false, (false, true)),
         (Some(Ability::Unable), true, (true, false)),
     ] {
@@ -190,6 +191,23 @@ fn a_shutdown_ends_with_the_next_process_which_is_too_new_to_judge_for_six_slots
     assert_eq!([50, 51].map(|slot| peer(&observed, slot).is_too_new_to_judge), [true, false]);
     assert_eq!([59, 60].map(|slot| peer(&observed, slot).may_be_restarting), [true, false]);
     assert_eq!([5, 6].map(|slot| facts(&observed, slot).nodes[0].is_too_new_to_judge), [true, false]);
+}
+
+#[test]
+fn a_restart_between_two_looks_at_the_link_makes_a_peer_young() {
+    for (has_announced, expected) in
+        [(true, crate::facts::Age::Connecting), (false, crate::facts::Age::Settled)]
+    {
+        let mut observed = started();
+        observed.liveness.look([(PEER, 1)].into_iter(), at(0));
+        observed.peers.insert(PEER, &report(0, Some(Ability::Signs), true));
+        if has_announced {
+            observed.peers.note_shutdown(PEER, at(400));
+        }
+
+        observed.peers.insert(PEER, &report(400, Some(Ability::Waits), true));
+        assert_eq!(peer(&observed, 400).age, expected);
+    }
 }
 
 #[test]

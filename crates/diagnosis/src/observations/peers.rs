@@ -121,8 +121,10 @@ impl PeerReports {
     /// Whether the peer has reported that it cannot do its duties.
     pub fn says_unable(&self, peer: PeerIndex) -> bool {
         self.get(peer).is_some_and(|report| match report.ability {
-            Some(ability) => ability == Ability::Unable,
-            None => report.is_able == Some(false),
+            Some(Ability::Unable) => true,
+            Some(Ability::Waits) => false,
+            // Only this field tells of a single missing key share before its validator has missed duties.
+            Some(Ability::Signs) | None => report.is_able == Some(false),
         })
     }
 }
