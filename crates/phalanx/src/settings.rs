@@ -35,6 +35,7 @@ use store::names;
 
 pub(crate) use self::file::{MADE_BY_UP, quoted};
 pub(crate) use self::last_start::first_beacon_node;
+use self::last_start::migrated_lines::Deferred;
 use self::last_start::record::LastStart;
 use self::rules::Rule;
 use crate::arguments::values::unquoted;
@@ -150,6 +151,10 @@ pub(crate) struct Settings {
     last_start: LastStart,
     /// The flags that 0.7.0 kept, and that this start moves into the node's `phalanx.toml`.
     unmigrated: BTreeSet<String>,
+    /// The migrated lines that have been read, but not yet checked against the other settings.
+    deferred: Vec<Deferred>,
+    /// The migrated lines that no longer apply.
+    outdated: Vec<Setting>,
     pub(crate) warnings: Vec<String>,
     /// The warnings about lines of the operator's files that are unknown, invalid or not for a node. A node starts without those lines.
     pub(crate) mistakes: Vec<String>,
@@ -175,6 +180,8 @@ impl Settings {
             is_like_up: false,
             last_start: LastStart::default(),
             unmigrated: BTreeSet::new(),
+            deferred: Vec::new(),
+            outdated: Vec::new(),
             warnings: Vec::new(),
             mistakes: Vec::new(),
             set_up_settings: Vec::new(),
@@ -230,6 +237,7 @@ impl Settings {
         if self.flag("lock-file").and_then(Arg::get_env).is_some() {
             self.read_directory()?;
         } else {
+            self.offer_migrated_lines()?;
             self.offer(self.package_defaults.clone())?;
         }
         self.warn_of_lone_settings();

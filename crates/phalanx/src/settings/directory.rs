@@ -51,11 +51,12 @@ impl Settings {
         self.prefer_named_directory()?;
         let directory = self.choose_directory()?;
         if self.follows(Rule::TakesAnyClusterFile) && !self.other_words.is_empty() {
-            return Ok(());
+            return self.offer_migrated_lines();
         }
         self.read_node_file(&directory.path)?;
         self.read_fleet(&directory.path)?;
         let repeats = self.read_last_start(&directory.path)?;
+        self.offer_migrated_lines()?;
         self.offer(self.fleet_ports.clone())?;
         self.offer(self.package_defaults.clone())?;
         self.set_default("private-key-file", &directory.find(names::PRIVATE_KEY, directory.other_places()));

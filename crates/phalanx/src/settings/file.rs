@@ -77,6 +77,7 @@ impl Settings {
                 None => settings.push(Setting::new(key, value, origin.clone())),
             }
         }
+        self.defer_migrated_lines(path, &mut settings);
         self.offer(settings)
     }
 

@@ -3,6 +3,7 @@
 //! A start that names a beacon node, in any source, is complete: `up` carries over only the alert flags, and `run` nothing. A start
 //! that names none reuses the last one, except for values that turn a protection off. Every dropped setting gets a warning.
 
+pub(super) mod migrated_lines;
 mod migration;
 pub(super) mod record;
 
@@ -45,7 +46,7 @@ impl Settings {
         };
         self.last_start = last.clone();
 
-        let is_complete = self.get(ENDPOINTS).is_some() && !self.only_pins_headers(directory);
+        let is_complete = self.get(ENDPOINTS).is_some();
         let repeats = !self.follows(Rule::StartsNode) || !is_complete;
         let acts_as_up = self.follows(Rule::SetsUpNode) || self.follows(Rule::FollowsLastStart);
         let mut values = last.values.clone();
@@ -221,6 +222,7 @@ impl Settings {
         self.log_reused_flags(&path);
 
         let mut start = self.to_save(&directory);
+        self.comment_out_outdated_lines(&directory);
         self.migrate(&mut start, &directory);
 
         // A file that is mounted by itself is overwritten in place, and would keep its mode. Mostly there is none yet.
@@ -279,7 +281,6 @@ impl Settings {
 
             let source = match origin {
                 Origin::Flag => &mut start.from_flags,
-                _ if name == ENDPOINTS && self.only_pins_headers(directory) => &mut start.from_flags,
                 Origin::LastStart(_) if self.last_start.from_flags.contains(name) => &mut start.from_flags,
                 Origin::File(_) | Origin::CharonFile(_) => &mut start.from_files,
                 // A package passes its variables at every start, so one that is gone was removed on purpose.

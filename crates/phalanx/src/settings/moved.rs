@@ -9,6 +9,7 @@ use store::names;
 use toml::{Spanned, Value};
 
 use super::file::{flag_name, quoted};
+use super::last_start::migrated_lines::{MARK, checksum, without_machine_addresses};
 use super::last_start::record::mark_restored;
 use super::value::is_path;
 use crate::arguments::Arguments;
@@ -49,17 +50,19 @@ fn place_of(flag: &str, backup: &Backup) -> Option<String> {
     }
 }
 
-/// The text with all paths inside the directory, and the keys that had to go. Comments and order stay.
-fn adapted(text: &str, place_of: impl Fn(&str) -> Option<String>) -> Option<(String, Vec<String>)> {
+/// The text with all paths inside the directory and no migrated address of the old machine, and the keys that had to go. Comments and order stay.
+pub(super) fn adapted(
+    text: &str,
+    place_of: impl Fn(&str) -> Option<String>,
+) -> Option<(String, Vec<String>)> {
     // As when the file is read.
-    let mut text = text.replace('\u{7f}', "\\u007f");
+    let (mut text, mut lost) = without_machine_addresses(&text.replace('\u{7f}', "\\u007f"));
     let table: BTreeMap<Spanned<String>, Spanned<Value>> = toml::from_str(&text).ok()?;
     let mut table: Vec<_> = table.into_iter().collect();
     table.sort_by_key(|(key, _)| std::cmp::Reverse(key.span().start));
     let program = Arguments::command();
     let flags: Vec<_> =
         program.find_subcommand("run")?.get_arguments().chain(program.get_arguments()).collect();
-    let mut lost = Vec::new();
     for (key, value) in table.into_iter().filter(|(_, value)| !value.get_ref().is_table()) {
         let name = flag_name(key.get_ref());
         let names_file = flags.iter().any(|flag| flag.get_long() == Some(&name) && is_path(flag));
@@ -69,7 +72,12 @@ fn adapted(text: &str, place_of: impl Fn(&str) -> Option<String>) -> Option<(Str
             continue;
         }
         match place_of(&name) {
-            Some(place) => text.replace_range(value.span(), &quoted(&place)),
+            Some(place) => {
+                text.replace_range(value.span(), &quoted(&place));
+                // A migrated line must not look edited afterwards.
+                let old = checksum(&name, value.get_ref().as_str().unwrap_or_default());
+                text = text.replace(&format!("{MARK}{old}"), &format!("{MARK}{}", checksum(&name, &place)));
+            }
             None => {
                 let end = value.span().end + usize::from(text[value.span().end..].starts_with('\n'));
                 text.replace_range(key.span().start..end, "");

@@ -13,7 +13,7 @@ use store::names;
 
 use super::record::{LastStart, Legacy};
 use crate::settings::beacon_nodes::{ENDPOINTS, FALLBACKS, HEADERS, SPARES};
-use crate::settings::file::{self, quoted};
+use crate::settings::file;
 use crate::settings::value::{is, is_path, switch};
 use crate::settings::{Origin, Setting, Settings};
 
@@ -27,7 +27,7 @@ const SIGNER_FILES: &[&str] = &["web3signer-ca-file", "web3signer-cert-file", "w
 const VALIDATOR_API: &[&str] =
     &["vc-tls-cert-file", "vc-tls-key-file", "vc-tls-client-ca-file", "validator-api-address"];
 
-const MACHINE: &[&str] = &[
+pub(super) const MACHINE: &[&str] = &[
     "p2p-external-ip",
     "p2p-external-hostname",
     "p2p-tcp-address",
@@ -36,9 +36,13 @@ const MACHINE: &[&str] = &[
     "validator-api-address",
 ];
 
+/// The flags that only fit one list of beacon nodes.
+pub(super) const COUNTS: &[&str] = &["beacon-node-quorum", "beacon-node-clients"];
+
 /// When a setting on the left changed, 0.7.0 dropped the flags on the right. That keeps credentials away from other servers.
-const DEPENDENTS: [(&[&str], &[&str]); 3] = [
-    (&[ENDPOINTS, FALLBACKS, SPARES], &[HEADERS, "beacon-node-quorum", "beacon-node-clients"]),
+pub(super) const DEPENDENTS: [(&[&str], &[&str]); 4] = [
+    (&[ENDPOINTS, FALLBACKS, SPARES], &[HEADERS]),
+    (&[ENDPOINTS, FALLBACKS, SPARES], COUNTS),
     (&[HEADERS], &[FALLBACKS, SPARES]),
     (&[SIGNERS], SIGNER_FILES),
 ];
@@ -48,6 +52,7 @@ impl Settings {
     pub(super) fn flags_kept_by_0_7(&self, last: &LastStart, directory: &Path) -> BTreeSet<String> {
         let mut kept = last.values.clone();
         kept.retain(|name, _| last.legacy.flags.contains(name) && !self.is_settled(name));
+        kept.retain(|name, _| !self.deferred.iter().any(|line| line.setting.name == *name));
 
         let mut dropped = vec!["private-key-file"];
         if last.legacy.is_restored {
@@ -58,14 +63,7 @@ impl Settings {
                 dropped.extend(dependents);
             }
         }
-
-        let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
-        if typed("validator-api-address").is_some() {
-            dropped.push("no-validator-api");
-        }
-        if typed("confine").is_some_and(|setting| switch(&setting.value) == Some(false)) {
-            dropped.push("require-confinement");
-        }
+        dropped.extend(self.contradicted_flags());
 
         for (name, value) in &kept {
             let is_unwanted = match name.as_str() {
@@ -85,6 +83,19 @@ impl Settings {
         kept.keys().filter(|name| !dropped.contains(&name.as_str())).cloned().collect()
     }
 
+    /// The kept flags that a flag of this command line overrules.
+    pub(super) fn contradicted_flags(&self) -> Vec<&'static str> {
+        let typed = |name| self.get(name).filter(|setting| setting.origin == Origin::Flag);
+        let mut contradicted = Vec::new();
+        if typed("validator-api-address").is_some() {
+            contradicted.push("no-validator-api");
+        }
+        if typed("confine").is_some_and(|setting| switch(&setting.value) == Some(false)) {
+            contradicted.push("require-confinement");
+        }
+        contradicted
+    }
+
     fn has_changed(&self, name: &str, last: &LastStart) -> bool {
         let previous = last.values.get(name).or(last.legacy.own_file.get(name));
         self.is_settled(name) && previous.map_or("", String::as_str) != self.joined(name)
@@ -97,17 +108,6 @@ impl Settings {
             "log-output-path" => !path.with_file_name("").is_dir(),
             _ => self.flag(name).is_some_and(is::<PathBuf>) && !path.exists(),
         }
-    }
-
-    /// True if the node's file only repeats the beacon nodes of the last command line, next to their headers. The migration writes such
-    /// lines, and they must not make a plain `up` drop its flags.
-    pub(super) fn only_pins_headers(&self, directory: &Path) -> bool {
-        let is_in_own_file =
-            |name| self.get(name).is_some_and(|setting| setting.origin.is_own_file(directory));
-        is_in_own_file(ENDPOINTS)
-            && is_in_own_file(HEADERS)
-            && self.last_start.from_flags.contains(ENDPOINTS)
-            && !self.has_changed(ENDPOINTS, &self.last_start)
     }
 
     /// Tells the operator about flags that are in effect without being on the command line or in a configuration file.
@@ -168,15 +168,7 @@ impl Settings {
 
     /// Appends those flags to the file that would take effect there, and returns their names. Existing lines are never changed.
     fn append(&self, path: &Path, flags: &BTreeMap<String, String>) -> anyhow::Result<BTreeSet<String>> {
-        let metadata = path.symlink_metadata().ok();
-        let mut text = String::new();
-        if let Some(metadata) = &metadata {
-            // Other nodes may share a link's target. And a rename would replace a file that the operator has write-protected.
-            ensure!(metadata.is_file(), "it is not a regular file");
-            let is_writable = fs::OpenOptions::new().write(true).open(path).is_ok();
-            ensure!(is_writable && !metadata.permissions().readonly(), "it is read-only");
-            text = file::read(path)?;
-        }
+        let mut text = read_for_update(path)?;
         let present = file::parse_toml(path, &text, &mut Vec::new())?;
         let has_key = |name: &str| {
             present.iter().any(|(key, _)| self.flag(key).and_then(clap::Arg::get_long) == Some(name))
@@ -193,7 +185,7 @@ impl Settings {
             return Ok(moved);
         }
 
-        // Headers contain API keys. With their beacon nodes next to them, they are not sent to others that a later start names.
+        // Headers contain API keys. With their beacon nodes next to them, they go to no others, even after an edit or a downgrade.
         let is_from_fleet = self.get(ENDPOINTS).is_some_and(|setting| setting.origin.node_file().is_some());
         if moved.contains(HEADERS) && !has_key(ENDPOINTS) && !is_from_fleet {
             lines.insert(ENDPOINTS.to_owned(), self.joined(ENDPOINTS));
@@ -209,16 +201,32 @@ impl Settings {
             if is_named && self.flag(&name).is_some_and(is_path) {
                 value = std::path::absolute(path.with_file_name("").join(value))?.display().to_string();
             }
-            text.push_str(&format!("{name} = {}\n", quoted(&value)));
+            text.push_str(&self.migrated_line(&name, &value));
         }
-        ensure!(text.len() as u64 <= file::MAX_BYTES, "it would be too large");
-
-        // Values may be secrets, and a file that is a mount point keeps its mode when it is overwritten.
-        if metadata.is_some() {
-            fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
-        }
-        store::directory::replace_file(path, text.as_bytes(), 0o600)?;
-        store::directory::give_to_owner_of_parent(path);
+        write_private(path, &text)?;
         Ok(moved)
     }
+}
+
+/// The text of the node's `phalanx.toml`, which is empty if there is none. Fails if the file must not be replaced.
+pub(super) fn read_for_update(path: &Path) -> anyhow::Result<String> {
+    let Ok(metadata) = path.symlink_metadata() else { return Ok(String::new()) };
+
+    // Other nodes may share a link's target. And a rename would replace a file that the operator has write-protected.
+    ensure!(metadata.is_file(), "it is not a regular file");
+    let is_writable = fs::OpenOptions::new().write(true).open(path).is_ok();
+    ensure!(is_writable && !metadata.permissions().readonly(), "it is read-only");
+    file::read(path)
+}
+
+pub(super) fn write_private(path: &Path, text: &str) -> anyhow::Result<()> {
+    ensure!(text.len() as u64 <= file::MAX_BYTES, "it would be too large");
+
+    // Values may be secrets, and a file that is a mount point keeps its mode when it is overwritten.
+    if path.exists() {
+        fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
+    }
+    store::directory::replace_file(path, text.as_bytes(), 0o600)?;
+    store::directory::give_to_owner_of_parent(path);
+    Ok(())
 }

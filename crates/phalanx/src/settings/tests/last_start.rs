@@ -3,8 +3,11 @@
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
+use crate::settings::beacon_nodes::{ENDPOINTS, FALLBACKS, HEADERS};
 
 const A: &str = "--beacon-node=http://a";
+const B: &str = "--beacon-node=http://b";
+const QUORUM: &str = "beacon-node-quorum";
 
 /// Written by 0.7.0 for a node with two beacon nodes.
 const OF_0_7: &str = r#"# Written at each start of the node, for the other commands. Your own settings belong into phalanx.toml.
@@ -26,7 +29,7 @@ slashing-ledger-file = "./ledger"
 const SERVICE: [&str; 2] = ["--beacon-node=http://a,http://b", "--nickname=anna"];
 
 const MOVED: &str = r#"# Flags that Phalanx 0.7.0 kept from earlier starts. Delete a line to turn its setting off.
-beacon-node-quorum = "2"
+beacon-node-quorum = "2" # migrated: 610e2b91 f94d2205 e04d1354 276d4fdb
 graffiti = "say \"hi\""
 slashing-ledger-file = "./ledger"
 "#;
@@ -50,6 +53,23 @@ impl Node {
             "# Started by `phalanx up`.\n# From flags: {names}\n{comments}\nbeacon-node-endpoints = \"http://a\"\n{lines}"
         );
         Node::with(&[(names::LAST_START, &last), (names::CONFIGURATION, own_file)])
+    }
+
+    /// The same node after its first start with this release.
+    fn migrated(flags: &[(&str, &str)]) -> Node {
+        let node = Node::of_0_7(flags, "", "");
+        node.up(&[A]);
+        node
+    }
+
+    fn edit(&self, from: &str, to: &str) {
+        assert!(self.own_text().contains(from));
+        fs::write(self.own_file(), self.own_text().replace(from, to)).expect("written");
+    }
+
+    fn is_outdated(&self, settings: &Settings, name: &str) -> bool {
+        settings.given(name).is_none()
+            && warns(settings, &format!("{name} in {} is not used", self.own_file().display()))
     }
 
     fn resolve(&self, command: &str, words: &[&str]) -> Settings {
@@ -190,6 +210,7 @@ fn flags_kept_by_0_7_move_into_the_nodes_file_once() {
             assert_eq!(settings.text("notify"), Some("http://n/secret"));
             assert_eq!(settings.path("slashing-ledger-file"), Some(node.place.path().join("ledger")));
             assert_eq!(node.own_text(), expected);
+            assert_eq!(settings.unmigrated.is_empty(), round > 0);
 
             // A crash between the two writes.
             if round == 0 {
@@ -258,7 +279,6 @@ fn the_migration_changes_no_line_and_follows_no_link() {
 
 #[test]
 fn migrated_headers_go_to_no_other_beacon_node() {
-    const HEADERS: &str = "beacon-node-headers";
     let fallback = |host| format!("fallback-beacon-node-endpoints = \"http://{host}\"\n");
     let note = format!("# In phalanx.toml: {}", fallback("f"));
     let node = |host| Node::of_0_7(&[(HEADERS, "key=secret")], &note, &fallback(host));
@@ -276,6 +296,142 @@ fn migrated_headers_go_to_no_other_beacon_node() {
         assert_eq!(node.up(&[]).text("nickname"), Some("anna"), "a plain start still reuses the last one");
     }
     assert_eq!(node.up(&["--beacon-node=http://b"]).text(HEADERS), None);
+}
+
+#[test]
+fn migrated_beacon_nodes_never_outrank_the_last_start() {
+    for mode in [0o600, 0o400] {
+        let node = Node::migrated(&[(HEADERS, "key=secret")]);
+        fs::set_permissions(node.own_file(), fs::Permissions::from_mode(mode)).expect("set");
+        let before = node.own_text();
+
+        assert!(node.is_outdated(&node.up(&[B, "--builder-api"]), HEADERS));
+        for _ in 0..2 {
+            let plain = node.up(&[]);
+            assert_eq!((plain.text(ENDPOINTS), plain.text(HEADERS)), (Some("http://b"), None));
+            assert!(plain.given("builder-api").is_some());
+            assert_eq!(node.is_outdated(&plain, HEADERS), mode == 0o400);
+        }
+        assert_eq!(node.own_text() == before, mode == 0o400);
+
+        node.up(&[B, "--beacon-node-headers=key=new"]);
+        assert_eq!(node.up(&[]).text(HEADERS), Some("key=new"));
+    }
+}
+
+#[test]
+fn a_migrated_line_ends_for_good_where_0_7_dropped_its_flag() {
+    let fallback = (FALLBACKS, "http://f");
+    for (flags, words) in [
+        (&[(HEADERS, "key=secret")][..], &[B][..]),
+        (&[(HEADERS, "key=secret")], &["--fallback-beacon-node-endpoints=http://g"]),
+        (&[(QUORUM, "2"), fallback], &[B]),
+        (&[(QUORUM, "2"), fallback], &[A, "--fallback-beacon-node-endpoints="]),
+        (&[(QUORUM, "2"), fallback], &[A, "--beacon-node-headers=key=secret"]),
+        (&[fallback], &[B, "--beacon-node-headers=key=secret"]),
+        (
+            &[("web3signer-ca-file", names::LOCK), ("web3signer-url", "http://s")],
+            &[A, "--web3signer-url=http://t"],
+        ),
+        (&[("no-validator-api", "true")], &[A, "--validator-api-address=127.0.0.1:9"]),
+        (&[("require-confinement", "true")], &[A, "--confine=false"]),
+    ] {
+        let node = Node::migrated(flags);
+        let (name, before) = (flags[0].0, node.own_text());
+
+        assert!(node.is_outdated(&node.resolve("config check", words), name), "{name} {words:?}");
+        for same in [&[A][..], &[], &[A]] {
+            let settings = node.up(same);
+            assert!(flags.iter().all(|(name, _)| settings.given(name).is_some()), "{name} {same:?}");
+            assert_eq!(node.own_text(), before);
+        }
+
+        assert!(node.is_outdated(&node.up(words), name), "{name} {words:?}");
+        assert!(node.own_text().contains(&format!("\n# {name} = \"")));
+        for later in [&[][..], &[A]] {
+            let settings = node.up(later);
+            assert!(settings.given(name).is_none() && !warns(&settings, "0.7.0"), "{name} {later:?}");
+        }
+    }
+}
+
+#[test]
+fn migrated_lines_survive_changes_that_expose_no_secret() {
+    let flags = [(HEADERS, "key=secret"), (FALLBACKS, "http://f")];
+    let has_both = |settings: Settings| flags.iter().all(|(name, value)| settings.text(name) == Some(value));
+
+    let node = Node::migrated(&flags);
+    assert!(has_both(node.up(&[A, "--fallback-beacon-node-endpoints=http://f"])));
+    assert!(has_both(node.up(&[A, "--beacon-node-headers=key=secret"])));
+    assert!(has_both(node.up(&[A])));
+    assert_eq!(node.up(&[B]).text(FALLBACKS), Some("http://f"));
+
+    for (deleted, (name, value)) in [(FALLBACKS, flags[0]), (HEADERS, flags[1]), (ENDPOINTS, flags[0])] {
+        let node = Node::migrated(&flags);
+        node.edit(&format!("\n{deleted} ="), "\n#");
+        assert_eq!(node.up(&[]).text(name), Some(value));
+        assert_eq!(node.up(&[B]).text(HEADERS), None);
+    }
+}
+
+#[test]
+fn an_edited_line_belongs_to_the_operator() {
+    for (from, to, value) in [("http://f", "http://g", "http://g"), (" # migrated", " # mine", "http://f")] {
+        let node = Node::migrated(&[(FALLBACKS, "http://f")]);
+        node.edit(from, to);
+        let before = node.own_text();
+        assert_eq!(node.up(&[B, "--beacon-node-headers=key=secret"]).text(FALLBACKS), Some(value));
+        assert_eq!(node.own_text(), before);
+    }
+
+    let node = Node::migrated(&[(HEADERS, "key=secret")]);
+    node.edit("http://a", "http://b");
+    let settings = node.up(&[]);
+    assert!(settings.text(ENDPOINTS) == Some("http://b") && node.is_outdated(&settings, HEADERS));
+
+    node.edit("# beacon-node-headers", HEADERS);
+    assert_eq!(node.up(&[]).text(HEADERS), Some("key=secret"));
+}
+
+#[test]
+fn migrated_headers_stay_with_their_beacon_nodes_after_an_edit_and_in_a_named_file() {
+    for key in ["key=secret", "key=secret2"] {
+        let node = Node::migrated(&[(HEADERS, "key=secret")]);
+        node.edit("key=secret", key);
+        assert_eq!(node.up(&[]).text(HEADERS), Some(key));
+
+        let named = format!("--config-file={}", node.own_file().display());
+        for command in ["up", "run", "check"] {
+            assert!(node.is_outdated(&node.resolve(command, &[B, &named]), HEADERS), "{command}");
+        }
+        for words in [&[B][..], &[], &[]] {
+            let settings = node.up(words);
+            assert_eq!((settings.text(ENDPOINTS), settings.text(HEADERS)), (Some("http://b"), None));
+        }
+    }
+}
+
+#[test]
+fn a_restore_drops_the_migrated_addresses_of_the_old_machine() {
+    let node = Node::migrated(&[
+        ("p2p-external-ip", "10.9.9.9"),
+        ("monitoring-address", "10.9.9.9:1"),
+        ("web3signer-ca-file", names::LOCK),
+        ("web3signer-url", "http://s"),
+    ]);
+    node.edit("10.9.9.9:1", "127.0.0.1:1");
+
+    let place_of = |_: &str| Some(names::KEYSTORES.to_owned());
+    let (text, lost) = moved::adapted(&node.own_text(), place_of).expect("it is TOML");
+    assert_eq!(lost, ["p2p-external-ip"]);
+    fs::write(node.own_file(), text).expect("written");
+
+    let settings = node.up(&[A, "--web3signer-url=http://t"]);
+    assert_eq!(
+        (settings.text("p2p-external-ip"), settings.text("monitoring-address")),
+        (None, Some("127.0.0.1:1"))
+    );
+    assert!(node.is_outdated(&settings, "web3signer-ca-file"));
 }
 
 #[test]

@@ -1,0 +1,182 @@
+//! The lines that the migration wrote into `phalanx.toml`. Until the operator edits one, it applies only where 0.7.0 would have kept its
+//! flag. The first start where it does not apply comments it out.
+//!
+//! Such a line ends in a comment with checksums: of its own value, and of the settings that it depended on when it was written. So the
+//! line carries its own conditions, and they hold after a crash, after a downgrade, and in a read-only file.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use clap::Arg;
+use store::names;
+
+use super::migration::{COUNTS, DEPENDENTS, MACHINE, read_for_update, write_private};
+use crate::settings::beacon_nodes::{ENDPOINTS, FALLBACKS, HEADERS, SPARES};
+use crate::settings::file::{self, quoted};
+use crate::settings::{Setting, Settings};
+
+pub(in crate::settings) const MARK: &str = " # migrated: ";
+
+/// Each of these is decided before the lines that depend on it.
+const ORDER: [&str; 4] = [ENDPOINTS, HEADERS, FALLBACKS, SPARES];
+
+/// The flags that give way to an opposite flag on the command line.
+const OVERRULED: [&str; 2] = ["no-validator-api", "require-confinement"];
+
+/// A setting that waits until the settings that it depends on are known.
+pub(in crate::settings) struct Deferred {
+    pub(super) setting: Setting,
+    /// `None` for headers that the operator has edited.
+    checksums: Option<String>,
+}
+
+/// A migrated line that the operator has not edited.
+struct Line<'a> {
+    name: String,
+    assignment: &'a str,
+    checksums: &'a str,
+}
+
+impl Line<'_> {
+    fn parse(text: &str) -> Option<Line<'_>> {
+        let (assignment, checksums) = text.rsplit_once(MARK)?;
+        let (name, value) = file::parse_toml(Path::new(""), assignment, &mut Vec::new()).ok()?.pop()?;
+        checksums.starts_with(&checksum(&name, &value)).then_some(Line { name, assignment, checksums })
+    }
+}
+
+impl Settings {
+    /// Formats a flag for `phalanx.toml`.
+    pub(super) fn migrated_line(&self, name: &str, value: &str) -> String {
+        let mut line = format!("{name} = {}", quoted(value));
+        if is_conditional(name) || MACHINE.contains(&name) {
+            let mut checksums = vec![checksum(name, value)];
+            checksums.extend(dependencies(name).iter().map(|other| checksum(other, &self.joined(other))));
+            checksums.dedup();
+            line = format!("{line}{MARK}{}", checksums.join(" "));
+        }
+        line + "\n"
+    }
+
+    /// Takes the conditional lines out of a file's settings.
+    pub(in crate::settings) fn defer_migrated_lines(&mut self, path: &Path, settings: &mut Vec<Setting>) {
+        let text = file::read(path).unwrap_or_default();
+        let lines: Vec<Line> =
+            text.lines().filter_map(Line::parse).filter(|line| is_conditional(&line.name)).collect();
+        let find = |name: &str| lines.iter().find(|line| line.name == name);
+
+        for setting in std::mem::take(settings) {
+            let checksums = find(&setting.name).map(|line| line.checksums.to_owned());
+            // A rotated API key is still for the same beacon nodes.
+            let is_pinned = self.flag(&setting.name).and_then(Arg::get_long) == Some(HEADERS)
+                && find(ENDPOINTS).is_some();
+            if is_pinned || (checksums.is_some() && self.flag(&setting.name).is_some()) {
+                self.deferred.push(Deferred { setting, checksums });
+            } else {
+                settings.push(setting);
+            }
+        }
+    }
+
+    /// Takes the deferred lines that still apply. The migrated beacon nodes are never taken: they only say who may get the headers.
+    pub(in crate::settings) fn offer_migrated_lines(&mut self) -> anyhow::Result<()> {
+        let mut lines = std::mem::take(&mut self.deferred);
+        lines.sort_by_key(|line| {
+            ORDER.iter().position(|name| *name == line.setting.name).unwrap_or(ORDER.len())
+        });
+        let has_edited_headers = lines.iter().any(|line| line.checksums.is_none());
+        let mut has_other_beacon_nodes = false;
+
+        for Deferred { setting, checksums } in lines {
+            let reason = checksums.as_ref().and_then(|checksums| self.why_outdated(&setting.name, checksums));
+            match reason {
+                // This line has to stay, or the next start would send the edited headers to any beacon node.
+                Some(_) if setting.name == ENDPOINTS && has_edited_headers => has_other_beacon_nodes = true,
+                Some(reason) => {
+                    self.warnings.push(format!("{setting} is not used: it was kept from 0.7.0, and {reason}"));
+                    self.outdated.push(setting);
+                }
+                None if checksums.is_none() && has_other_beacon_nodes => self.warnings.push(format!(
+                    "{setting} is not used, because it is for other beacon nodes. To use it, delete {ENDPOINTS} in that file"
+                )),
+                None if setting.name == ENDPOINTS => {}
+                None => self.offer(vec![setting])?,
+            }
+        }
+        Ok(())
+    }
+
+    fn why_outdated(&self, name: &str, checksums: &str) -> Option<String> {
+        if self.contradicted_flags().contains(&name) {
+            return Some("the command line contradicts it".to_owned());
+        }
+
+        let has_changed = |other: &&&str| {
+            // A removed fallback or header sends no secret to a new server. But a package may still supply a beacon node.
+            let is_harmless = self.get(other).is_none() && **other != ENDPOINTS && !COUNTS.contains(&name);
+            self.flag(other).is_some()
+                && !is_harmless
+                && !checksums.contains(&checksum(other, &self.joined(other)))
+        };
+        dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has changed since"))
+    }
+
+    /// Keeps the lines that this start does not use from coming back.
+    pub(super) fn comment_out_outdated_lines(&self, directory: &Path) {
+        let own = self.outdated.iter().filter(|setting| setting.origin.is_own_file(directory));
+        let outdated: BTreeSet<String> = own.map(|setting| setting.name.clone()).collect();
+        if outdated.is_empty() {
+            return;
+        }
+
+        let path = directory.join(names::CONFIGURATION);
+        let updated = read_for_update(&path)
+            .and_then(|text| write_private(&path, &comment_out(&text, |name| outdated.contains(name)).0));
+        let (path, flags) = (path.display(), super::flag_list(&outdated));
+        match updated {
+            Ok(()) => tracing::warn!(topic = "cmd", "Commented out flags kept by 0.7.0 in {path}: {flags}"),
+            Err(error) => tracing::warn!(
+                topic = "cmd",
+                "Cannot comment out flags kept by 0.7.0 in {path} ({}): {flags}. Delete their lines",
+                crate::errors::in_full(&error)
+            ),
+        }
+    }
+}
+
+/// Comments out the migrated addresses of the machine that a backup comes from. Returns the text and their names.
+pub(in crate::settings) fn without_machine_addresses(text: &str) -> (String, Vec<String>) {
+    comment_out(text, |name| MACHINE.contains(&name))
+}
+
+/// The mark goes too, so a line that the operator uncomments is their own.
+fn comment_out(text: &str, is_unwanted: impl Fn(&str) -> bool) -> (String, Vec<String>) {
+    let (mut updated, mut names) = (String::new(), Vec::new());
+    for original in text.split_inclusive('\n') {
+        match Line::parse(original).filter(|line| is_unwanted(&line.name)) {
+            Some(line) => {
+                updated.push_str(&format!("# {}\n", line.assignment));
+                names.push(line.name);
+            }
+            None => updated.push_str(original),
+        }
+    }
+    (updated, names)
+}
+
+fn is_conditional(name: &str) -> bool {
+    !dependencies(name).is_empty() || OVERRULED.contains(&name)
+}
+
+/// The settings whose change ends this one.
+fn dependencies(name: &str) -> &'static [&'static str] {
+    if name == ENDPOINTS {
+        return &[ENDPOINTS];
+    }
+    DEPENDENTS.iter().find(|(_, dependents)| dependents.contains(&name)).map_or(&[], |(settings, _)| settings)
+}
+
+pub(in crate::settings) fn checksum(name: &str, value: &str) -> String {
+    // Up to 32 bytes would hash to themselves.
+    const_hex::encode(&cluster::hash::hash_bytes(format!("{name:32}={value}").as_bytes())[..4])
+}
