@@ -10,6 +10,12 @@ use crate::queue::Queue;
 /// A request that waits for what happens to other requests looks again after this time.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
+/// How many of a block's hedges need no evidence of a loss. At a signer, the last of them goes out when the attestations are due.
+const TIMED_HEDGES: u32 = 5;
+
+/// For how long a slow response counts. A signer with a single validator gets a request in each epoch.
+const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
+
 /// How one request is pursued.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
@@ -118,9 +124,10 @@ impl Party {
     /// Whether to hedge a pending request now.
     ///
     /// While the endpoint works through earlier requests, this one is in its queue, and a hedge would only lengthen that. The latest copy
-    /// counts as lost if a later request has overtaken it, or if the responses have stopped. A block has no time for such evidence, so it
-    /// is hedged at a fixed interval.
+    /// counts as lost if a later request has overtaken it, or if the responses have stopped. A block has no time for such evidence, so its
+    /// first hedges go out on a timer.
     pub fn next_companion(&mut self, id: RequestId, now: Duration) -> Next {
+        let timer = self.block_timer(&self.requests[&id], now);
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.terms.kind).or_default();
         if now >= request.until || request.is_known_to_party {
@@ -135,10 +142,10 @@ impl Party {
         }
 
         let timeout = patience.max(queue.longest_gap * 3 / 2);
-        let (due, next) = match (priority, latest.overtaken_at) {
-            (Priority::Block, _) => (earliest, Next::Send),
-            (Priority::Usual, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
-            (Priority::Usual, None) => {
+        let (due, next) = match (timer, latest.overtaken_at) {
+            (Some(due), _) => (due, Next::Send),
+            (None, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
+            (None, None) => {
                 ((latest.at.max(queue.answered_at) + timeout).max(queue.next_companion_at), Next::Send)
             }
         };
@@ -154,6 +161,26 @@ impl Party {
             queue.note_companion(now);
         }
         next
+    }
+
+    /// When a block's next hedge is due. `None` for other requests, and once the timed hedges are used up.
+    ///
+    /// The interval is fixed, unless the endpoint has lately needed longer than that for a response. It would then fall further behind with
+    /// each copy, and delay the attestations.
+    fn block_timer(&self, request: &Request, now: Duration) -> Option<Duration> {
+        let Terms { priority, patience, .. } = request.terms;
+        if priority != Priority::Block || request.hedges >= TIMED_HEDGES {
+            return None;
+        }
+        let Some(latest) = request.companion else { return Some(request.main.at + patience) };
+
+        let interval = 2 * patience;
+        let is_slow =
+            |queue: &Queue| queue.longest_gap > interval && now < queue.answered_at + SLOWNESS_LASTS;
+        if self.queues.values().any(is_slow) {
+            return Some(latest.at + 2 * latest.at.saturating_sub(request.main.at));
+        }
+        Some(latest.at + interval)
     }
 
     /// Notes that the companion was refused as a duplicate. The party has the main try then, so no further companion can help.

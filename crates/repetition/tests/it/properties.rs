@@ -164,6 +164,13 @@ fn a_block_or_a_lone_request_outlasts_the_loss_of_its_companion() {
 }
 
 #[test]
+fn a_block_leaves_a_slow_serial_signer_the_time_for_the_attestation() {
+    let habits = Habits { workers: 1, work_ms: 2_100, ..Habits::default() };
+    let outcome = World { habits, slots: 2, messages: 2, patience_ms: 500, block: Some(2) }.run(Way::Rule);
+    assert!(outcome.answers.len() == 4 && outcome.has_drained, "{outcome:?}");
+}
+
+#[test]
 fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_most() {
     for (priority, expected_ms) in [(Priority::Block, 100), (Priority::Usual, 6_000)] {
         let terms = Terms {

@@ -66,10 +66,24 @@ fn retry_times(party: &mut Party, id: RequestId, mut now: u64) -> Vec<u64> {
 }
 
 #[test]
-fn a_block_is_hedged_at_a_fixed_interval_until_its_lifetime_ends() {
+fn a_block_is_hedged_once_a_second_and_five_times_at_most_without_evidence() {
     let mut party = Party::default();
     let id = party.begin(terms(Priority::Block), ms(0));
-    assert_eq!(hedge_times(&mut party, id, 0), Vec::from_iter((500..12_000).step_by(500)));
+    assert_eq!(hedge_times(&mut party, id, 0), [500, 1_500, 2_500, 3_500, 4_500]);
+}
+
+#[test]
+fn a_block_is_hedged_less_often_at_an_endpoint_that_was_slow_lately() {
+    for (latency, start, expected) in
+        [(1_000, 2_000, 5), (1_001, 2_000, 3), (1_001, 780_000, 3), (1_001, 801_001, 5)]
+    {
+        let mut party = with_latency(latency);
+        let id = party.begin(Terms { kind: "block", ..terms(Priority::Block) }, ms(start));
+
+        let times = Vec::from_iter(hedge_times(&mut party, id, start).iter().map(|at| at - start));
+        assert_eq!(times.len(), expected, "{latency} {start}: {times:?}");
+        assert!(times.starts_with(&[500, 1_500]) && times.ends_with(&[4_500]), "{times:?}");
+    }
 }
 
 #[test]
