@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn a_problem_is_over_in_a_healthy_cluster_but_not_while_its_evidence_is_missing() {
         let one_offline: Change = |facts| facts.nodes[3].is_connected = false;
-        let missing_evidence: [(Subject, &[Change]); 25] = [
+        let missing_evidence: [(Subject, &[Change]); 27] = [
             (Subject::Fork, &[|facts| facts.nodes[0].is_too_new_to_judge = true]),
             (Subject::Fork, &[|facts| facts.readiness = Readiness::Brake]),
             (Subject::Loss(DutyKind::Proposer), &[|facts| fail(facts, Fault::Missed(Miss::LeftOut))]),
@@ -139,6 +139,8 @@ mod tests {
             ),
             (Subject::Split, &[CUT_OFF]),
             (Subject::Split, &[BEACON_NODE_DOWN]),
+            (Subject::TwoClientRule, &[CUT_OFF]),
+            (Subject::TwoClientRule, &[BEACON_NODE_DOWN]),
             (Subject::OwnLock, &[CUT_OFF]),
             (Subject::Stall, &[CUT_OFF]),
             (Subject::Stall, &[BEACON_NODE_DOWN]),

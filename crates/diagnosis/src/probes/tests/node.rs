@@ -203,3 +203,10 @@ fn exposure_is_good_only_without_harm_unknown_clients_and_a_missing_second_clien
     };
     assert_eq!([level(&[], false), level(&["a"], false), level(&[], true)], [GOOD, POOR, POOR]);
 }
+
+#[test]
+fn a_stopped_node_with_active_validators_is_a_warning() {
+    let found = after(|probes| probes.member().on_chain.active_while_stopped = 2);
+    found.assert("node", POOR, "2 active validators");
+    assert_eq!(found.get("node").map(|finding| finding.key), Some(Subject::Stopped));
+}
