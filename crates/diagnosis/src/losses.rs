@@ -201,3 +201,29 @@ fn of_stall(stall: Stall) -> Advice {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples::{healthy, tally};
+
+    #[test]
+    fn two_missed_attestations_are_a_loss_unless_one_is_too_old_awaited_or_unknown() {
+        let older = || tally(8, 0);
+        for (older, after, expected) in [
+            (older(), 7, 1),
+            (older(), 8, 0),
+            (Tally { is_awaited: true, ..older() }, 7, 0),
+            (Tally { is_unknown: true, ..older() }, 7, 0),
+            (Tally { reason: Some(Reason::AttestationUndecided), ..older() }, 7, 0),
+        ] {
+            let facts = Facts { attestations: vec![tally(9, 0), older], ..healthy(4) };
+            assert_eq!(
+                losses(&facts, Slot(after)).count(),
+                expected,
+                "after {after}: {:?}",
+                facts.attestations
+            );
+        }
+    }
+}

@@ -132,3 +132,36 @@ fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
     };
     NodeVerdict { operator: node.operator.clone(), state, text }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::facts::Tally;
+    use crate::samples::{healthy, tally};
+
+    #[test]
+    fn too_few_able_nodes_are_a_standstill_unless_the_cluster_has_signed() {
+        for (is_unknown, is_signed, expected) in
+            [(true, true, false), (true, false, true), (false, true, true)]
+        {
+            let mut facts =
+                Facts { attestations: vec![Tally { is_unknown, is_signed, ..tally(9, 0) }], ..healthy(4) };
+            facts.nodes[1..3].iter_mut().for_each(|node| node.says_unable = true);
+            assert_eq!(Nodes::judge(&facts).stands_still, expected, "{is_unknown} {is_signed}");
+        }
+    }
+
+    #[test]
+    fn the_others_may_have_a_quorum_only_if_enough_of_them_are_out_of_reach() {
+        for (reached, expected) in [(0, true), (1, false)] {
+            let mut facts = healthy(4);
+            facts.nodes[1 + reached..].iter_mut().for_each(|node| node.is_connected = false);
+            assert_eq!(Nodes::judge(&facts).may_others_have_quorum(), expected);
+        }
+
+        // Of seven nodes, five are needed.
+        let mut facts = healthy(7);
+        facts.nodes[2..].iter_mut().for_each(|node| node.is_connected = false);
+        assert!(Nodes::judge(&facts).may_others_have_quorum());
+    }
+}
