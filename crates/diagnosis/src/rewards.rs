@@ -208,4 +208,15 @@ mod tests {
         let wrong_heads = Earning::of(&[EpochRewards { lost_gwei: WRONG_HEAD, ..missed }; 40]);
         assert_eq!(wrong_heads.shortfall_after_stop, Some(Shortfall { attestations: 40, lost_percent: 26 }));
     }
+
+    #[test]
+    fn an_epoch_without_attestations_or_possible_rewards_does_not_count() {
+        let epochs = [(1, 100), (0, 100), (1, 0)].map(|(attestations, possible_gwei)| EpochRewards {
+            epoch: Epoch(0),
+            attestations,
+            possible_gwei,
+            lost_gwei: 0,
+        });
+        assert_eq!(Earning::of(&epochs).epochs, 1);
+    }
 }

@@ -54,6 +54,7 @@ mod tests {
             ["+++", "++?", "+--", "++--", "+-?", "???"].map(|reports| is_left_out(false, true, reports)),
             [Some(true), Some(true), Some(false), Some(false), None, None]
         );
+        assert_eq!(["++??", "+??", "+++???"].map(|reports| is_left_out(false, true, reports)), [None; 3]);
         assert_eq!([is_left_out(true, true, "+++"), is_left_out(false, false, "+++")], [Some(false); 2]);
     }
 }
