@@ -64,16 +64,14 @@ impl Secrets {
         let bytes = keys.capacity() * size_of::<SecretKey>();
         #[cfg(target_os = "linux")]
         if let Err(error) = leave_out_of_dumps(keys.as_ptr().cast(), bytes) {
-            tracing::warn!(
-                topic = "sign", %error,
-                "a dump of this process would contain the key shares: allow the system call madvise"
-            );
+            tracing::warn!(topic = "sign", %error, help = "allow the madvise system call", "Key shares are not excluded from core dumps");
         }
         let locked = region::lock(keys.as_ptr(), bytes);
         if let Err(error) = &locked {
             tracing::warn!(
                 topic = "sign", %error,
-                "the key shares in memory may be swapped to disk: raise the limit of locked memory (ulimit -l), or use no swap"
+                help = "raise the locked memory limit (`ulimit -l`), or disable swap",
+                "Key shares in memory may be swapped to disk"
             );
         }
         Secrets { _locked: locked.ok(), keys, positions: BTreeMap::new() }

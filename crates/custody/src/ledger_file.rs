@@ -227,7 +227,10 @@ impl Drop for SqliteStore {
             return;
         }
         if let Err(error) = self.finish() {
-            tracing::warn!(topic = "ledger", path = %self.path.display(), %error, "the ledger was closed without merging its log");
+            tracing::warn!(
+                topic = "ledger", path = %self.path.display(), %error,
+                "Slashing DB closed without merging its write-ahead log"
+            );
         }
     }
 }

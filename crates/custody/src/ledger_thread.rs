@@ -67,7 +67,8 @@ where
                 tracing::warn!(
                     topic = "ledger",
                     took_ms = began.elapsed().as_millis(),
-                    "the slashing ledger is slow, and this node neither votes nor signs meanwhile: check the load and health of its disk"
+                    help = "check the disk's load and health",
+                    "Slashing DB is slow, which holds up consensus and signing"
                 );
             }
         }
@@ -176,7 +177,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
                 if let Some(ledger) = &mut self.ledger
                     && let Err(error) = ledger.compact()
                 {
-                    tracing::warn!(topic = "ledger", %error, "cannot compact the slashing ledger");
+                    tracing::warn!(topic = "ledger", %error, "Failed to compact the slashing DB");
                 }
             }
             // The loop in `spawn` handles this message, and never passes it here.
@@ -257,7 +258,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         if let Some(ledger) = &mut self.ledger
             && let Err(error) = ledger.expire(expiry)
         {
-            tracing::error!(topic = "ledger", %error, "cannot record the end of the key shares");
+            tracing::error!(topic = "ledger", %error, "Failed to record key share expiry");
         }
     }
 
@@ -272,10 +273,10 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         }
         match self.reopen_and_restore() {
             Ok(ledger) => {
-                tracing::info!(topic = "ledger", "the slashing ledger is open again");
+                tracing::info!(topic = "ledger", "Slashing DB reopened");
                 self.ledger = Some(ledger);
             }
-            Err(error) => tracing::error!(topic = "ledger", %error, "cannot open the slashing ledger"),
+            Err(error) => tracing::error!(topic = "ledger", %error, "Failed to open the slashing DB"),
         }
     }
 
@@ -317,7 +318,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             tracing::error!(
                 topic = "ledger",
                 validators,
-                "an older copy replaced the slashing ledger while this node was running; the missing records are restored"
+                "Slashing DB was replaced with an older copy while the node was running; the missing records have been restored"
             );
             // Keep these validators for the reply to the node's next `fast_forward` request.
             self.unreported.extend(behind);

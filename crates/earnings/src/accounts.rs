@@ -110,6 +110,8 @@ pub struct Accounts {
     pub(super) proposals: Vec<Proposal>,
     pub(super) losses: Vec<Lost>,
     pub(super) rewards: EpochRewards,
+    /// The attestations that were included, but lost a reward that the rest of the network earned.
+    pub(super) late: i64,
 }
 
 /// A [`Loss`](super::Loss) with operators by their positions in the current lock.
@@ -252,7 +254,9 @@ impl Clerk<'_> {
                 let rewards = &mut self.accounts.rewards;
                 rewards.attestations += 1;
                 rewards.possible_gwei += totals.possible_gwei;
-                rewards.lost_gwei += own_loss(paid, &ideal, empty_slots);
+                let lost_gwei = own_loss(paid, &ideal, empty_slots);
+                rewards.lost_gwei += lost_gwei;
+                self.accounts.late += i64::from(totals.included > 0 && lost_gwei > 0);
             }
 
             let slot = slot.unwrap_or(spec.first_slot(epoch));

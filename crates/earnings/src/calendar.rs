@@ -99,7 +99,7 @@ impl Calendar {
         from(first.0.into())..from(u64::from(last.0) + 1)
     }
 
-    fn epoch_ms(self) -> u64 {
+    pub(super) fn epoch_ms(self) -> u64 {
         self.slot_ms.saturating_mul(self.slots_per_epoch).max(1)
     }
 }

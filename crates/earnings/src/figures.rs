@@ -27,6 +27,8 @@ pub struct Summary {
     pub days: Vec<Day>,
     /// The last 64 epochs, the oldest first.
     pub epochs: Vec<EpochEarnings>,
+    /// The attestations of the last 24 hours.
+    pub last_day: LastDay,
     /// Whether the latest attestations earn enough.
     #[serde(skip)]
     pub earning: Earning,
@@ -38,6 +40,21 @@ pub struct Summary {
     pub losses: Vec<Loss>,
     /// Each operator over the days of `month`: the current ones by position, then former ones.
     pub operators: Vec<Participation>,
+}
+
+/// The last 24 hours, as far as the chain has paid for them. It lags about two epochs behind the clock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize)]
+#[serde(default)]
+pub struct LastDay {
+    /// The epoch of the first entry of `attestations`.
+    pub first_epoch: u64,
+    /// For each epoch: how many attestations were due, how many were included, and how many of those were late or had a wrong vote.
+    /// `None` if this node does not know.
+    pub attestations: Vec<Option<[i64; 3]>>,
+    /// What all duties have earned.
+    pub earned_gwei: i64,
+    /// What they would have earned without any loss.
+    pub possible_gwei: i64,
 }
 
 /// What the history has of some days.

@@ -28,13 +28,17 @@ pub(super) const VERSION: i64 = 1;
 /// Days that are kept before the current one.
 pub(super) const KEPT_DAYS: u32 = 366;
 
+/// The epochs for which the inclusion of attestations is kept: a day on Gnosis Chain, whose epochs are the shortest.
+pub(super) const INCLUSION_EPOCHS: u64 = 1_080;
+
 /// The most rows of these tables. They hold a bad year on a large network. On a small one a cluster proposes more.
-const KEPT_ROWS: [(&str, i64); 5] = [
+const KEPT_ROWS: [(&str, i64); 6] = [
     ("losses", 600_000),
     ("proposals", 50_000),
     ("fees", 50_000),
     ("block_steps", 10_000),
     ("attestations", JUDGED_EPOCHS.cast_signed()),
+    ("inclusion", INCLUSION_EPOCHS.cast_signed()),
 ];
 
 /// In the table of days, the validator that stands for the whole cluster.
@@ -59,7 +63,8 @@ const TABLES: &str = "
 const LATER_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS fees (slot INTEGER PRIMARY KEY, epoch, block BLOB, is_known, fee TEXT);
     CREATE TABLE IF NOT EXISTS block_steps (slot INTEGER PRIMARY KEY, epoch, steps TEXT);
-    CREATE TABLE IF NOT EXISTS attestations (epoch INTEGER PRIMARY KEY, count, possible_gwei, lost_gwei);";
+    CREATE TABLE IF NOT EXISTS attestations (epoch INTEGER PRIMARY KEY, count, possible_gwei, lost_gwei);
+    CREATE TABLE IF NOT EXISTS inclusion (epoch INTEGER PRIMARY KEY, due, included, late);";
 
 /// Why the history cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -355,6 +360,8 @@ impl HistoryFile {
         let rewards = accounts.rewards;
         let row = params![epoch, rewards.attestations, rewards.possible_gwei, rewards.lost_gwei];
         file.prepare_cached("INSERT OR REPLACE INTO attestations VALUES (?, ?, ?, ?)")?.execute(row)?;
+        let row = params![epoch, sum.attestations, sum.included, accounts.late];
+        file.prepare_cached("INSERT OR REPLACE INTO inclusion VALUES (?, ?, ?, ?)")?.execute(row)?;
 
         // Slots are counted from the first of the epoch, which takes fewer bytes.
         let offset = |slot: u64| {
@@ -411,7 +418,7 @@ impl HistoryFile {
         };
         let added: Vec<(i64, [i64; 12])> = serde_json::from_str(&added).map_err(|_| FileError::Damaged)?;
         add_to_day(file, self.calendar.day_of(epoch.0), &added, -1)?;
-        for table in ["open_epochs", "epochs", "proposals", "losses", "attestations"] {
+        for table in ["open_epochs", "epochs", "proposals", "losses", "attestations", "inclusion"] {
             file.execute(&format!("DELETE FROM {table} WHERE epoch = ?"), [signed(epoch.0)])?;
         }
         Ok(())

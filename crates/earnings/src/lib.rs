@@ -43,7 +43,7 @@ pub use calendar::Date;
 pub use causes::reason_text;
 pub use fees::{BidPayload, Fee, FeeOutcome};
 pub use figures::{
-    Day, EpochEarnings, Gap, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
+    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
     ValidatorEarnings,
 };
 pub use file::{FileError, HistoryFile, Progress, files};

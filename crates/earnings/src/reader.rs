@@ -13,10 +13,10 @@ use rusqlite::{Connection, Params, Row};
 use super::calendar::{Calendar, Date};
 use super::fees::Fee;
 use super::figures::{
-    Day, EpochEarnings, Gap, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
+    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
     ValidatorEarnings,
 };
-use super::file::{CLUSTER, FileError, KEPT_DAYS, connect, signed};
+use super::file::{CLUSTER, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
 use super::income::Block;
 
 /// The epochs, and the proposals and losses, of a [`Summary`].
@@ -102,6 +102,7 @@ impl Reader {
             month: last(30),
             all: Period::of(&days),
             epochs: self.last_epochs()?,
+            last_day: self.last_day()?,
             earning: self.earning()?,
             validators: self.validators(today.back(29), today)?,
             proposals: self.proposals(&self.due, SHOWN_ROWS)?,
@@ -181,6 +182,35 @@ impl Reader {
             });
         }
         Ok(all)
+    }
+
+    fn last_day(&self) -> Result<LastDay, FileError> {
+        let mut day = LastDay::default();
+        if !self.file.table_exists(None, "inclusion")? {
+            return Ok(day);
+        }
+
+        let length = (86_400_000 / self.calendar.epoch_ms()).clamp(1, INCLUSION_EPOCHS);
+        let epochs = self.due_of(&(self.due.end.saturating_sub(length)..self.due.end));
+        let query = "SELECT epoch, is_complete, due, included, late, earned_gwei, possible_gwei FROM inclusion JOIN epochs USING (epoch)
+                     WHERE epoch >= ? AND epoch < ? ORDER BY epoch";
+        let rows = self.rows(query, bounds(&epochs), |row| {
+            let counts: [i64; 3] = [row.get(2)?, row.get(3)?, row.get(4)?];
+            let is_known = row.get::<_, bool>(1)? || counts[0] > 0;
+            Ok((number(row, 0)?, is_known.then_some(counts), row.get::<_, i64>(5)?, row.get::<_, i64>(6)?))
+        })?;
+
+        // Earlier releases and backups do not keep this table, so the day starts with its first row.
+        let Some(&(first, ..)) = rows.first() else { return Ok(day) };
+        // An epoch pays the attestations of the epoch before it.
+        day.first_epoch = first.saturating_sub(1);
+        day.attestations = vec![None; (epochs.end - first) as usize];
+        for (epoch, counts, earned_gwei, possible_gwei) in rows {
+            day.attestations[(epoch - first) as usize] = counts;
+            day.earned_gwei = day.earned_gwei.saturating_add(earned_gwei);
+            day.possible_gwei = day.possible_gwei.saturating_add(possible_gwei);
+        }
+        Ok(day)
     }
 
     fn gaps(&self, due: Range<u64>) -> Rows<Gap> {

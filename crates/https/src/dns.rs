@@ -141,7 +141,8 @@ impl Resolver {
                     topic = "dns",
                     host = name,
                     delay_ms,
-                    "Slow DNS lookup, check your name servers"
+                    help = "check your name servers",
+                    "Slow DNS lookup"
                 );
             }
             Ok(_) => {}

@@ -82,7 +82,7 @@ impl Decoder {
     /// Counts and reports a fault, if the peer is to blame.
     pub(crate) fn report_fault(&self, peer: PeerIndex, fault: PeerFault) {
         if !fault.is_peer_fault() {
-            return tracing::debug!(peer = self.roster.name(peer), %fault, "message dropped");
+            return tracing::debug!(peer = self.roster.name(peer), %fault, "Dropped message");
         }
         let kind = FaultKind { peer: self.roster.name(peer).to_owned(), topic: fault.class().name() };
         self.metrics.faults.get_or_create(&kind).inc();

@@ -163,7 +163,7 @@ impl EventQueues {
 
     /// Queues a fault, unless the queue is full.
     pub(crate) fn report(&self, peer: PeerIndex, fault: PeerFault) {
-        tracing::debug!(%peer, %fault, "peer at fault");
+        tracing::debug!(%peer, %fault, "Peer fault");
         if let Some(queue) = self.0.get(&(peer, fault.class())) {
             let _ = queue.try_send(Queued { event: Event::Fault { peer, fault }, reserved: None });
         }

@@ -192,8 +192,8 @@ impl Table {
             self.warned_at = Some(Instant::now());
             tracing::warn!(
                 topic = "p2p", %latest,
-                "many connections to the port for peers prove no identity, so the oldest are dropped. Peers still get through; a \
-                 firewall that admits only their addresses ends this"
+                help = "peers can still connect. To stop this, allow only their addresses in your firewall",
+                "Too many unauthenticated connections on the P2P port, dropping the oldest"
             );
         }
     }

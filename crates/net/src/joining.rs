@@ -215,7 +215,7 @@ impl Host {
         Frame::new(question).write(&mut stream).await.ok()?;
         stream.close().await.ok()?;
         let answer = frame::read(&mut stream, self.answer_bytes, &budget(self.answer_bytes, 1)).await;
-        Some(answer.inspect_err(|error| tracing::debug!(%error, "no answer")).ok()?.bytes)
+        Some(answer.inspect_err(|error| tracing::debug!(%error, "No response")).ok()?.bytes)
     }
 
     /// Closes its subprotocol, or all connections and the ports.
@@ -255,7 +255,7 @@ impl Server {
         let Inbound { peer, mut stream, slot, .. } = inbound;
         let Some(from) = self.roster.index(&peer) else { return };
         if timeout(TIMEOUT, self.answer(from, &mut stream)).await.ok().flatten().is_none() {
-            tracing::debug!(peer = self.roster.name(from), "a question was not answered");
+            tracing::debug!(peer = self.roster.name(from), "Request not answered");
         }
         drop(slot);
     }

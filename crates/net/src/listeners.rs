@@ -40,7 +40,9 @@ pub(crate) async fn listen<B: NetworkBehaviour>(
         match try_port(&address) {
             Ok(()) => free.push(address),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => busy.push(address),
-            Err(error) => tracing::debug!(%address, %error, "this machine lacks an extra address for peers"),
+            Err(error) => {
+                tracing::debug!(%address, %error, "Extra P2P address not available on this machine")
+            }
         }
     }
     let mut listeners = Vec::new();
@@ -53,7 +55,7 @@ pub(crate) async fn listen<B: NetworkBehaviour>(
     // Nothing waits for an extra: on a machine without an IPv6 address, its listener never reports one.
     for address in free {
         if let Err(error) = swarm.listen_on(address.clone()) {
-            tracing::debug!(%address, %error, "an extra address for peers is not used");
+            tracing::debug!(%address, %error, "Skipping extra P2P address");
         }
     }
     Ok(Opened { early, busy })

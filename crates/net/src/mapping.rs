@@ -63,24 +63,23 @@ impl Mapping {
 
     fn log(&self) {
         match self {
-            Mapping::None => tracing::info!(
-                topic = "p2p",
-                "the router no longer answers requests to open the port for peers"
-            ),
+            Mapping::None => {
+                tracing::info!(topic = "p2p", "Router stopped responding to port mapping requests")
+            }
             Mapping::Open { ip, tcp, udp } => {
-                tracing::info!(topic = "p2p", %ip, tcp, udp, "the router has opened the port for peers")
+                tracing::info!(topic = "p2p", %ip, tcp, udp, "P2P port mapped on router")
             }
             Mapping::Translated(ip) => {
-                tracing::info!(topic = "p2p", %ip, "the router has no public address: the provider or a second router translates it");
+                tracing::info!(topic = "p2p", %ip, "Router has no public IP address (CGNAT or double NAT)");
             }
             Mapping::NoAddress => {
                 tracing::info!(
                     topic = "p2p",
-                    "the router names no public address: it is offline, or the provider or a second router translates it"
+                    "Router reported no public IP address (offline, CGNAT or double NAT)"
                 );
             }
             Mapping::Refused(why) => {
-                tracing::info!(topic = "p2p", why, "the router does not open the port for peers")
+                tracing::info!(topic = "p2p", why, "Router did not map the P2P port")
             }
         }
     }
@@ -132,7 +131,7 @@ impl PortMapping {
                     .map(|it| it.block_on(contained(work)))
             };
             if let Err(error) = std::thread::Builder::new().name("port-mapping".to_owned()).spawn(run) {
-                tracing::warn!(topic = "p2p", %error, "the router cannot be asked to open the port for peers");
+                tracing::warn!(topic = "p2p", %error, "Failed to request port mapping from router");
             }
         }
         PortMapping { state, stop: Some(stop), progress }

@@ -142,7 +142,7 @@ pub fn relays(sources: &[crate::RelaySource]) -> crate::RelayConfig {
     let is_secure = |source: &crate::RelaySource| matches!(source, crate::RelaySource::Url(url) if url.scheme() == "https");
     let tls = if sources.iter().any(is_secure) { https::client_tls().map(Some) } else { Ok(None) };
     let tls = tls.unwrap_or_else(|why| {
-        tracing::warn!(topic = "p2p", why, "relays with an https:// address cannot be asked");
+        tracing::warn!(topic = "p2p", why, "Unable to query https:// relays");
         None
     });
     crate::RelayConfig { sources: sources.to_vec(), tls }
@@ -161,7 +161,8 @@ pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: b
     for peer in peers.iter().filter(|peer| peer.index != me && peer.addresses.is_empty()) {
         tracing::warn!(
             topic = "p2p", peer = OperatorName::at(peer.index.0).to_string(), index = %peer.index,
-            "this node knows no address of the peer and waits until they meet. Set one with --p2p-peers, or a P2P relay with --p2p-relays"
+            help = "set its address with --p2p-peers, or a P2P relay with --p2p-relays",
+            "No address for peer, waiting for it to connect"
         );
         has_unknown_peer = true;
     }
@@ -169,7 +170,8 @@ pub fn warn_of_unknown(peers: &[crate::PeerConfig], me: PeerIndex, has_relays: b
     if has_unknown_peer {
         tracing::warn!(
             topic = "p2p",
-            "No P2P relay configured. If your peers use Charon's default relays, add --p2p-relays {CHARON_RELAYS}"
+            help = format!("if your peers use Charon's default relays, add --p2p-relays {CHARON_RELAYS}"),
+            "No P2P relay configured"
         );
     }
 }

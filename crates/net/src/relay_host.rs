@@ -186,7 +186,7 @@ impl Relaying {
         let metrics = &mut self.metrics;
         match event {
             SwarmEvent::NewListenAddr { address, .. } => {
-                tracing::info!(topic = "relay", %address, "listening");
+                tracing::info!(topic = "relay", %address, "Listening");
                 self.tell_addresses();
             }
             SwarmEvent::ExpiredListenAddr { .. } => self.tell_addresses(),
@@ -198,12 +198,12 @@ impl Relaying {
                 metrics.connections.dec();
             }
             SwarmEvent::IncomingConnectionError { error, .. } => {
-                tracing::debug!(%error, "connection refused");
+                tracing::debug!(%error, "Connection refused");
                 metrics.refuse("connection");
             }
-            SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "listener"),
+            SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "Listener error"),
             SwarmEvent::ListenerClosed { reason: Err(error), .. } => {
-                tracing::error!(%error, "listener closed")
+                tracing::error!(%error, "Listener closed")
             }
             SwarmEvent::Behaviour(BehaviourEvent::Relay(event)) => metrics.on_relay_event(&event),
             _ => {}

@@ -212,7 +212,7 @@ impl PeerSender {
             let Err(error) = self.send_frame(&frame, dialect, &mut ticket, deadline).await else {
                 return self.metrics.sent(&self.name, self.class, frame.len(), begun.elapsed());
             };
-            tracing::debug!(peer = self.name, topic = self.class.name(), attempt, %error, "send failed");
+            tracing::debug!(peer = self.name, topic = self.class.name(), attempt, %error, "Send failed");
             if has_ended() {
                 return self.requeue_messages([message]);
             }

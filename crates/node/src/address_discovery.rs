@@ -88,7 +88,7 @@ impl AddressDiscovery {
                 match tokio::task::block_in_place(|| learned.write(data)) {
                     Ok(()) => stored = learned.clone(),
                     Err(error) => {
-                        tracing::debug!(topic = "p2p", %error, "the learned addresses are not stored")
+                        tracing::debug!(topic = "p2p", %error, "Failed to save learned peer addresses")
                     }
                 }
             }
@@ -124,7 +124,7 @@ impl AddressDiscovery {
         if moved != before
             && let Some(moved) = moved
         {
-            tracing::warn!(topic = "p2p", "no peer answers. {}", moved.remedy(self.me.0.into()));
+            tracing::warn!(topic = "p2p", help = %moved.remedy(self.me.0.into()), "No peers reachable");
         }
     }
 

@@ -463,7 +463,8 @@ fn not_found_error(what: &str, reason: Reason) -> ApiError {
 fn wrong_answer_error() -> ApiError {
     tracing::error!(
         topic = "vapi",
-        "the engine gave an answer of the wrong kind. This is a bug: please report it"
+        help = "this is a bug, please report it",
+        "Unexpected response type from the duty engine"
     );
     ApiError::new(
         500,

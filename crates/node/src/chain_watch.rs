@@ -244,8 +244,9 @@ impl BeaconNodes {
             tracing::warn!(
                 topic = "app",
                 sides,
-                "a beacon node schedules other forks than the node follows, and is not used once they differ. Look up the network's \
-                 present schedule, and update the beacon nodes that lack it"
+                help = "it will not be used once the schedules diverge. Look up the network's current fork schedule and update any \
+                        beacon node that is out of date",
+                "Beacon node has a different fork schedule"
             );
         }
         Some(found)

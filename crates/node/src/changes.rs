@@ -258,7 +258,7 @@ impl Changes<'_> {
         let held = self.stored.held_signatures(id).ok();
         let mut statement = held.and_then(|signatures| self.stored.board.release(id, signatures, now).ok());
         if statement.is_none() {
-            tracing::error!(topic = "change", %id, "the signatures that `phalanx approve` made are damaged");
+            tracing::error!(topic = "change", %id, "Signatures saved by `phalanx approve` are corrupt");
             statement = self.stored.board.fail(id, now).ok();
         }
         self.store(statement)

@@ -140,7 +140,7 @@ impl Collector {
                 has_begun_anew = true;
                 tracing::warn!(
                     topic = "tracker", file, %error, moved_to = %aside.display(),
-                    "the history of earnings cannot be used, so a new one begins; duties are not affected"
+                    "Earnings history is unusable, starting a new one (duties are not affected)"
                 );
                 continue;
             }
@@ -149,7 +149,7 @@ impl Collector {
                  its disk and its permissions."
             );
             if logged.replace(note.clone()).as_ref() != Some(&note) {
-                tracing::warn!(topic = "tracker", file, %error, "the history of earnings cannot be written; duties are not affected");
+                tracing::warn!(topic = "tracker", file, %error, "Failed to write earnings history (duties are not affected)");
             }
             let status = &self.chain.config.status;
             status.set_earnings(Summary {
@@ -281,13 +281,13 @@ impl Collector {
     /// Says why an epoch is a gap. The log is told once, until an epoch is complete again.
     fn explain(&mut self, epoch: Epoch, untold: Option<Untold>, is_notable: bool) {
         let error = untold.map_or("its answer leaves out validators".to_owned(), |untold| untold.to_string());
-        tracing::debug!(topic = "tracker", %epoch, error, "the beacon node does not tell all rewards of the epoch");
+        tracing::debug!(topic = "tracker", %epoch, error, "Beacon node returned incomplete rewards");
         let note = format!(
             "The beacon node does not tell all rewards of epoch {epoch}, so it is a gap ({error}). If that lasts, update the beacon \
              node or add one of another client."
         );
         if is_notable && self.note.replace(note).is_none() {
-            tracing::info!(topic = "tracker", %epoch, error, "the history of earnings has a gap; duties are not affected");
+            tracing::info!(topic = "tracker", %epoch, error, "Epoch missing from earnings history (duties are not affected)");
         }
     }
 

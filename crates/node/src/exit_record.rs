@@ -18,5 +18,5 @@ pub(crate) fn note_sent(data: &DataDirectory, set: &PartialSet) {
 }
 
 pub(crate) fn log_failure(error: &store::Error) {
-    tracing::warn!(topic = "exit", %error, "cannot record who has got signatures of exits");
+    tracing::warn!(topic = "exit", %error, "Failed to record who received exit signatures");
 }

@@ -119,7 +119,7 @@ impl FeeChanges {
                             topic = "lock",
                             peer = name,
                             problem,
-                            "a peer's fee recipient does not count"
+                            "Ignoring fee recipient from peer"
                         );
                     }
                     let changed: Vec<_> = taken.changed.into_values().collect();
@@ -144,7 +144,7 @@ impl FeeChanges {
         self.send(net::To::All, changed);
         tracing::info!(
             topic = "lock", from, validators = changed.len(), fee_recipient = %first.fee_recipient, gas_limit = first.gas_limit,
-            "changed fee recipients and gas limits are in effect"
+            "Fee recipient and gas limit updated"
         );
     }
 

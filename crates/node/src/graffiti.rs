@@ -21,9 +21,12 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
     // A cluster that has added validators has more of them than the list has parts, and its node must still start.
     let is_list = count > 1 && (count == validators || (count < validators && bytes(text).is_err()));
     if count > 1 && validators > 1 && count != validators {
-        let so =
-            if is_list { "the last validators have the default" } else { "it counts as one text for all" };
-        tracing::warn!(topic = "app", "--graffiti has {count} parts for {validators} validators, so {so}");
+        let so = if is_list {
+            "the remaining validators use the default"
+        } else {
+            "all validators use the whole text"
+        };
+        tracing::warn!(topic = "app", "--graffiti has {count} entries for {validators} validators, so {so}");
     }
     let (own, rest) = if is_list { (count, default.as_str()) } else { (0, text) };
     let texts = parts(text).take(own).chain(std::iter::repeat(rest));

@@ -318,7 +318,8 @@ impl Keeper {
             ControlServer::start(data, lock.lock_hash, clock, custody.clone()).inspect_err(|error| {
                 tracing::warn!(
                     topic = "ledger", %error,
-                    "cannot open the ledger control socket; stop this node before running `phalanx edit`"
+                    help = "stop this node before running `phalanx edit`",
+                    "Failed to open the slashing DB control socket"
                 );
             });
         *self.control_server.lock() = server.ok();

@@ -88,24 +88,20 @@ impl Delivery {
             });
             match imported {
                 Ok(0) => {
-                    return tracing::info!(
-                        topic = "change",
-                        lock,
-                        "the keymanager has all keystores already"
-                    );
+                    return tracing::info!(topic = "change", lock, "Keymanager already has all keystores");
                 }
                 Ok(keystores) => {
                     return tracing::info!(
                         topic = "change",
                         lock,
                         keystores,
-                        "the keymanager has imported the new keystores"
+                        "Imported new keystores into the keymanager"
                     );
                 }
                 Err(error) if logged.replace(error.to_string()) != Some(error.to_string()) => tracing::warn!(
                     topic = "change", lock, %error, directory = %directory.display(),
-                    "the keymanager does not have the new keystores yet, and the node tries on. Check --switch-keymanager-address and \
-                     --switch-keymanager-token-file, or import them yourself"
+                    help = "check --switch-keymanager-address and --switch-keymanager-token-file, or import the keystores manually",
+                    "Failed to import new keystores into the keymanager, retrying"
                 ),
                 Err(_) => {}
             }

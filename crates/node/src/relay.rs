@@ -54,7 +54,8 @@ async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(),
         tracing::warn!(
             topic = "relay",
             connections,
-            "the limit of open files allows fewer connections than --p2p-max-connections; raise it (ulimit -n)"
+            help = "raise it with `ulimit -n`",
+            "Open file limit is too low for --p2p-max-connections"
         );
     }
     let web = listen("the relay's addresses", "--http-address", options.http_address).await?;
@@ -74,10 +75,8 @@ async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(),
     let addresses = relay.addresses();
     let key = options.key;
     tracing::info!(
-        topic = "relay",
-        http = web.local_addr().map(tracing::field::display).ok(),
-        addresses = ?addresses.borrow().iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "the relay is running"
+        topic = "relay", http = web.local_addr().map(tracing::field::display).ok(), addresses = ?addresses.borrow().iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "Relay started"
     );
     let listed = addresses.clone();
     let list =
@@ -103,7 +102,7 @@ async fn relay(options: RelayOptions, shutdown: CancellationToken) -> Result<(),
     };
     let served = serve(web, router, &limits, shutdown.clone()).await;
     if let Err(error) = served {
-        tracing::error!(topic = "relay", %error, "the relay's addresses are no longer served");
+        tracing::error!(topic = "relay", %error, "Relay HTTP server stopped");
     }
     shutdown.cancel();
     if let Some(monitor) = monitor {

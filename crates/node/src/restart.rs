@@ -26,11 +26,13 @@ impl fmt::Display for RestartReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             RestartReason::Clock => {
-                "the machine was suspended or its time was set, and the node's clock is wrong"
+                "the machine was suspended or its time was changed, so the node's clock is wrong"
             }
-            RestartReason::Forks => "the beacon node reports another fork schedule than before",
+            RestartReason::Forks => "the beacon node reports a new fork schedule",
             RestartReason::NextLock => "the cluster has changed",
-            RestartReason::Confinement => "a DKG begins, or a DKG or a restore has ended",
+            RestartReason::Confinement => {
+                "a key ceremony is starting, or a key ceremony or restore has finished"
+            }
         })
     }
 }

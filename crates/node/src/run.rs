@@ -62,22 +62,17 @@ async fn run_node(
     stop: CancellationToken,
 ) -> Result<(), Error> {
     if let Some(reason) = UnconfinedReason::of(&config)? {
-        match reason {
-            UnconfinedReason::System(_) | UnconfinedReason::Pipe => {
-                tracing::warn!(topic = "keeper", "{reason}")
-            }
-            _ => tracing::info!(topic = "keeper", "{reason}"),
-        }
         return start_and_run(config, keeper.link(), Some(reason), stop).await;
     }
     // A directory that cannot take the marker has no ledger either, and the node's own error says more about that.
     if let Err(error) = note_confinement(&config.data) {
-        tracing::debug!(topic = "keeper", %error, "cannot note that the node runs in the sandbox");
+        tracing::debug!(topic = "keeper", %error, "Failed to write the sandbox marker");
     }
     if crate::process::is_root() {
         tracing::info!(
             topic = "keeper",
-            "the node runs as root, so its sandbox guarantees nothing. Run it as another user"
+            help = "run the node as another user",
+            "Running as root, so the sandbox guarantees nothing"
         );
     }
     let how = child::run(&config, program, keeper.link(), &stop).await.map_err(Error::Confinement)?;
@@ -101,10 +96,6 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
         let socket = socket.set_nonblocking(true).and_then(|()| tokio::net::UnixStream::from_std(socket));
         let keeper = Link::over(socket.map_err(Error::Confinement)?);
         let stop = CancellationToken::new();
-        tracing::info!(
-            topic = "keeper",
-            "the network code is confined in a sandbox, and has no access to the key shares or the slashing ledger"
-        );
         telemetry::usage::note_keeper(Duration::ZERO);
         let stop_request = keeper.ask(Request::AwaitStop);
         let stop_node = stop.clone();
@@ -141,7 +132,8 @@ fn log_refused_calls() {
         tracing::warn!(
             topic = "keeper",
             number,
-            "a system call of the confined node was refused. If something fails, please report it, and use --confine=false meanwhile"
+            help = "if something fails, please report it and use --confine=false in the meantime",
+            "Sandbox blocked a system call"
         );
     }
 }

@@ -116,6 +116,7 @@ pub(crate) struct Runtime {
     common: Option<priorities::Common>,
     /// A head that the engine has just followed. It may complete a proposal, which the engine is told after its step.
     followed: Option<duty::Head>,
+    published: telemetry::notices::PublishedLog,
 }
 
 impl Runtime {
@@ -124,6 +125,7 @@ impl Runtime {
         let stored_exits = parts.exits.load();
         Runtime {
             began: parts.clock.now(),
+            published: telemetry::notices::PublishedLog::new(parts.engine.threshold()),
             parts,
             waiting: BTreeMap::new(),
             next_request: 0,
@@ -190,7 +192,7 @@ impl Runtime {
                 () = shutdown.cancelled() => break,
                 () = leave.cancelled(), if !is_leaving => {
                     is_leaving = true;
-                    tracing::info!(topic = "app", "the node stops as soon as no block is under way");
+                    tracing::info!(topic = "app", "Shutting down once no block proposal is in progress");
                     self.step(Input::Leave);
                 }
                 () = async { tokio::time::sleep(LEAVE_CHECK).await }, if is_leaving => self.step(Input::Tick),

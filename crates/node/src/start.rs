@@ -8,7 +8,7 @@ mod tasks;
 pub(crate) mod trial;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -64,23 +64,26 @@ pub(crate) async fn start_and_run(
         }
     }));
     let _ends_all_parts = shutdown.clone().drop_guard();
-    let membership = Membership::load(&config.membership())?;
+    let membership = Membership::load(&config.membership());
+    log_start(&config, membership.as_ref().ok());
+    log_sandbox(unconfined_reason.as_ref());
+    let membership = membership?;
     let preloaded = PreloadedFiles(Some((Arc::clone(&membership.lock), membership.key.clone())));
     keeper.tell(Request::Prepare(preloaded)).await?;
     let mut setup = Setup::prepare(&config, membership, false, &shutdown).await?;
     // Not earlier: a second process, which finds the ports in use, must not remove the mapping of the node that runs.
     let mapping = map_port(&config);
     match https::proxy::describe() {
-        Some(text) if https::proxy::is_enabled() => tracing::info!(topic = "app", "{text}"),
-        Some(text) => tracing::warn!(topic = "app", "{text}"),
+        Some(text) if https::proxy::is_enabled() => tracing::info!(topic = "app", text, "Using HTTP proxy"),
+        Some(text) => tracing::warn!(topic = "app", text, "HTTP proxy not in use"),
         None => {}
     }
     let membership = &setup.membership;
     if membership.lock.definition.operators.len() == 1 {
         tracing::warn!(
             topic = "app",
-            "this node is the cluster's only one: it holds the validators' whole keys, and no peer guards them. It does its duties alone. \
-             Get a second operator with `phalanx suggest add-operator`, or exit with `phalanx suggest exit --all`"
+            help = "add an operator with `phalanx suggest add-operator`, or exit with `phalanx suggest exit --all`",
+            "Single-node cluster: this node holds the full validator keys and signs alone, with no peers to protect them"
         );
     }
     let _imports = keymanager::start(&config, membership, setup.failed_imports.clone());
@@ -115,14 +118,18 @@ pub(crate) async fn start_and_run(
     let restart = RestartRequest::new(stop.child_token(), shutdown.clone());
     let chain =
         Chain { known, beacon_nodes, registrations: registrations.clone(), unused_since, has_new_shares };
+    let dashboard = setup.dashboard.clone();
     let node =
         Node::start(&config, setup, chain, registry, (&keeper, unconfined_reason), (&restart, &shutdown))
             .await?;
+    if let Some(url) = dashboard {
+        tracing::info!(topic = "app", %url, "Dashboard available");
+    }
     node.carrier().follow(mapping.watch()).await;
     keeper.tell(Request::Prepared).await?;
     drop(stops_at_once);
     node.run(shutdown, &restart).await?;
-    tracing::info!(topic = "app", "the node has stopped");
+    tracing::info!(topic = "app", "Node stopped");
     if stop.is_cancelled() {
         return Ok(());
     }
@@ -133,6 +140,45 @@ pub(crate) async fn start_and_run(
     let Some(reason) = restart.reason() else { return Ok(()) };
     mapping.leave();
     Err(Error::RestartNeeded { reason })
+}
+
+/// The version is logged even if the cluster's files cannot be read.
+fn log_start(config: &Config, membership: Option<&Membership>) {
+    tracing::info!(
+        topic = "app",
+        version = config.version,
+        commit = config.git_hash,
+        network =
+            membership.map(|membership| settings::network_name(membership.lock.definition.fork_version)),
+        operator = membership.map(|membership| membership.me.0),
+        validators = membership.map(|membership| membership.lock.validators.len()),
+        "Starting Phalanx"
+    );
+}
+
+fn log_sandbox(unconfined_reason: Option<&UnconfinedReason>) {
+    match unconfined_reason {
+        None => tracing::info!(
+            topic = "keeper",
+            "Sandbox enabled: network code cannot access the key shares or the slashing DB"
+        ),
+        Some(why @ (UnconfinedReason::System(_) | UnconfinedReason::Pipe)) => {
+            tracing::warn!(topic = "keeper", %why, "Sandbox disabled")
+        }
+        Some(why) => tracing::info!(topic = "keeper", %why, "Sandbox disabled"),
+    }
+}
+
+/// The address to open in a browser on this machine.
+fn dashboard_url(mut address: SocketAddr) -> String {
+    if address.ip().is_unspecified() {
+        address.set_ip(if address.is_ipv4() {
+            Ipv4Addr::LOCALHOST.into()
+        } else {
+            Ipv6Addr::LOCALHOST.into()
+        });
+    }
+    format!("http://{address}/")
 }
 
 /// Begins to ask the router for the node's port, unless the operator has turned that off.
@@ -189,6 +235,8 @@ struct Setup {
     tls: Option<Tls>,
     validator_api: Option<TcpListener>,
     monitoring: Endpoint,
+    /// The URL at which `monitoring` serves the dashboard once the node runs.
+    dashboard: Option<String>,
     alerts: Alerts,
     failed_imports: keymanager::FailedImports,
 }
@@ -208,7 +256,7 @@ impl Setup {
         match peers::name(&mut peers, &config.peer_names) {
             // The node has changed the operators itself, and must not stop for names.
             Err(error) if addresses::have_operators_changed(config) => {
-                tracing::warn!(topic = "p2p", %error, "a setting is not used")
+                tracing::warn!(topic = "p2p", %error, "Ignoring setting")
             }
             named => named?,
         }
@@ -227,8 +275,10 @@ impl Setup {
         let first_start = FirstStart::find(config, membership.lock.lock_hash);
         let readiness =
             if first_start.is_some() { Readiness::SharesPending } else { Readiness::BeaconNodeDown };
+        let listener = listen("monitoring", "--monitoring-address", config.monitoring_address).await?;
+        let dashboard = listener.local_addr().ok().map(dashboard_url);
         let monitoring = Endpoint::start(
-            listen("monitoring", "--monitoring-address", config.monitoring_address).await?,
+            listener,
             settings::startup_registry(&membership, config, readiness),
             readiness,
             OpenFiles::of_process().monitoring_connections(),
@@ -245,6 +295,7 @@ impl Setup {
             tls,
             validator_api,
             monitoring,
+            dashboard,
             alerts,
             failed_imports: Default::default(),
         })
@@ -268,10 +319,10 @@ async fn wait_for_beacon_node(
         match answer {
             Ok(chain) => {
                 if logged.is_some() {
-                    tracing::info!(topic = "app", waited_s, "a beacon node answers");
+                    tracing::info!(topic = "app", waited_s, "Beacon node is now reachable");
                 }
                 if let Some(fork) = chain.spec.fork_without_blocks() {
-                    tracing::warn!(topic = "app", "{fork}");
+                    tracing::warn!(topic = "app", text = %fork, "Upgrade required before the next fork");
                 }
                 return Ok(Some(chain));
             }
@@ -280,7 +331,7 @@ async fn wait_for_beacon_node(
                 let is_known =
                     |(at, logged): &(Instant, String)| *logged == error && at.elapsed() < BEACON_REMINDER;
                 if !logged.as_ref().is_some_and(is_known) {
-                    tracing::warn!(topic = "app", error, waited_s, "waiting for a beacon node");
+                    tracing::warn!(topic = "app", error, waited_s, "Waiting for a beacon node");
                     logged = Some((Instant::now(), error));
                 }
             }
@@ -288,6 +339,23 @@ async fn wait_for_beacon_node(
         tokio::select! {
             () = shutdown.cancelled() => return Ok(None),
             () = tokio::time::sleep(BEACON_PAUSE) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_dashboard_url_can_be_opened_on_this_machine() {
+        for (address, url) in [
+            ("127.0.0.1:3620", "http://127.0.0.1:3620/"),
+            ("0.0.0.0:3620", "http://127.0.0.1:3620/"),
+            ("[::]:80", "http://[::1]:80/"),
+            ("192.0.2.1:7", "http://192.0.2.1:7/"),
+        ] {
+            assert_eq!(dashboard_url(address.parse().expect("an address")), url);
         }
     }
 }

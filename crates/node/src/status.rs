@@ -117,9 +117,9 @@ fn log_new_gaps(gaps: &[Gap], former: &[Gap]) {
         let party = gap.party().name();
         let why = gap.text();
         match gap.grade() {
-            Grade::Unmet => tracing::warn!(topic = "app", party, why, "a party is not ready for Gloas"),
+            Grade::Unmet => tracing::warn!(topic = "app", party, why, "Not ready for the Gloas fork"),
             Grade::Unknown => {
-                tracing::warn!(topic = "app", party, why, "a party cannot be tested for Gloas")
+                tracing::warn!(topic = "app", party, why, "Unable to check Gloas readiness")
             }
         }
     }

@@ -17,7 +17,7 @@ pub(crate) async fn watch_execution_node(url: Option<url::Url>, metrics: Metrics
         match node.version().await {
             Ok(version) => metrics.upstream.execution_version(version),
             Err(error) => {
-                tracing::debug!(topic = "app", %error, "the execution node does not tell its version")
+                tracing::debug!(topic = "app", %error, "Failed to fetch the execution client version")
             }
         }
     }

@@ -220,7 +220,7 @@ impl Writer {
                 }
                 if !std::mem::replace(&mut is_warned, true) {
                     let directory = self.directory.display();
-                    tracing::warn!(topic = "record", %directory, %error, "what happens is not recorded");
+                    tracing::warn!(topic = "record", %directory, %error, "Failed to write duty trace");
                 }
             }
         }

@@ -65,7 +65,7 @@ impl BuilderRequestStore {
         if let Err(error) = directory::replace_file(path, &json, 0o600) {
             tracing::warn!(
                 topic = "bcast", %error,
-                "cannot store the signed requests to builders: a block right after a restart would lack their bids"
+                "Failed to save signed builder requests, so a block proposed right after a restart would get no bids"
             );
         }
     }

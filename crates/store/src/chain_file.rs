@@ -88,7 +88,7 @@ impl ChainFile {
     /// Logs why the built-in constants are used instead of this file.
     fn warn_that_ignored(&self, why: &str) {
         let path = self.path.display();
-        tracing::warn!(topic = "app", %path, why, "the built-in constants of the network replace the stored ones");
+        tracing::warn!(topic = "app", %path, why, "Replacing the stored chain config with the built-in one");
     }
 
     fn read(&self, network: Version) -> Result<Option<KnownChain>, Error> {
@@ -172,5 +172,5 @@ pub fn parse(json: &[u8], network: Version) -> Result<KnownChain, String> {
 
 /// Logs that the file could not be written.
 pub fn warn_of_disk(error: &dyn std::fmt::Display) {
-    tracing::warn!(topic = "app", %error, "cannot store the chain's forks; the next start learns them from a beacon node again");
+    tracing::warn!(topic = "app", %error, "Failed to save the fork schedule, will fetch it again on the next start");
 }

@@ -129,7 +129,7 @@ impl StoredBoard {
         }
 
         let path = self.directory.join(name);
-        tracing::warn!(topic = "change", file = %path.display(), "line 1 of this operator's decline is damaged, so no approval counts");
+        tracing::warn!(topic = "change", file = %path.display(), "Saved decline is corrupt at line 1, ignoring your approval");
         self.board.drop_consent(id);
     }
 

@@ -197,7 +197,7 @@ pub fn validators(lock: &Lock) -> BTreeMap<GroupKey, ValidatorConfig> {
 /// signatures are skipped too if the caller has already verified them.
 fn verify(lock: &Lock, config: &MembershipConfig) -> Result<KeyTable, Error> {
     if config.no_verify {
-        tracing::warn!(topic = "lock", "--no-verify: using the cluster lock without checking it");
+        tracing::warn!(topic = "lock", "Skipping cluster lock verification (--no-verify)");
         return key_table(lock, config.data.lock());
     }
     let mut checks = Vec::from(Check::ALL);

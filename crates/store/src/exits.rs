@@ -59,10 +59,7 @@ impl ExitStore {
             match read(&path) {
                 Ok(exit) => exits.push(exit),
                 Err(why) => {
-                    tracing::warn!(
-                        topic = "exit", path = %path.display(), why,
-                        "ignoring a file that is no partial exit"
-                    );
+                    tracing::warn!(topic = "exit", path = %path.display(), why, "Ignoring file that is not a partial exit");
                 }
             }
         }
@@ -91,8 +88,8 @@ impl ExitStore {
             if let Err(error) = self.store_newly_signed(key, exit) {
                 tracing::error!(
                     topic = "exit", %key, %error,
-                    "cannot store the partial exit: this node will forget it when it stops. Sign it again after a \
-                     restart"
+                    help = "sign it again after a restart",
+                    "Failed to save partial exit, so it will be lost when the node stops"
                 );
             }
         }

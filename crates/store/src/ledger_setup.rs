@@ -389,13 +389,7 @@ fn open_and_import_declared(
             let validators = imported.validators.len();
             // This count includes the conflicts of the earlier files.
             let conflicts = all.conflicts.len();
-            tracing::info!(
-                topic = "ledger",
-                %file,
-                validators,
-                conflicts,
-                "imported the declared signing history into the slashing ledger"
-            );
+            tracing::info!(topic = "ledger", %file, validators, conflicts, "Imported signing history into the slashing DB");
         }
     }
     // Mark the declarations as imported only after the ledger has stored them, so that a crash cannot lose a history.

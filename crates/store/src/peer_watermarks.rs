@@ -101,10 +101,7 @@ impl WatermarkFile {
             Ok(_) => PeerMemory::default(),
             Err(why) => {
                 let path = self.path.display();
-                tracing::warn!(
-                    topic = "witness", %path, why,
-                    "cannot read the watermarks of the peers; this node starts without them"
-                );
+                tracing::warn!(topic = "witness", %path, why, "Failed to read peer watermarks, starting without them");
                 PeerMemory::default()
             }
         }
@@ -177,10 +174,7 @@ impl WatermarkFile {
                     && !has_warned
                 {
                     has_warned = true;
-                    tracing::warn!(
-                        topic = "witness", %error,
-                        "cannot store the watermarks of the peers; this node will not have them after a restart"
-                    );
+                    tracing::warn!(topic = "witness", %error, "Failed to save peer watermarks, so they will be lost on restart");
                 }
             }
         })

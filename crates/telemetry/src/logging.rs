@@ -3,6 +3,7 @@
 mod file;
 mod output;
 mod repeats;
+mod short_keys;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -29,6 +30,7 @@ use tracing_subscriber::{EnvFilter, Layer, Registry as Registered, fmt as layer}
 use self::file::LogFile;
 use self::output::Output;
 use self::repeats::Repeats;
+use self::short_keys::ShortKeys;
 
 /// How long the end of the process waits for each destination of the log.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
@@ -138,7 +140,7 @@ pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, Explana
     let lines = |writer: Arc<Output>, ansi: bool| -> Box<dyn Layer<Registered> + Send + Sync> {
         let lines = layer::layer().with_writer(writer);
         let lines: Box<dyn Layer<Registered> + Send + Sync> = match options.format {
-            Format::Console => Box::new(lines.with_target(false).with_ansi(ansi)),
+            Format::Console => Box::new(lines.map_writer(ShortKeys).with_target(false).with_ansi(ansi)),
             Format::Logfmt => Box::new(lines.event_format(Logfmt)),
             Format::Json => Box::new(lines.json().flatten_event(true)),
         };
@@ -166,7 +168,8 @@ fn output(
             topic = "log",
             lines,
             destination = name,
-            "log lines were lost; check the program that reads the log, or the disk"
+            help = "check the disk, or the program that reads the log",
+            "Log lines dropped"
         );
     };
     Output::start(destination, counters.dropped.clone(), report)

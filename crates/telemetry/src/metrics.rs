@@ -130,6 +130,11 @@ fn delay_s(spec: &Spec, duty: Duty, now: Time) -> f64 {
     now.0.saturating_sub(counts_from(spec, duty).0).max(0) as f64 / 1e9
 }
 
+/// The delay that the metrics observe, in whole milliseconds.
+pub(crate) fn delay_ms(spec: &Spec, duty: Duty, now: Time) -> u64 {
+    u64::try_from(now.0.saturating_sub(counts_from(spec, duty).0) / 1_000_000).unwrap_or(0)
+}
+
 fn slot_histogram() -> Histogram {
     Histogram::new(SLOT_SECONDS)
 }

@@ -2,6 +2,7 @@
 
 mod beacon_nodes;
 mod preferences;
+mod published;
 mod rollback;
 mod start;
 
@@ -12,15 +13,16 @@ use diagnosis::protocol::{self, leader_of};
 use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason, SkipCause, Step};
 use parking_lot::Mutex;
 pub use preferences::without_preferences;
+pub use published::PublishedLog;
 use qbft::{PeerIndex, Round};
 use slashing::Refusal;
 pub use start::{at_switch, since_start};
 
-pub use self::beacon_nodes::{log_beacon_node, log_lasting_trouble};
+pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_trouble};
 
 /// In place of the advice for validator clients, if the node signs itself.
-const OWN_SELECTION_MISSING: &str = "Nothing signed this selection. The node may still have been decrypting its keystores, or a remote \
-    signer did not answer: see the log. Another program that signs beside them needs its distributed mode.";
+const OWN_SELECTION_MISSING: &str = "This selection proof was not signed. The node may still have been decrypting its keystores, or a \
+    remote signer did not respond: check the log. If you also use an external validator client, enable its distributed mode.";
 
 /// Rounds whose timeout or skipping is logged as information. Later ones are only logged for debugging.
 const TOLD_ROUNDS: u64 = 4;
@@ -48,39 +50,37 @@ pub fn log(
             rollback::log_after_restore(notice);
         }
         Notice::Brake(slashed) if slashed.is_empty() => {
-            tracing::info!(
-                topic = "ledger",
-                "the operator has acknowledged every slashing, so the brake does not hold this node"
-            );
+            tracing::info!(topic = "ledger", "Slashing brake released: all slashings are acknowledged");
         }
         Notice::Brake(slashed) => {
-            tracing::error!(topic = "ledger", "{}", diagnosis::explanation::brake(slashed).text())
+            let text = diagnosis::explanation::brake(slashed).text();
+            tracing::error!(topic = "ledger", text, "Slashing brake engaged");
         }
         // A slashing is logged once, when the chain shows it.
         Notice::SigningRefused { duty, refusal: Refusal::ValidatorSlashed, .. }
         | Notice::ValueRefused { duty, refusal: Some(Refusal::ValidatorSlashed), .. }
         | Notice::Over(DutyReport { duty, missed: Some(Reason::ValidatorSlashed), .. }) => {
-            tracing::debug!(topic = "ledger", %duty, "nothing is signed for a slashed validator");
+            tracing::debug!(topic = "ledger", %duty, "Not signing for slashed validator");
         }
         // The outage has its own lines, and this node does not see meanwhile what its peers do without it.
         Notice::Over(DutyReport { duty, missed: Some(reason), .. })
         | Notice::ValueRefused { duty, reason, .. }
             if status.lock().beacon == Some(BeaconNode::Down) && reason.step() != Step::Permit =>
         {
-            tracing::debug!(topic = "tracker", %duty, reason = reason.code(), "no beacon node answers, so this node has not done its part");
+            tracing::debug!(topic = "tracker", %duty, reason = reason.code(), "Skipped duty: no beacon node available");
         }
         Notice::BlockChosen { duty, leader } => {
-            tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "this leader has chosen the decided block");
+            tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "Leader chose the decided block");
         }
-        Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "duty started"),
+        Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "Duty started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             let leader = true_leader(duty, round, leader);
             let is_news = is_news(round, leader);
             let leader = leader.map(peer_name);
             if is_news {
-                tracing::info!(topic = "qbft", %duty, %round, leader, ?missing, "round timed out");
+                tracing::info!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             } else {
-                tracing::debug!(topic = "qbft", %duty, %round, leader, ?missing, "round timed out");
+                tracing::debug!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             }
         }
         Notice::SkipAsked { duty, round, leader, cause } => {
@@ -91,24 +91,27 @@ pub fn log(
             let leader = leader.map(peer_name);
             let cause = cause.name();
             if is_news && !is_routine {
-                tracing::info!(topic = "qbft", %duty, %round, leader, cause, "asked the peers to skip a round");
+                tracing::info!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
             } else {
-                tracing::debug!(topic = "qbft", %duty, %round, leader, cause, "asked the peers to skip a round");
+                tracing::debug!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
             }
         }
         Notice::Protocol(used) => {
             let text = Some(protocol::remedies(used, peer_name).join(" ")).filter(|text| !text.is_empty());
-            tracing::info!(topic = "qbft", text, "the cluster uses {}", protocol::title(used));
+            tracing::info!(topic = "qbft", text, "Cluster is using {}", protocol::title(used));
         }
         Notice::Decided { duty, round, leader, duration_ns, .. } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
             let duration_ms = duration_ns.map(|duration| duration / 1_000_000);
-            tracing::debug!(topic = "qbft", %duty, %round, leader, duration_ms, "decided");
+            tracing::debug!(topic = "qbft", %duty, %round, leader, duration_ms, "Consensus reached");
         }
         Notice::ValueRefused { duty, round, leader, reason, refusal } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
-            let what =
-                if leader.is_some() { "a leader's value" } else { "a value in a round without a leader" };
+            let what = if leader.is_some() {
+                "the leader's consensus value"
+            } else {
+                "a consensus value in a leaderless round"
+            };
             // Beacon nodes hear different votes, and the next leader's aggregate takes the place of this one.
             let is_routine = matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution)
                 && matches!(reason, Reason::ThinAggregate | Reason::OmitsValidators);
@@ -116,83 +119,83 @@ pub fn log(
             let reason = reason.code();
             let (code, refusal) = of_ledger(refusal.as_ref());
             if is_routine {
-                tracing::info!(topic = "qbft", %duty, %round, leader, reason, text, "refused {what}");
+                tracing::debug!(topic = "qbft", %duty, %round, leader, reason, text, "Rejected {what}");
             } else {
-                tracing::warn!(topic = "qbft", %duty, %round, leader, reason, code, refusal, text, "refused {what}");
+                tracing::warn!(topic = "qbft", %duty, %round, leader, reason, code, refusal, text, "Rejected {what}");
             }
         }
         Notice::BlockOptimistic { duty, block } => {
             let reason = Reason::BlockOptimistic.code();
             let text = Reason::BlockOptimistic.text();
-            tracing::warn!(topic = "qbft", %duty, %block, reason, text, "waiting with a leader's value");
+            tracing::warn!(topic = "qbft", %duty, %block, reason, text, "Waiting for the execution client to verify the leader's block");
         }
         Notice::OwnValueOptimistic { duty, block } => {
             let error = Reason::BlockOptimistic;
-            tracing::warn!(topic = "fetcher", %duty, %block, %error, "cannot fetch a value for the duty from a beacon node");
+            tracing::warn!(topic = "fetcher", %duty, %block, %error, "Failed to fetch duty data from beacon node");
         }
         Notice::ValueMissing { duty, senders, .. } => {
             let peers: Vec<String> = senders.iter().map(|peer| peer_name(*peer)).collect();
             if peers.is_empty() {
-                tracing::warn!(topic = "qbft", %duty, "a value is needed, and no peer that voted for it can be asked");
+                tracing::warn!(topic = "qbft", %duty, "Consensus value missing, and no peer that voted for it is available");
             } else {
                 // That blames nobody: after a start, this node may have asked too late. A duty that is lost has its own line.
-                tracing::info!(topic = "qbft", %duty, ?peers, "a value that was requested from peers has not arrived");
+                tracing::debug!(topic = "qbft", %duty, ?peers, "Requested consensus value not received");
             }
         }
         Notice::BlockLed { .. } => {}
         Notice::BlockCopied { duty, to } => tracing::info!(
             topic = "bcast", %duty, peer = %peer_name(*to),
-            "peers have not seen this node's block yet, so one of them gets a copy to publish. If this happens often, check the beacon \
-             node's peers and its uplink"
+            help = "if frequent, check beacon node peers and uplink",
+            "Sent block to a peer to publish"
         ),
         Notice::DoppelgangerFound { epoch, validators, epochs } => {
             let validator = validators.first().map(ToString::to_string);
             tracing::error!(
                 topic = "ledger", %epoch, validators = validators.len(), validator,
-                "another client attests with the whole keys of these validators: stop it for good. This node signs nothing for the \
-                 cluster until {} in a row had no such attestation, or the validators would be slashed",
-                count(*epochs, "epoch")
+                help = format!(
+                    "stop the other client permanently. To avoid slashing, this node will not sign for the cluster until it has seen \
+                     no such attestation for {} in a row",
+                    count(*epochs, "epoch")
+                ),
+                "Doppelganger detected: another client is attesting with the full keys of these validators"
             );
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
-            tracing::info!(
-                topic = "ledger",
-                "no other client attests with these keys: the node signs from now on"
-            );
+            tracing::info!(topic = "ledger", "Doppelganger check passed, signing enabled");
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
                 topic = "ledger",
-                "the cluster signs already, so this node ends its doppelganger check"
+                "Doppelganger check ended early: the cluster is already signing"
             );
         }
         Notice::SigningRefused { duty, key, refusal } => {
             let key = key.map(|key| key.to_string());
             let code = refusal.code();
-            tracing::error!(topic = "ledger", %duty, key, code, %refusal, "the slashing ledger refused a signature");
+            tracing::error!(topic = "ledger", %duty, key, code, %refusal, "Slashing protection blocked a signature");
         }
         Notice::Fault { peer, duty, why } => {
             let peer = peer_name(*peer);
-            tracing::warn!(topic = "peer", %duty, peer, %why, "ignored a message of a peer that broke the rules");
+            tracing::warn!(topic = "peer", %duty, peer, %why, "Ignored invalid message from peer");
         }
         Notice::PartialsStored { duty, share, count } => {
-            tracing::debug!(topic = "parsigdb", %duty, operator = share.number() - 1, count, "received partial signatures");
+            tracing::debug!(topic = "parsigdb", %duty, operator = share.number() - 1, count, "Received partial signatures");
         }
         Notice::HeadsDiffered { duty, heads } => {
-            tracing::info!(topic = "tracker", %duty, heads, "the nodes signed different head blocks");
+            tracing::debug!(topic = "tracker", %duty, heads, "Nodes signed different head blocks");
         }
         Notice::Undecided(duty) => {
-            tracing::debug!(topic = "qbft", %duty, "the duty is over without a decision")
+            tracing::debug!(topic = "qbft", %duty, "Duty expired without consensus")
         }
         Notice::ExitSigned(key, ..) => {
-            tracing::debug!(topic = "parsigdb", %key, "a share has signed an exit")
+            tracing::debug!(topic = "parsigdb", %key, "Partial exit signed")
         }
         // The runtime logs what is new of these.
         Notice::PrioritiesAgreed { .. } | Notice::Closed(_) => {}
         Notice::Aggregated { duty, count, .. } => {
-            tracing::debug!(topic = "sigagg", %duty, count, "combined signatures");
+            tracing::debug!(topic = "sigagg", %duty, count, "Combined signatures");
         }
-        Notice::Expected { duty, key } => tracing::trace!(topic = "tracker", %duty, %key, "expected"),
+        Notice::Expected { duty, key } => tracing::trace!(topic = "tracker", %duty, %key, "Duty expected"),
         Notice::Over(report) => {
             let absent: Vec<String> = if report.missed.is_none_or(Reason::peers_could_sign) {
                 // If no node has signed, a missing signature blames nobody. Only the nodes that are away then explain the loss.
@@ -238,15 +241,15 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
     }
 
     match missed {
-        None => done(duty, key, &operators),
+        None => tracing::debug!(topic = "tracker", %duty, %key, ?operators, "Duty completed"),
         Some(Reason::StartedLate)
             if duty.kind == DutyKind::PrepareAggregator || duty.kind == DutyKind::PrepareSyncContribution =>
         {
-            tracing::debug!(topic = "tracker", %duty, %key, "the selection was due before this node started");
+            tracing::debug!(topic = "tracker", %duty, %key, "Selection proof was due before startup");
         }
         Some(Reason::StartedLate) => {
             let reason = Reason::StartedLate.code();
-            tracing::info!(topic = "tracker", %duty, %key, reason, "this node started too late to see whether the cluster did the duty");
+            tracing::info!(topic = "tracker", %duty, %key, reason, "Duty outcome unknown: it began before startup");
         }
         Some(reason) => {
             let step = reason.step().name();
@@ -266,13 +269,13 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
                         reason,
                         text,
                         ?absent,
-                        "no selection proof is complete"
+                        "Aggregator selection proof incomplete"
                     );
                 }
                 _ => {
                     let (code, refusal) = of_ledger(refusal.as_ref());
                     tracing::warn!(
-                        topic = "tracker", %duty, %key, step, reason, code, refusal, text, leader, ?absent, "duty missed"
+                        topic = "tracker", %duty, %key, step, reason, code, refusal, text, leader, ?absent, "Duty missed"
                     )
                 }
             }
@@ -280,24 +283,26 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
     }
 }
 
-fn done(duty: &Duty, key: &cluster::GroupKey, operators: &[u8]) {
-    if duty.kind == DutyKind::Proposer {
-        tracing::info!(topic = "tracker", %duty, %key, ?operators, "block published");
+/// Logs that the last connection to a peer has closed. `online` includes this node. A planned shutdown is no warning while enough nodes remain.
+pub fn log_peer_offline(peer: &str, index: PeerIndex, is_planned: bool, online: usize, needed: usize) {
+    if is_planned && online >= needed {
+        tracing::info!(topic = "p2p", peer, %index, online, needed, "Peer offline");
     } else {
-        tracing::debug!(topic = "tracker", %duty, %key, ?operators, "duty done");
+        tracing::warn!(topic = "p2p", peer, %index, online, needed, "Peer offline");
     }
 }
 
 /// Logs what a peer reports about itself. A slow answer leaves the offset of its clock in doubt by `doubt_ns`.
 pub fn log_peer_info(peer: &str, info: &wire::charon::PeerInfo, clock_offset_ns: i64, doubt_ns: i64) {
     let offset_ms = clock_offset_ns / 1_000_000;
-    tracing::debug!(topic = "peerinfo", peer, version = info.version, offset_ms, "received peer info");
+    tracing::debug!(topic = "peerinfo", peer, version = info.version, offset_ms, "Received peer info");
     if offset_ms.abs() - doubt_ns / 1_000_000 > 500 {
         tracing::warn!(
             topic = "peerinfo",
             peer,
             offset_ms,
-            "the clocks of this node and of a peer differ. Check time sync on both machines"
+            help = "check time synchronisation (NTP) on both machines",
+            "Clock offset from peer is too large"
         );
     }
 }
@@ -328,11 +333,11 @@ mod tests {
         let level = |kind, reason| {
             let (duty, round, leader) = (Duty::new(eth::Slot(5), kind), Round::FIRST, PeerIndex(2));
             let refused = Notice::ValueRefused { duty, round, leader, reason, refusal: None };
-            logged(&ClusterProtocol::default(), &[refused])[0][..4].to_owned()
+            logged(&ClusterProtocol::default(), &[refused]).first().map(|line| line[..4].to_owned())
         };
-        assert_eq!(level(DutyKind::SyncContribution, Reason::ThinAggregate), "INFO");
-        assert_eq!(level(DutyKind::Aggregator, Reason::OmitsValidators), "INFO");
-        assert_eq!(level(DutyKind::Attester, Reason::OmitsValidators), "WARN");
+        assert_eq!(level(DutyKind::SyncContribution, Reason::ThinAggregate), None);
+        assert_eq!(level(DutyKind::Aggregator, Reason::OmitsValidators), None);
+        assert_eq!(level(DutyKind::Attester, Reason::OmitsValidators).as_deref(), Some("WARN"));
     }
 
     #[test]
@@ -366,6 +371,27 @@ mod tests {
     }
 
     #[test]
+    fn an_offline_peer_is_a_warning_unless_it_was_shut_down_and_enough_nodes_remain() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
+        tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
+            for (is_planned, online) in [(true, 3), (false, 3), (true, 2)] {
+                log_peer_offline("dana", PeerIndex(3), is_planned, online, 3);
+            }
+        });
+
+        let text = std::fs::read_to_string(file.path()).expect("text").replace('"', "");
+        assert_eq!(
+            Vec::from_iter(text.lines().map(str::trim)),
+            [
+                "INFO Peer offline topic=p2p peer=dana index=3 online=3 needed=3",
+                "WARN Peer offline topic=p2p peer=dana index=3 online=3 needed=3",
+                "WARN Peer offline topic=p2p peer=dana index=3 online=2 needed=3",
+            ]
+        );
+    }
+
+    #[test]
     fn the_log_names_who_is_at_fault_and_leaves_out_routine_skips() {
         let [block, vote] =
             [DutyKind::Proposer, DutyKind::Attester].map(|kind| Duty::new(eth::Slot(5), kind));
@@ -383,20 +409,19 @@ mod tests {
         assert_eq!(
             logged(&ClusterProtocol::default(), &notices),
             [
-                "INFO asked the peers to skip a round topic=qbft duty=5/proposer round=1 leader=node-2 cause=patience_over",
-                "INFO round timed out topic=qbft duty=5/attester round=1 missing=Prepares",
-                "INFO a value that was requested from peers has not arrived topic=qbft duty=5/proposer peers=[node-2]",
-                "INFO peers have not seen this node's block yet, so one of them gets a copy to publish. If this happens often, check the \
-                 beacon node's peers and its uplink topic=bcast duty=5/proposer peer=node-2",
+                "INFO Requested consensus round skip topic=qbft duty=5/proposer round=1 leader=node-2 cause=patience_over",
+                "INFO Consensus round timed out topic=qbft duty=5/attester round=1 missing=Prepares",
+                "INFO Sent block to a peer to publish topic=bcast duty=5/proposer peer=node-2 help=if frequent, check beacon node peers \
+                 and uplink",
             ]
         );
         let mixed = ClusterProtocol { old_peers: vec![PeerIndex(3)], full_block_nodes: Vec::new() };
         assert_eq!(
             logged(&mixed, &[Notice::Protocol(mixed.clone()), timeout]),
             [
-                "INFO the cluster uses Charon's protocol topic=qbft text=Charon or an earlier Phalanx runs at: node-3. Ask for an \
+                "INFO Cluster is using Charon's protocol topic=qbft text=Charon or an earlier Phalanx runs at: node-3. Ask for an \
                  upgrade there; the cluster then changes to the fast protocol by itself.",
-                "INFO round timed out topic=qbft duty=5/attester round=1 leader=node-2 missing=Prepares",
+                "INFO Consensus round timed out topic=qbft duty=5/attester round=1 leader=node-2 missing=Prepares",
             ]
         );
     }

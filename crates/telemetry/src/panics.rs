@@ -24,7 +24,8 @@ pub fn end_the_process() {
             tracing::error!(
                 topic = "app",
                 why,
-                "a message or connection was lost to a bug; please report it"
+                help = "this is a bug, please report it",
+                "Dropped a message or connection after an internal error"
             );
         } else {
             let mut words =

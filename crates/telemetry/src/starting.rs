@@ -7,13 +7,12 @@ use axum::http::{StatusCode, header};
 use axum::response::Html;
 use axum::routing::get;
 use diagnosis::Readiness;
+use diagnosis::explanation::in_general;
 use diagnosis::status::STARTING_PATH;
-use diagnosis::words::sentence;
 use parking_lot::Mutex;
 
 /// What a node whose key shares have not begun needs of its operator.
-pub const NOTHING_TO_DO: &str =
-    "Nothing. Keep the node running: it connects to its peers and signs by itself when its key shares begin.";
+pub const NOTHING_TO_DO: &str = "No action needed. Keep the node running: it will connect to its peers and start signing when its key shares become active.";
 
 const STYLE: &str = ":root{color-scheme:light dark}body{font:1rem/1.5 system-ui,sans-serif;max-width:44rem;margin:4rem auto;padding:0 1rem}";
 
@@ -22,7 +21,7 @@ pub(crate) type Begin = Arc<Mutex<Option<String>>>;
 
 pub(crate) fn routes(readiness: Readiness, begin: &Begin) -> Router {
     let begin = Arc::clone(begin);
-    let title = move || begin.lock().as_ref().map(|time| format!("Starting: attests from {time}"));
+    let title = move || begin.lock().as_ref().map(|time| format!("Starting: attesting from {time}"));
     let page = {
         let title = title.clone();
         move || {
@@ -30,14 +29,14 @@ pub(crate) fn routes(readiness: Readiness, begin: &Begin) -> Router {
                 Some(title) => (title, NOTHING_TO_DO.to_owned()),
                 None if readiness.is_ready() => return Err(StatusCode::NOT_FOUND),
                 None => (
-                    "Starting: waits for a beacon node".to_owned(),
-                    sentence(Readiness::BeaconNodeDown.text()),
+                    "Starting: waiting for a beacon node".to_owned(),
+                    in_general(Readiness::BeaconNodeDown).sentences(),
                 ),
             };
             let page = format!(
                 "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content='width=device-width'>\
                  <meta http-equiv=refresh content=5><title>Phalanx</title><style>{STYLE}</style>\
-                 <h1>{title}</h1><h2>What to do</h2><p>{advice}</p></html>"
+                 <h1>{title}</h1><p>{advice}</p></html>"
             );
             Ok(([(header::CACHE_CONTROL, "no-store")], Html(page)))
         }

@@ -54,7 +54,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
             Err(why) => {
                 client.note_attested(slot);
                 if why.is_news() {
-                    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no attestation was signed");
+                    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign attestations");
                 }
                 failed = duties;
             }
@@ -157,10 +157,7 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
         if let Err(why) = aggregate_committee(client, data, committee, aggregators).await
             && why.is_news()
         {
-            tracing::warn!(
-                topic = "sign", %slot, %committee, reason = why.code(), %why,
-                "the committee's aggregate was not signed"
-            );
+            tracing::warn!(topic = "sign", %slot, %committee, reason = why.code(), %why, "Failed to sign aggregate");
         }
     }))
     .await;

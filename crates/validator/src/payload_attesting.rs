@@ -27,7 +27,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     if let Err(why) = attest_with(&client, slot, &duties).await
         && why.is_news()
     {
-        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "no payload attestation was signed");
+        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign payload attestations");
     }
 }
 

@@ -48,7 +48,7 @@ async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>)
     if let Err(why) = propose_block(client, duty, randao_reveal).await
         && why.is_news()
     {
-        tracing::warn!(topic = "sign", slot = %duty.slot, reason = why.code(), %why, "the block or its payload was not signed");
+        tracing::warn!(topic = "sign", slot = %duty.slot, reason = why.code(), %why, "Failed to sign block or payload");
     }
 }
 

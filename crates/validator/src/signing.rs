@@ -202,5 +202,5 @@ pub(crate) fn report(slot: Slot, why: &Failure) {
     if !why.is_news() {
         return;
     }
-    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a validator's part of a duty was not signed");
+    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign for a validator");
 }

@@ -72,7 +72,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     failures.retain(Failure::is_news);
     failures.dedup_by_key(|why| why.code());
     for why in failures {
-        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "a sync committee duty failed");
+        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Sync committee duty failed");
     }
 }
 
@@ -142,10 +142,7 @@ async fn contribute<N: Node>(
         if let Err(why) = contribute_for(client, slot, head, subcommittee, contributors).await
             && why.is_news()
         {
-            tracing::warn!(
-                topic = "sign", %slot, %subcommittee, reason = why.code(), %why,
-                "the subcommittee's contribution was not signed"
-            );
+            tracing::warn!(topic = "sign", %slot, %subcommittee, reason = why.code(), %why, "Failed to sign sync committee contribution");
         }
     }))
     .await;

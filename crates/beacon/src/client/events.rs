@@ -239,14 +239,14 @@ impl Endpoint {
                 tracing::warn!(
                     endpoint = self.name(),
                     topics,
-                    "Beacon node refused the event stream: it {refusal}"
+                    "Event stream rejected: beacon node {refusal}"
                 );
             }
             topics => {
                 tracing::info!(
                     endpoint = self.name(),
                     topics,
-                    "Beacon node does not support these events; it sends the others"
+                    "Beacon node does not support these event topics, continuing without them"
                 );
             }
         }

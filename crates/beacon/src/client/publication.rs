@@ -392,7 +392,7 @@ impl Client {
 
         tracing::warn!(
             topic = "bcast", level, %problem,
-            "a beacon node fails at the validator client's broadcast validation, so it gets the usual one"
+            "Beacon node failed with the validator client's broadcast validation level, using the default"
         );
         let usual = Call { path: path.to_owned(), ..call.clone() };
         self.exchange_within(limit, endpoint, &usual, &accepted).await

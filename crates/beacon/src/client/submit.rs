@@ -120,7 +120,7 @@ impl Client {
                 tracing::warn!(
                     endpoint = name,
                     request = call.name,
-                    "Beacon node broadcast the submission, but did not accept it itself: {message}"
+                    "Beacon node broadcast the submission but did not import it: {message}"
                 );
                 Ok(())
             }

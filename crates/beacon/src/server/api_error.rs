@@ -45,7 +45,7 @@ impl ApiError {
         tracing::debug!(
             status = self.status,
             reason = self.reason,
-            "Validator API request refused: {}",
+            "Validator API request rejected: {}",
             self.message
         );
         let body = ErrorBody { code: status.as_u16(), message: self.message, failures };

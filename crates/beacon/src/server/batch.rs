@@ -139,7 +139,7 @@ impl<T> Batch<T> {
             if self.readable.is_empty() {
                 return Err(ApiError::bad_request(message));
             }
-            tracing::warn!("Validator API answered a query only in part: {message}");
+            tracing::warn!("Validator API sent a partial response: {message}");
         }
         Ok(self.readable.into_iter().unzip())
     }

@@ -61,7 +61,7 @@ impl<T: Clone> Cached<T> {
         self.usage.misses.inc();
         let answer = match (ask().await, &*last) {
             (Err(error), Some(Last { answer: Ok(before), .. })) if self.stale_on_failure => {
-                tracing::warn!("Validator API repeats the beacon node's last answer: {error}");
+                tracing::warn!("Validator API is serving a cached beacon node response: {error}");
                 Ok(before.clone())
             }
             (answer, _) => answer,

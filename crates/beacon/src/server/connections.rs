@@ -84,7 +84,7 @@ impl ConnectionLimiter {
             open.by_number.values().filter_map(|connection| Some((connection.idle_since()?, connection)));
         let longest = idle.min_by_key(|(since, _)| *since);
         if let Some((_, connection)) = longest.filter(|(since, _)| since.elapsed() >= IDLE_MIN) {
-            tracing::debug!("an HTTP server has reached its connection limit; closing the longest idle one");
+            tracing::debug!("HTTP connection limit reached, closing the longest idle connection");
             connection.evicted.cancel();
         }
     }

@@ -113,7 +113,7 @@ async fn connect(events: &mut Events, endpoints: usize) -> Result<(), ApiError> 
                 refusal = Some(ApiError::new(*code, "beacon_node_refused", message));
             }
             _ => {
-                tracing::debug!("Event stream waits for a beacon node: {failure}");
+                tracing::debug!("Event stream is waiting for a beacon node: {failure}");
                 return Ok(());
             }
         }
@@ -143,7 +143,7 @@ fn frames(events: BoxStream<'static, EventItem>) -> impl Stream<Item = Result<By
                 Ok(Some(EventItem::Event { name, data })) => encode_event(&name, &data),
                 Ok(Some(EventItem::Connected { .. })) => continue,
                 Ok(Some(EventItem::Gap(failure))) => {
-                    tracing::debug!("Event stream broke; connecting again: {failure}");
+                    tracing::debug!("Event stream disconnected, reconnecting: {failure}");
                     continue;
                 }
             };

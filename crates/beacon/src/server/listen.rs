@@ -95,7 +95,7 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
         match listener.accept().await {
             Ok(accepted) => return accepted,
             Err(error) => {
-                tracing::warn!("a connection over HTTP cannot be accepted: {error}");
+                tracing::warn!("Failed to accept HTTP connection: {error}");
                 sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -144,7 +144,7 @@ impl ConnectionHandler {
                     "Validator API: {peer} closed the connection before the TLS handshake ({why})"
                 );
             }
-            Ok(Err(why)) => tracing::warn!("Validator API refused the connection of {peer}: {why}"),
+            Ok(Err(why)) => tracing::warn!("Validator API rejected a connection from {peer}: {why}"),
             Err(_) => tracing::debug!("Validator API: {peer} did not complete the TLS handshake in time"),
         }
     }
@@ -172,7 +172,7 @@ impl ConnectionHandler {
             }
         };
         if let Err(error) = ended {
-            tracing::debug!("an HTTP connection ended: {error}");
+            tracing::debug!("HTTP connection closed: {error}");
         }
     }
 

@@ -108,11 +108,11 @@ impl Tls {
             loaded.stamps = now;
             match config(&self.files) {
                 Ok(config) => {
-                    tracing::info!("Validator API loaded its changed TLS files");
+                    tracing::info!("Validator API reloaded its TLS files");
                     loaded.config = Arc::new(config);
                 }
                 Err(error) => tracing::warn!(
-                    "Validator API cannot use its changed TLS files and keeps the old certificate: {error}"
+                    "Validator API failed to reload its TLS files, keeping the old certificate: {error}"
                 ),
             }
         }

@@ -81,7 +81,7 @@ pub(super) fn find(directory: &Path) -> Result<(Vec<FoundKeystore>, Vec<Error>),
             return Ok((Vec::new(), vec![error]));
         }
         // It disables no `keystore-*.json`. A keystore without a password reports its own error later.
-        tracing::warn!(topic = "sign", %error, "passwords are not read");
+        tracing::warn!(topic = "sign", %error, "Failed to read keystore passwords");
     }
     paths.sort_by_cached_key(|path| (numbers_of(path), path.clone()));
     for path in paths {

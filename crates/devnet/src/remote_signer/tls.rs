@@ -35,7 +35,7 @@ pub(super) fn accept(mut listener: TcpListener, address: SocketAddr, config: Ser
                 match acceptor.accept(stream).await {
                     // Nobody serves any more when it cannot be sent.
                     Ok(stream) => drop(sender.send((stream, peer)).await),
-                    Err(error) => tracing::debug!("Remote signer refuses a connection: {error}"),
+                    Err(error) => tracing::debug!("Remote signer rejected a connection: {error}"),
                 }
             });
         }

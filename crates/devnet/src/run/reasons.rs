@@ -18,8 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest wait for the reason of a duty that expires within a few slots.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The log messages for a missed duty. Releases up to 0.7.0 have only the second, a warning whose repeats are suppressed.
-const MESSAGES: [&str; 2] = ["Missed duty", "duty missed"];
+/// The log messages for a missed duty. Releases up to 0.7.0 have only the last, a warning whose repeats are suppressed.
+const MESSAGES: [&str; 3] = ["Missed duty", "Duty missed", "duty missed"];
 
 const NO_REASON: &str = "no Phalanx node was running and expected this duty";
 

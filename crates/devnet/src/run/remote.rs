@@ -86,17 +86,17 @@ impl Remote {
         if !self.inclusion.has_duties(epoch) {
             match self.node.duties(epoch).await {
                 Ok(duties) => self.inclusion.add_duties(duties),
-                Err(why) => tracing::warn!(topic = "devnet", %why, "no duties"),
+                Err(why) => tracing::warn!(topic = "devnet", %why, "Failed to fetch duties"),
             }
         }
         match self.node.block(slot).await {
             Ok(Some(block)) => self.inclusion.add_block(block),
-            Ok(None) => tracing::debug!(topic = "devnet", %slot, "no block"),
-            Err(why) => tracing::warn!(topic = "devnet", %slot, %why, "no block"),
+            Ok(None) => tracing::debug!(topic = "devnet", %slot, "No block in slot"),
+            Err(why) => tracing::warn!(topic = "devnet", %slot, %why, "Failed to fetch block"),
         }
         match self.node.status().await {
             Ok(status) => self.status = status,
-            Err(why) => tracing::warn!(topic = "devnet", %why, "no finality"),
+            Err(why) => tracing::warn!(topic = "devnet", %why, "Failed to fetch finality checkpoints"),
         }
         self.inclusion.forget_before(Slot(slot.0.saturating_sub(SLOTS_KEPT)));
     }

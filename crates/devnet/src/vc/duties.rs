@@ -87,7 +87,7 @@ async fn fetch_changed(session: &Arc<Session>, (epoch, dependent_root): (Epoch, 
     if dependent_root.is_zero() || !session.client.duties().are_outdated(epoch, dependent_root) {
         return;
     }
-    tracing::info!(topic = "vc", %epoch, "the duties have changed");
+    tracing::info!(topic = "vc", %epoch, "Duties changed");
     report("changed duties", fetch_attesters(session, epoch).await);
     if session.spec.fork_at(epoch) >= Fork::Gloas {
         report("changed payload committee", fetch_payload_committee(session, epoch).await);
@@ -245,7 +245,7 @@ fn indices(session: &Session) -> Vec<ValidatorIndex> {
 /// Only logs failures: the report of the run shows missed duties.
 fn report(what: &str, result: Result<(), Failure>) {
     if let Err(why) = result {
-        tracing::debug!(topic = "vc", what, %why, "failed");
+        tracing::debug!(topic = "vc", what, %why, "Request failed");
     }
 }
 

@@ -29,7 +29,7 @@ struct HeadEvent {
 pub(super) async fn follow(session: Arc<Session>) {
     loop {
         if let Err(why) = listen(&session).await {
-            tracing::debug!(topic = "vc", %why, "the events ended");
+            tracing::debug!(topic = "vc", %why, "Event stream ended");
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }

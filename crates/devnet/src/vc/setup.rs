@@ -104,7 +104,7 @@ async fn retry<T, F: Future<Output = Result<T, Failure>>>(what: &str, mut attemp
     loop {
         match attempt().await {
             Ok(value) => return value,
-            Err(why) => tracing::debug!(topic = "vc", what, %why, "asking again"),
+            Err(why) => tracing::debug!(topic = "vc", what, %why, "Retrying request"),
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }

@@ -82,7 +82,7 @@ impl CeremonyReceiver {
         } else if let Some(channel) = channel {
             let receiving = timeout(TIMEOUT, self.receive(from, channel, &mut stream));
             if let Err(why) = receiving.await.unwrap_or_else(|_| Err("it took too long".into())) {
-                tracing::debug!(peer = self.roster.name(from), ?channel, %why, "message dropped");
+                tracing::debug!(peer = self.roster.name(from), ?channel, %why, "Dropped message");
             }
         } else {
             // A timeout only means that the peer does not read the answer.

@@ -102,7 +102,7 @@ impl CeremonySender {
             timeout(TIMEOUT, self.try_send(outgoing)).await.unwrap_or(Err(SendError::Timeout))
         {
             let peer = self.0.roster.name(outgoing.to);
-            tracing::debug!(peer, channel = ?outgoing.channel, %error, "not delivered, trying again");
+            tracing::debug!(peer, channel = ?outgoing.channel, %error, "Delivery failed, retrying");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }

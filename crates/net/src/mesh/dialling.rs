@@ -80,7 +80,9 @@ impl Driver {
                     Err(DialError::NoAddresses) if self.explains_outage(peer, route) => {
                         self.unreachable.only_own_addresses(peer, &addresses)
                     }
-                    Err(error) => tracing::debug!(peer = self.members.name(peer), %error, "cannot dial"),
+                    Err(error) => {
+                        tracing::debug!(peer = self.members.name(peer), %error, "Unable to dial peer")
+                    }
                 }
             }
         }

@@ -244,7 +244,7 @@ impl Driver {
         for (peer, absent, cause) in self.unreachable.take_due(Instant::now()) {
             let name = self.members.peers.operator(peer);
             let absent_s = absent.as_secs();
-            tracing::warn!(topic = "p2p", peer = name, index = %peer, absent_s, cause, "a peer cannot be reached");
+            tracing::warn!(topic = "p2p", peer = name, index = %peer, absent_s, cause, "Peer unreachable");
         }
     }
 
@@ -302,7 +302,7 @@ impl Driver {
             if self.started.elapsed() < BUSY_FOR {
                 self.busy.push(address);
             } else {
-                tracing::warn!(topic = "p2p", %address, "another program uses this port, so peers have one way fewer to this node");
+                tracing::warn!(topic = "p2p", %address, "P2P port already in use, not listening on this address");
             }
         }
     }
@@ -314,7 +314,7 @@ impl Driver {
                 self.on_connected(peer_id, connection_id, &endpoint);
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
-                tracing::debug!(%peer_id, ?cause, "connection closed");
+                tracing::debug!(%peer_id, ?cause, "Connection closed");
                 self.on_closed(peer_id, connection_id);
             }
             SwarmEvent::IncomingConnectionError {
@@ -323,19 +323,19 @@ impl Driver {
                 ..
             } => {
                 if let Some(stranger) = cause.downcast_ref::<UnknownPeer>() {
-                    tracing::debug!(from = %send_back_addr, %stranger, "connection refused");
+                    tracing::debug!(from = %send_back_addr, %stranger, "Connection refused");
                     self.metrics.strangers.inc();
                     if let Some(refused) = &self.refused {
                         // A full channel loses this report, but the refused peer causes another when it dials again.
                         let _ = refused.try_send(stranger.0);
                     }
                 } else {
-                    tracing::debug!(from = %send_back_addr, %cause, "connection refused");
+                    tracing::debug!(from = %send_back_addr, %cause, "Connection refused");
                 }
             }
             SwarmEvent::OutgoingConnectionError { peer_id, error, connection_id, .. } => {
                 let dial = self.dials.remove(&connection_id);
-                tracing::debug!(?peer_id, %error, "dial failed");
+                tracing::debug!(?peer_id, %error, "Dial failed");
                 if let Some(id) = peer_id {
                     match self.members.index(&id) {
                         Some(peer) => self.on_dial_failed(peer, dial, &error),
@@ -348,17 +348,17 @@ impl Driver {
             {
                 self.announce_addresses()
             }
-            SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "listener"),
+            SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "Listener error"),
             SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
                 if !self.on_listener_closed(listener_id)
                     && let Err(error) = reason
                 {
-                    tracing::error!(%error, "listener closed");
+                    tracing::error!(%error, "Listener closed");
                 }
             }
             SwarmEvent::Behaviour(BehaviourEvent::RelayClient(event)) => self.on_relay_event(&event),
             SwarmEvent::Behaviour(BehaviourEvent::HolePunching(event)) => {
-                tracing::debug!(peer = %event.remote_peer_id, result = ?event.result, "direct connection tried");
+                tracing::debug!(peer = %event.remote_peer_id, result = ?event.result, "Attempted direct connection");
             }
             SwarmEvent::Behaviour(BehaviourEvent::Ping(event)) => self.on_ping(&event),
             SwarmEvent::Behaviour(BehaviourEvent::Identify(identify::Event::Received {
@@ -425,9 +425,9 @@ impl Driver {
             return;
         }
         if why == NewSession::Stuck || self.members.is_guest(peer) || self.is_visiting() {
-            tracing::debug!(peer = self.members.name(peer), %address, ?why, "a session begins");
+            tracing::debug!(peer = self.members.name(peer), %address, ?why, "Session started");
         } else {
-            tracing::info!(topic = "p2p", peer = self.members.peers.operator(peer), index = %peer, %address, absent_s, "peer connected");
+            tracing::info!(topic = "p2p", peer = self.members.peers.operator(peer), index = %peer, %address, absent_s, "Peer connected");
         }
         let session = self.next_session();
         self.sessions.insert(peer, session);
@@ -458,8 +458,10 @@ impl Driver {
             self.mark_disconnected(peer);
             self.metrics_of(peer).ping_success.get_or_create(&label).set(0);
             let had_session = self.sessions.remove(&peer).is_some();
-            if had_session && !self.members.is_guest(peer) && !self.is_visiting() {
-                tracing::info!(topic = "p2p", peer = self.members.peers.operator(peer), index = %peer, "peer disconnected");
+            // A running node logs this itself, with the number of nodes that remain.
+            let is_logged_by_node = self.serves_duties_with(peer);
+            if had_session && !is_logged_by_node && !self.members.is_guest(peer) && !self.is_visiting() {
+                tracing::info!(topic = "p2p", peer = self.members.peers.operator(peer), index = %peer, "Peer disconnected");
             }
             self.show_sessions();
         }
@@ -499,7 +501,7 @@ impl Driver {
             }
             Ok(_) => {}
             Err(error) => {
-                tracing::debug!(peer = label.peer, %error, "ping failed");
+                tracing::debug!(peer = label.peer, %error, "Ping failed");
                 metrics.ping_errors.get_or_create(&label).inc();
                 if is_chosen {
                     metrics.ping_success.get_or_create(&label).set(0);

@@ -24,7 +24,7 @@ impl Driver {
         if !is_guest && self.purpose.differs_from(&info.protocol_version) {
             return self.on_other_program(peer, id, connection, &info.protocol_version);
         }
-        tracing::debug!(peer = self.members.name(peer), agent = info.agent_version, "peer identified");
+        tracing::debug!(peer = self.members.name(peer), agent = info.agent_version, "Peer identified");
         self.addresses.learn(peer, &info.listen_addrs);
         self.count_addresses(peer);
         // Its addresses may lead to a direct connection.
@@ -90,7 +90,7 @@ impl Driver {
             let avoid_for = if self.is_eager() {
                 EAGER_AVOID_FOR
             } else {
-                tracing::info!(peer = name, %address, "another program of this operator answers there; trying other addresses");
+                tracing::info!(peer = name, %address, "Peer address is served by a different program, trying others");
                 AVOID_FOR
             };
             self.addresses.avoid(peer, &address, Instant::now() + avoid_for);

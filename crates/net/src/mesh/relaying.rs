@@ -53,7 +53,7 @@ impl Driver {
     /// A source of the configuration names its relay.
     pub(super) fn on_relay_known(&mut self, source: usize, relay: RelayInfo) {
         if relay.id == *self.swarm.local_peer_id() {
-            return tracing::debug!("this node is configured as its own relay");
+            return tracing::debug!("This node is configured as its own relay");
         }
         if let Some(peer) = self.members.peers.index(&relay.id) {
             // Peers relay for each other anyway.
@@ -70,7 +70,7 @@ impl Driver {
             // The port that this node listens on is reused, because hole punching needs one that routers know.
             let options = DialOpts::peer_id(id).addresses(addresses).build();
             if let Err(error) = self.swarm.dial(options) {
-                tracing::debug!(relay = %id, %error, "cannot dial the relay");
+                tracing::debug!(relay = %id, %error, "Unable to dial relay");
             }
         }
         for relay in self.relays.take_requests(now) {
@@ -80,7 +80,7 @@ impl Driver {
             };
             match self.swarm.listen_on(circuit(relay, &address, None)) {
                 Ok(listener) => self.relays.requested(relay, listener),
-                Err(error) => tracing::debug!(%relay, %error, "cannot ask the relay for a reservation"),
+                Err(error) => tracing::debug!(%relay, %error, "Failed to request relay reservation"),
             }
         }
         for peer in self.circuits.take_due(now) {
@@ -99,7 +99,7 @@ impl Driver {
         let now = Instant::now();
         let circuits = circuits.filter(|circuit| !self.addresses.is_avoided(peer, circuit, now)).collect();
         if let Err(error) = self.dial(peer, DialRoute::Relayed, circuits) {
-            tracing::debug!(peer = self.members.name(peer), %error, "cannot dial through relays");
+            tracing::debug!(peer = self.members.name(peer), %error, "Unable to dial peer through relays");
         }
     }
 
@@ -158,7 +158,7 @@ impl Driver {
         if self.relays.must_warn(id, now) && !self.is_visiting() {
             let relay = relay_name(&id);
             let cause = one_line(&error.to_string());
-            tracing::warn!(topic = "p2p", relay, cause, "a relay cannot be reached");
+            tracing::warn!(topic = "p2p", relay, cause, "Relay unreachable");
         }
     }
 
@@ -176,7 +176,7 @@ impl Driver {
         }
         let address = endpoint.get_remote_address().clone();
         if !self.is_visiting() {
-            tracing::info!(topic = "p2p", relay = relay_name(&id), %address, "relay connected");
+            tracing::info!(topic = "p2p", relay = relay_name(&id), %address, "Relay connected");
         }
         self.relays.connected(id, connection, address, Instant::now());
         self.metrics.relay_connections.get_or_create(&metrics::Peer { peer: relay_name(&id) }).set(1);
@@ -185,7 +185,7 @@ impl Driver {
 
     pub(super) fn on_relay_closed(&mut self, id: PeerId, connection: ConnectionId) {
         if self.relays.disconnected(id, connection, Instant::now()) && !self.is_visiting() {
-            tracing::info!(topic = "p2p", relay = relay_name(&id), "relay disconnected");
+            tracing::info!(topic = "p2p", relay = relay_name(&id), "Relay disconnected");
             self.metrics.relay_connections.get_or_create(&metrics::Peer { peer: relay_name(&id) }).set(0);
         }
     }
@@ -201,9 +201,9 @@ impl Driver {
         let relay::client::Event::ReservationReqAccepted { relay_peer_id: id, renewal, .. } = event else {
             return;
         };
-        tracing::debug!(relay = %id, renewal, "the relay accepts circuits for this node");
+        tracing::debug!(relay = %id, renewal, "Relay reservation accepted");
         if !self.relays.reserved(*id, *renewal, Instant::now()) {
-            tracing::debug!(relay = %id, "the relay lets reservations end at once; disconnecting");
+            tracing::debug!(relay = %id, "Relay reservations expire immediately, disconnecting");
             // An error means that it has disconnected in the meantime.
             let _ = self.swarm.disconnect_peer_id(*id);
         }
@@ -213,7 +213,7 @@ impl Driver {
     pub(super) fn on_listener_closed(&mut self, listener: ListenerId) -> bool {
         let relay = self.relays.listener_closed(listener, Instant::now());
         if let Some(relay) = relay {
-            tracing::debug!(%relay, "the relay accepts no more circuits for this node");
+            tracing::debug!(%relay, "Relay reservation ended");
         }
         relay.is_some()
     }

@@ -143,7 +143,7 @@ impl Account {
         let Some((&key, _)) = open.max_by_key(|(_, stream)| stream.bytes) else { return };
         self.end(key);
         if let Some(peer) = self.to_name.take() {
-            tracing::warn!(topic = "p2p", %peer, "a peer has sent more than this node may hold unread, so its fullest streams are reset");
+            tracing::warn!(topic = "p2p", %peer, "Peer exceeded the receive buffer limit, resetting its largest streams");
         }
     }
 }

@@ -172,7 +172,7 @@ impl PeerInfoClient {
                 self.roster.set_nickname(*peer, &info.nickname);
                 let operator = self.roster.operator(*peer);
                 if operator != before {
-                    tracing::info!(topic = "nickname", peer = operator, "a peer has told its nickname");
+                    tracing::debug!(topic = "nickname", peer = operator, "Peer nickname received");
                 }
                 self.show(&info, clock_offset_ns, shown.replace(info.clone()));
                 let event = Event::PeerInfo { peer: *peer, info, clock_offset_ns, round_trip };
@@ -180,7 +180,7 @@ impl PeerInfoClient {
             }
             Err(RequestError::Peer(fault)) => event_queues.report(*peer, fault),
             Err(RequestError::Network(error)) => {
-                tracing::debug!(peer = self.requester.name, %error, "cannot ask for peer information");
+                tracing::debug!(peer = self.requester.name, %error, "Peer info request failed");
             }
         }
         is_answered

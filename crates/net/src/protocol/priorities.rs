@@ -136,7 +136,7 @@ impl Exchange {
             Ok(received) => self.keep(peer.peer, received),
             Err(RequestError::Peer(fault)) => peer.event_queues.report(peer.peer, fault),
             Err(RequestError::Network(error)) => {
-                tracing::debug!(peer = peer.name, %error, "cannot exchange preferences with the peer");
+                tracing::debug!(peer = peer.name, %error, "Failed to exchange preferences with peer");
             }
         }
     }

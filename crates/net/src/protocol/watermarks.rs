@@ -79,7 +79,7 @@ impl WatermarkClient {
                 Err(WatermarkQueryError::Unsupported)
             }
             Err(RequestError::Network(error)) => {
-                tracing::debug!(peer = requester.name, %error, "rollback check: no answer from the peer");
+                tracing::debug!(peer = requester.name, %error, "No response from peer to rollback check");
                 Err(WatermarkQueryError::Failed)
             }
         }

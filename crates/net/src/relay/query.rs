@@ -78,7 +78,7 @@ async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Se
         match answer.unwrap_or_else(|_| Err("it did not answer in time".to_owned())) {
             Ok(info) => {
                 if logged.take().is_some() {
-                    tracing::info!(topic = "p2p", %relay, "the relay tells its address again");
+                    tracing::info!(topic = "p2p", %relay, "Relay address lookup recovered");
                 }
                 if answers.send((position, info)).await.is_err() {
                     return;
@@ -88,7 +88,7 @@ async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Se
             }
             Err(why) => {
                 if logged.is_none_or(|at| at.elapsed() >= REMIND_EVERY) {
-                    tracing::warn!(topic = "p2p", %relay, why, "a relay does not tell its address");
+                    tracing::warn!(topic = "p2p", %relay, why, "Relay address lookup failed");
                     logged = Some(Instant::now());
                 }
                 sleep(pause).await;

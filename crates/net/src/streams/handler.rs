@@ -68,7 +68,7 @@ impl Handler {
         let inbound = Inbound { peer: self.peer, protocol, stream, slot };
         // The channel has an entry for each slot, so this fails only when the host shuts down.
         if self.inbound.try_send(inbound).is_err() {
-            tracing::debug!(peer = %self.peer, "stream refused: the host is shutting down");
+            tracing::debug!(peer = %self.peer, "Stream refused: shutting down");
         }
     }
 }

@@ -134,8 +134,8 @@ impl ChainClient {
             let Some(auth) = self.config.builder_requests.get(slot, &builder.data) else {
                 tracing::warn!(
                     topic = "sched", %slot, builder = builder.name(),
-                    "this builder is not asked for a payload: too few operators have signed for it. All nodes and validator clients \
-                     have to name the same builders"
+                    help = "configure the same builders on all nodes and validator clients",
+                    "Skipping builder: too few operators signed the bid request"
                 );
                 continue;
             };

@@ -51,12 +51,12 @@ impl ChainClient {
             let _ = inputs.send(self.published_by_peer(proposal, block)).await;
         }
         let found = self.find_done_duties(slot, &open).await.unwrap_or_else(|error| {
-            tracing::debug!(topic = "tracker", %slot, %error, "cannot tell whether peers have done open duties");
+            tracing::debug!(topic = "tracker", %slot, %error, "Failed to check whether peers completed pending duties");
             Vec::new()
         });
         for (duty, seats) in found {
             let validators = seats.len();
-            tracing::info!(topic = "tracker", %duty, validators, "the duty is on the chain: peers have published it");
+            tracing::info!(topic = "tracker", %duty, validators, "Duty published by peers and included on chain");
             // The runtime may have stopped.
             let _ = inputs.send(Input::Published { duty, seats, accepted: true }).await;
         }
@@ -100,14 +100,14 @@ impl ChainClient {
     async fn adopt_block(&self, duty: Duty, decided: Option<Root>) -> bool {
         let slot = duty.slot;
         let Ok(Some(block)) = self.config.client.block_if_shown(slot).await else {
-            tracing::debug!(topic = "tracker", %slot, "cannot tell the root of the validator's block");
+            tracing::debug!(topic = "tracker", %slot, "Failed to determine the root of the validator's block");
             return false;
         };
         if decided.is_some_and(|decided| decided != block.root) {
             tracing::error!(
                 topic = "tracker", %slot, block = %block.root,
-                "the beacon node has a block of the validator that the cluster did not decide on. Find out what else signs \
-                 with its key"
+                help = "find out what else is signing with its key",
+                "Found a block from this validator that the cluster did not agree on"
             );
             let end = self.config.clock.now().plus_ms(FOREIGN_BLOCK_SHOWN_MS);
             self.config.status.update(|state| state.note_risk_until(Risk::ForeignBlock, end));

@@ -103,7 +103,7 @@ impl ChainClient {
             None if requests.is_repeated => {}
             None => tracing::warn!(
                 topic = "sched", %epoch,
-                "cannot fetch the duties of the epoch yet: no beacon node has told the indices of the validators"
+                "Unable to fetch duties: still waiting for validator indices from a beacon node"
             ),
         }
         indices
@@ -162,10 +162,10 @@ impl ChainClient {
             }
             Ok(_) => {}
             Err(error) if self.is_soon(epoch) && !requests.is_repeated => {
-                tracing::warn!(topic = "sched", %epoch, %kind, %error, "cannot fetch these duties of the epoch yet");
+                tracing::warn!(topic = "sched", %epoch, %kind, %error, "Failed to fetch duties, retrying");
             }
             Err(error) => {
-                tracing::debug!(topic = "sched", %epoch, %kind, %error, "a request for these duties has failed");
+                tracing::debug!(topic = "sched", %epoch, %kind, %error, "Duties request failed");
             }
         }
         (kind, answer.ok())

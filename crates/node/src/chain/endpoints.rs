@@ -167,6 +167,7 @@ impl ChainClient {
         let mut peers_behind_at = Instant::now();
         let mut names_at = Instant::now();
         let mut connections = 1;
+        let mut is_logged = false;
         loop {
             answered.notified().await;
             // The first connection may come before or after the first request for the names, and is no news.
@@ -186,7 +187,12 @@ impl ChainClient {
             }
             if is_reconnected || now >= names_at {
                 names_at = now + between_names;
-                let Ok(names) = client.clients_at(position).await else { continue };
+                let names = client.clients_at(position).await.ok();
+                if !is_logged {
+                    is_logged = true;
+                    self.log_connected(position, names.as_ref());
+                }
+                let Some(names) = names else { continue };
                 let named = self.config.named_clients.get(position).copied().unwrap_or_default();
                 let clients = named.or(clients_of(&names));
                 if inputs.send(Input::Clients { source: id(position), clients }).await.is_err() {
@@ -201,6 +207,12 @@ impl ChainClient {
                 }
             }
         }
+    }
+
+    fn log_connected(&self, position: usize, names: Option<&ClientNames>) {
+        let is_synced = self.state.endpoints.lock().synced_since.contains_key(&position);
+        let client = names.map(|names| names.consensus.name.as_str());
+        notices::log_beacon_node_connected(&self.config.client.endpoints()[position], client, is_synced);
     }
 
     /// Drops what was polled of a spare that is no longer needed.

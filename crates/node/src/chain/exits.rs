@@ -89,7 +89,11 @@ impl ChainClient {
             let written =
                 spawn_blocking(move || all.iter().try_for_each(|(key, exit)| store.write(key, *exit)));
             let Ok(Err(error)) = written.await else { return };
-            tracing::error!(topic = "exit", %error, "cannot store a complete exit: keep the node running until the chain shows it");
+            tracing::error!(
+                topic = "exit", %error,
+                help = "keep the node running until the exit is on chain",
+                "Failed to save signed exit"
+            );
             self.offer_exits(exits.clone()).await;
             tokio::time::sleep(self.epoch_duration()).await;
         }
@@ -147,24 +151,26 @@ impl ChainClient {
             Outcome::Published => tracing::info!(
                 topic = "exit",
                 validator,
-                "the exit is published; keep the node running until `phalanx validators` shows that the validator has exited"
+                help = "keep the node running until `phalanx validators` shows it as exited",
+                "Published exit"
             ),
             Outcome::Waiting => tracing::warn!(
                 topic = "exit",
                 validator,
                 why,
-                "the exit is complete, and waits until a beacon node takes it; a partial withdrawal that is not paid yet holds it up"
+                help = "a pending partial withdrawal delays an exit until it is paid out",
+                "Exit is signed but no beacon node has accepted it yet"
             ),
             Outcome::Dropped => tracing::warn!(
                 topic = "exit",
                 validator,
-                "an exit that this operator has dropped is complete; only other nodes may publish it"
+                "An exit that you dropped is now fully signed; this node will not publish it, but other nodes may"
             ),
             Outcome::Refused => tracing::warn!(
                 topic = "exit",
                 validator,
                 why,
-                "the beacon nodes have refused the exit; the node tries again in each epoch until the chain shows it"
+                "Beacon nodes rejected the exit, retrying every epoch until it is on chain"
             ),
         }
     }

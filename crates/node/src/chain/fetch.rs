@@ -98,7 +98,7 @@ impl ChainClient {
     pub(crate) async fn survey(self, source: BeaconNodeId, slot: Slot) -> Input {
         let data = self.fetch_attestation_data(&self.client_of(Some(source)), slot, Some(source)).await;
         if let Err(error) = &data {
-            tracing::debug!(topic = "fetcher", %slot, %error, "a beacon node does not tell its checkpoints");
+            tracing::debug!(topic = "fetcher", %slot, %error, "Failed to fetch checkpoints from beacon node");
         }
         Input::Surveyed { source, slot, data: data.ok() }
     }
@@ -124,10 +124,10 @@ impl ChainClient {
         let errors = self.state.fetches.lock().note_failed(duty, source, error.to_string(), &in_use);
         match errors {
             Some(error) if !self.config.client.are_all_unwell() => {
-                tracing::warn!(topic = "fetcher", %duty, %error, "cannot fetch a value for the duty from a beacon node")
+                tracing::warn!(topic = "fetcher", %duty, %error, "Failed to fetch duty data from beacon node")
             }
             _ => {
-                tracing::debug!(topic = "fetcher", %duty, %error, "a request for the duty's value has failed")
+                tracing::debug!(topic = "fetcher", %duty, %error, "Duty data request failed")
             }
         }
     }

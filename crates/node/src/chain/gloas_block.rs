@@ -213,5 +213,5 @@ async fn committed_payload(client: &Client, block: Root) -> Option<Hash32> {
 }
 
 fn warn_of_second_request(slot: Slot, why: &str) {
-    tracing::warn!(topic = "fetcher", %slot, why, "the node requests the block again, without asking its builders");
+    tracing::warn!(topic = "fetcher", %slot, why, "Requesting the block again without builders");
 }

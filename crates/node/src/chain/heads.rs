@@ -142,12 +142,7 @@ impl ChainClient {
                 && warned_at.is_none_or(|at| at.elapsed() >= BETWEEN_WARNINGS)
             {
                 warned_at = Some(Instant::now());
-                tracing::warn!(
-                    topic = "sse",
-                    endpoint,
-                    error,
-                    "ignoring events of this beacon node that cannot be read"
-                );
+                tracing::warn!(topic = "sse", endpoint, error, "Ignoring malformed events from beacon node");
             }
             for (topic, data, event) in pacer.take(Instant::now()) {
                 if let Some(has_payload) = HeadEvent::has_payload(&data) {
@@ -202,12 +197,12 @@ impl ChainClient {
             tracing::warn!(
                 topic = "sse",
                 endpoint,
-                "this beacon node gets blocks, but no events of them arrive, so the node polls its head. Switch off the buffering of \
-                 /eth/v1/events in any proxy before it"
+                help = "disable buffering of /eth/v1/events in any proxy in front of the beacon node",
+                "No events from beacon node, polling its head instead"
             );
         } else {
             self.config.status.note_lapse(Lapse::Events(position), None);
-            tracing::info!(topic = "sse", endpoint, "the events of this beacon node arrive again");
+            tracing::info!(topic = "sse", endpoint, "Beacon node event stream recovered");
         }
     }
 

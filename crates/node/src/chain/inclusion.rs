@@ -89,7 +89,7 @@ impl ChainClient {
             let next = self.awaited().values().map(|awaited| awaited.next).min();
             let Some(slot) = next.filter(|slot| *slot < head) else { break };
             if let Err(error) = self.search(slot, pace).await? {
-                tracing::debug!(topic = "tracker", %slot, %error, "cannot tell which attestations the block includes");
+                tracing::debug!(topic = "tracker", %slot, %error, "Failed to check attestation inclusion");
                 self.awaited().retain(|_, awaited| awaited.next != slot);
             }
         }
@@ -139,7 +139,7 @@ impl ChainClient {
                 if left_out > 0 && !awaited.is_counted {
                     awaited.is_counted = true;
                     self.config.metrics.upstream.left_out(duty.kind, left_out);
-                    tracing::debug!(topic = "tracker", %duty, validators = left_out, "the chain has left out published signatures");
+                    tracing::debug!(topic = "tracker", %duty, validators = left_out, "Published signatures were not included on chain");
                 }
             }
             if is_last || awaited.validators.is_empty() {
@@ -193,7 +193,7 @@ impl ChainClient {
             is_in_doubt = matches!(answer, AtSlot::CannotTell(_)) && !is_on_chain;
             let found = match answer {
                 AtSlot::Block(found) if found.root == block => {
-                    tracing::debug!(topic = "tracker", %slot, %block, "the block is part of the chain");
+                    tracing::debug!(topic = "tracker", %slot, %block, "Block included on chain");
                     Inclusion { included: 1, included_in: Some(slot), left_out: 0 }
                 }
                 AtSlot::Block(_) | AtSlot::Empty if after < SLOTS => Inclusion::default(),
@@ -201,12 +201,12 @@ impl ChainClient {
                     self.config.metrics.upstream.block_missing();
                     tracing::warn!(
                         topic = "tracker", %slot, %block,
-                        "the published block is not part of the chain: it came too late, or too few attested to it"
+                        "Published block was orphaned: it was late or received too few attestations"
                     );
                     Inclusion { left_out: 1, ..Inclusion::default() }
                 }
                 AtSlot::CannotTell(error) => {
-                    tracing::debug!(topic = "tracker", %slot, error, "cannot look for the published block");
+                    tracing::debug!(topic = "tracker", %slot, error, "Failed to check block inclusion");
                     continue;
                 }
             };

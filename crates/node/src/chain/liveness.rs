@@ -31,8 +31,8 @@ impl ChainClient {
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {
             tracing::warn!(
                 topic = "backup", %epoch,
-                "the validators do not attest, but nothing confirms that the restored key shares are still the cluster's, so this \
-                 node goes on waiting. `phalanx status` says what to do"
+                help = "run `phalanx status` for the next step",
+                "Restored node is still waiting: the validators are not attesting, so it cannot confirm that its key shares are current"
             );
             live = None;
         }
@@ -85,8 +85,7 @@ impl ChainClient {
         let Some(error) = failure else {
             tracing::warn!(
                 topic = "ledger", %epoch,
-                "no beacon node is known to have been synced for this whole epoch, so it does not count as one without \
-                 attestations, and this node goes on waiting"
+                "Doppelganger check extended: no beacon node is known to have been synced for the whole epoch"
             );
             return None;
         };
@@ -97,8 +96,8 @@ impl ChainClient {
         };
         tracing::error!(
             topic = "ledger", %error, %epoch,
-            "the beacon node does not tell whether another client attests with these keys, so this node does not sign. \
-             Some beacon nodes have to be started with a flag for it. {condition}, start with --doppelganger-epochs 0"
+            help = format!("some beacon nodes need a flag to enable the liveness API. {condition}, start with --doppelganger-epochs 0"),
+            "Not signing: the beacon node did not provide liveness data for the doppelganger check"
         );
         None
     }

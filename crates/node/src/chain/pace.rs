@@ -215,9 +215,8 @@ impl Pace {
         if now_ns - tolerated_ns - margin_ns(&config.spec) > self.until_ns && now >= self.pause.until {
             self.pause = self.pause.next(now, self.longest_pause);
             tracing::info!(
-                topic = "tracker",
-                "optional requests pause: {}",
-                Withheld::Paused(self.pause.until)
+                topic = "tracker", until_epoch = %self.pause.until,
+                "Pausing optional requests because the beacon node is slow"
             );
         }
     }

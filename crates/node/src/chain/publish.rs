@@ -117,7 +117,7 @@ impl ChainClient {
                 return if is_in_reserve { Ok(()) } else { Err(error) };
             }
             if !self.config.client.are_all_unwell() {
-                tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures yet; trying again");
+                tracing::warn!(topic = "bcast", %duty, %error, "Failed to publish signatures, retrying");
             }
         }
     }
@@ -145,16 +145,16 @@ impl ChainClient {
         let is_shared = !matches!(what, Publication::Block(_) | Publication::Payload(_));
         match (is_shared, self.config.client.are_all_unwell()) {
             (true, true) => {
-                tracing::debug!(topic = "bcast", %duty, %error, "no beacon node is healthy, so this node publishes nothing")
+                tracing::debug!(topic = "bcast", %duty, %error, "Not publishing: no healthy beacon node")
             }
             (true, false) => {
-                tracing::warn!(topic = "bcast", %duty, %error, "cannot publish signatures; that is left to the peers")
+                tracing::warn!(topic = "bcast", %duty, %error, "Failed to publish signatures, relying on peers")
             }
             (false, true) => {
-                tracing::info!(topic = "bcast", %duty, "no beacon node is healthy, so only a peer can publish this")
+                tracing::info!(topic = "bcast", %duty, "No healthy beacon node, relying on peers to publish")
             }
             (false, false) => {
-                tracing::error!(topic = "bcast", %duty, %error, "cannot publish signatures; giving up")
+                tracing::error!(topic = "bcast", %duty, %error, "Failed to publish signatures, giving up")
             }
         }
     }
@@ -242,8 +242,8 @@ fn log_refusals(duty: Duty, refusals: &[IndexedFailure], repeated: usize, was_re
     let refused = refusals.len();
     let error = refusals.first().map_or("", |refusal| refusal.message.as_str());
     if repeated < refused {
-        tracing::error!(topic = "bcast", %duty, refused, error, "the beacon node refused signatures");
+        tracing::error!(topic = "bcast", %duty, refused, error, "Beacon node rejected signatures");
     } else if !was_repeated {
-        tracing::warn!(topic = "bcast", %duty, refused, error, "the beacon node refused signatures; trying again");
+        tracing::warn!(topic = "bcast", %duty, refused, error, "Beacon node rejected signatures, retrying");
     }
 }

@@ -14,10 +14,7 @@ impl ChainClient {
             return;
         }
 
-        tracing::info!(
-            topic = "app",
-            "the fork schedule has changed, and the node will restart in its turn, away from any proposal"
-        );
+        tracing::info!(topic = "app", "Fork schedule changed, restart scheduled away from block proposals");
         loop {
             let slot = self.quiet_moment().await;
             if restart.is_due(slot, &self.state.proposals.lock()) {

@@ -228,7 +228,7 @@ impl ChainClient {
         match self.config.client.sync_duties(next, &validators).await {
             Ok(members) => _ = self.subscribe_sync_members(next, members),
             Err(error) => {
-                tracing::debug!(topic = "sched", %error, "cannot fetch the next sync committee yet")
+                tracing::debug!(topic = "sched", %error, "Next sync committee not available yet")
             }
         }
     }
@@ -265,8 +265,7 @@ impl ChainClient {
                 {
                     tracing::warn!(
                         topic = "sched", endpoint, %problem,
-                        "this beacon node has not accepted subscriptions to subnets, so it may lack attestations to aggregate; \
-                         they are sent again in each slot"
+                        "Subnet subscription failed, retrying every slot; aggregates may be incomplete"
                     );
                 }
             }

@@ -90,7 +90,7 @@ impl ChainClient {
                 }
             }
             Err(error) => {
-                tracing::debug!(topic = "sched", %error, "cannot fetch the sync committee after the exits yet");
+                tracing::debug!(topic = "sched", %error, "Sync committee after the exits not available yet");
             }
         }
     }
@@ -130,7 +130,7 @@ impl ChainClient {
             facts.problems.push(why.to_string());
         }
         for problem in facts.problems.drain(..) {
-            tracing::debug!(topic = "sched", problem, "a stage of a validator, or its time, stays unknown");
+            tracing::debug!(topic = "sched", problem, "Failed to determine validator status or its timing");
         }
     }
 }
@@ -199,7 +199,8 @@ impl Log {
                     first,
                     signed_by,
                     needed = threshold,
-                    "operators have signed an exit for different epochs, which do not add up: sign again with the same --exit-epoch"
+                    help = "sign again with the same --exit-epoch",
+                    "Operators signed an exit for different epochs, so the signatures cannot be combined"
                 );
             } else {
                 tracing::info!(
@@ -208,7 +209,7 @@ impl Log {
                     first,
                     signed_by,
                     needed = threshold,
-                    "operators have signed an exit"
+                    "Exit signatures received"
                 );
             }
         }
@@ -218,26 +219,22 @@ impl Log {
 
 fn describe_stage(stage: Stage, is_consolidated: bool) -> &'static str {
     match stage {
-        Stage::Unknown => "the stage of validators is unknown",
-        Stage::Unpaid => "validators have no deposit yet; `phalanx deposit check` shows the next step",
-        Stage::Underpaid => {
-            "validators have too little to be activated; `phalanx deposit check` shows the next step"
-        }
-        Stage::Queued => "the deposits of validators wait in the chain's queue",
-        Stage::Activating => "validators are paid, and wait for their activation",
-        Stage::Active => "validators are active",
+        Stage::Unknown => "Validator status unknown",
+        Stage::Unpaid => "Validators awaiting deposit, see `phalanx deposit check`",
+        Stage::Underpaid => "Validators underfunded, see `phalanx deposit check`",
+        Stage::Queued => "Deposits queued on chain",
+        Stage::Activating => "Validators awaiting activation",
+        Stage::Active => "Validators active",
         Stage::Exiting if is_consolidated => {
-            "validators are being consolidated into others; keep the node running until they have exited and are in no sync committee"
+            "Validators consolidating; keep the node running until they have exited and left any sync committee"
         }
         Stage::Exiting => {
-            "validators are exiting; keep the node running until they have exited and are in no sync committee"
+            "Validators exiting; keep the node running until they have exited and left any sync committee"
         }
-        Stage::Slashed => "validators are slashed, and the rest of their stake waits for its withdrawal",
-        Stage::Exited if is_consolidated => {
-            "validators have exited, and their stake waits to move into others"
-        }
-        Stage::Exited => "validators have exited, and their stake waits for its withdrawal",
-        Stage::Withdrawn => "the stake of validators has left them",
+        Stage::Slashed => "Validators slashed, remaining stake awaiting withdrawal",
+        Stage::Exited if is_consolidated => "Validators exited, stake awaiting consolidation",
+        Stage::Exited => "Validators exited, stake awaiting withdrawal",
+        Stage::Withdrawn => "Validator stake fully withdrawn or consolidated",
     }
 }
 

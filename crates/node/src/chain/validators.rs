@@ -117,6 +117,10 @@ impl ChainClient {
         Some(validators.map(|validator| GroupKey(validator.pubkey)).collect())
     }
 
+    pub(crate) fn known_index(&self, key: &GroupKey) -> Option<ValidatorIndex> {
+        self.state.indices.lock().iter().find(|(_, known)| *known == key).map(|(index, _)| *index)
+    }
+
     pub(super) fn known_indices(&self) -> BTreeMap<ValidatorIndex, GroupKey> {
         self.state.indices.lock().clone()
     }
@@ -134,7 +138,7 @@ impl ChainClient {
         match &answer {
             Ok(validators) => self.take_validators(validators).await,
             Err(error) => {
-                tracing::warn!(topic = "sched", %error, "cannot fetch the indices and statuses of the validators");
+                tracing::warn!(topic = "sched", %error, "Failed to fetch validator indices and statuses");
             }
         }
         query.is_running.store(false, Ordering::SeqCst);
@@ -180,8 +184,8 @@ impl ChainClient {
             reason = duty::Reason::ValidatorSlashed.code(),
             validators = slashed.len(),
             first = named.join(" "),
-            "validators of this cluster are slashed on the chain, and this node does no duty for them any more. Find out what else \
-             signed with their keys before you go on with the others"
+            help = "find out what else signed with their keys before you resume the other validators",
+            "Validators slashed: this node has stopped all duties for them"
         );
     }
 }

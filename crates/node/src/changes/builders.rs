@@ -41,6 +41,6 @@ pub(super) fn adopt(context: &Context, list: &BuilderList) -> Result<(), store::
     store::builders::write(&context.config.data, list)?;
     builders.list.send_replace(list.clone());
     let names: Vec<String> = list.builders.iter().map(Builder::name).collect();
-    tracing::info!(topic = "change", builders = ?names, "the cluster's new list of builders is in effect");
+    tracing::info!(topic = "change", builders = ?names, "Builder list updated");
     Ok(())
 }

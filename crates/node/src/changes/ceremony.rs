@@ -224,14 +224,14 @@ impl Ceremony {
             tracing::warn!(
                 topic = "change",
                 why,
-                "the DKG has ended, and nothing has changed. The node goes on as before"
+                "Key ceremony aborted; the cluster is unchanged and this node continues as before"
             );
             return Outcome::NoLock(Ended::Failed);
         }
         self.resume_at = Instant::now() + RETRY;
         let previous_text = self.text.lock().replace(why.clone());
         if previous_text.as_ref() != Some(&why) {
-            tracing::error!(topic = "change", why, "the DKG stands still, and the node keeps trying");
+            tracing::error!(topic = "change", why, "Key ceremony stalled, retrying");
         }
         Outcome::Retry
     }
@@ -309,7 +309,7 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
                 topic = "change",
                 last_epoch_of_the_old_shares,
                 remedy,
-                "the DKG has not ended, and this node cannot call it off"
+                "Key ceremony is unfinished and this node cannot cancel it"
             );
         }
         tokio::time::sleep(slot).await;
@@ -321,18 +321,24 @@ fn show_progress(id: Id, progress: &Progress, text: &Mutex<Option<String>>) {
     match progress {
         Progress::Waiting { stage, missing } => {
             let waits = if missing.is_empty() {
-                format!("the ceremony is at this step: {stage}")
+                format!("the key ceremony is in progress: {stage}")
             } else if matches!(stage, Stage::Gathering) {
-                format!("the DKG waits for {}", setup::joining::listed(missing))
+                format!("the key ceremony is waiting for {}", setup::joining::listed(missing))
             } else {
-                format!("the DKG waits for {} at this step: {stage}", setup::joining::listed(missing))
+                format!(
+                    "the key ceremony is waiting for {} (current step: {stage})",
+                    setup::joining::listed(missing)
+                )
             };
-            tracing::info!(topic = "change", %id, "{waits}");
+            tracing::info!(topic = "change", %id, text = waits, "Key ceremony in progress");
             *text.lock() = Some(waits);
         }
         // A peer gave up after this node signed the new lock. `is_finished: false` means that this node still lacks the complete lock.
         Progress::GaveUp { peer, why, is_finished: false } => {
-            tracing::warn!(topic = "change", %id, %peer, why, "an operator has given up after this node signed the new lock");
+            tracing::warn!(
+                topic = "change", %id, %peer, why,
+                "An operator aborted the key ceremony after this node signed the new cluster lock"
+            );
         }
         // The other events are not logged for a ceremony inside a running node.
         _ => {}

@@ -89,7 +89,7 @@ impl KnownEnds {
         if let Err(error) = result
             && is_first_attempt
         {
-            tracing::warn!(topic = "change", %error, "cannot store the end of a cluster lock");
+            tracing::warn!(topic = "change", %error, "Failed to save proof that a cluster lock was replaced");
         }
     }
 }

@@ -132,7 +132,7 @@ impl Exchange {
                 Ok(true) => stored.store(&statement)?,
                 Ok(false) => {}
                 Err(why) => {
-                    tracing::debug!(topic = "change", peer = %from, %why, "a statement is not taken");
+                    tracing::debug!(topic = "change", peer = %from, %why, "Rejected change message from peer");
                     // An honest peer never sends a forged or impossible statement. After one such statement, skip the peer's remaining
                     // statements.
                     if matches!(why, Refusal::Forged | Refusal::Impossible(_)) {

@@ -38,7 +38,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// peers.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-const FORGED_REPLACEMENT_PROOF: &str = "a peer has sent a forged end of a cluster lock, which is ignored";
+const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's forged proof that a cluster lock was replaced";
 
 /// The state of the recovery protocol.
 pub(super) struct RecoveryProtocol {
@@ -62,7 +62,7 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (host, questions) = match Host::start_with(config, LIMITS).await {
         Ok(started) => started,
         Err(error) => {
-            tracing::warn!(topic = "change", %error, "this node cannot learn whether its lock has ended");
+            tracing::warn!(topic = "change", %error, "Unable to check whether this node's cluster lock has been replaced");
             return;
         }
     };

@@ -33,11 +33,7 @@ impl Report {
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), true);
         let previous = self.trouble.replace(error.to_owned());
         if previous.as_deref() != Some(error) {
-            tracing::warn!(
-                topic = "change",
-                error,
-                "this node cannot follow suggested changes, and keeps trying"
-            );
+            tracing::warn!(topic = "change", error, "Failed to process suggested changes, retrying");
         }
     }
 
@@ -134,16 +130,19 @@ fn log(view: &Change, state: State, state_text: &str) {
             topic = "change",
             id,
             author,
-            "a suggestion to {title} waits for this operator, {state_text}: see it with `phalanx approve {id}`"
+            state = state_text,
+            help = format!("review it with `phalanx approve {id}`"),
+            "Suggestion to {title} needs your approval"
         );
     } else if view.restarts_nodes && state == State::Done {
         tracing::info!(
             topic = "change",
             id,
             author,
-            "the suggestion to {title}: carried out up to the switch, which `phalanx status` announces"
+            help = "see `phalanx status`",
+            "Suggestion to {title}: waiting for key rotation"
         );
     } else {
-        tracing::info!(topic = "change", id, author, "the suggestion to {title}: {state_text}");
+        tracing::info!(topic = "change", id, author, "Suggestion to {title}: {state_text}");
     }
 }

@@ -121,7 +121,7 @@ async fn combine(
         results.iter().flat_map(|result| &result.culprits).collect();
     for share in culprits {
         let peer = context.host.operator(qbft::PeerIndex(share.number() - 1));
-        tracing::warn!(topic = "change", id = %entry.id, peer, "an operator has released wrong signatures");
+        tracing::warn!(topic = "change", id = %entry.id, peer, "Operator sent invalid signatures");
     }
     results.into_iter().map(|result| result.signature).collect()
 }

@@ -135,7 +135,8 @@ impl FirstStart {
                 let epoch = self.shares.first_epoch;
                 tracing::info!(
                     topic = "change",
-                    "this node's key shares begin at {time}, with epoch {epoch}. Keep it running"
+                    help = "keep the node running",
+                    "Key shares become active at {time} (epoch {epoch})"
                 );
             }
             // The wall clock may be adjusted during the wait, so the node reads it again in every slot.

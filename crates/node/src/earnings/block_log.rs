@@ -35,7 +35,7 @@ impl BlockLog {
                     Ok(()) => stored.push(steps),
                     // The collector of earnings tells the operator if the file fails.
                     Err(error) => {
-                        tracing::debug!(topic = "tracker", slot = steps.slot, %error, "cannot store the block's steps")
+                        tracing::debug!(topic = "tracker", slot = steps.slot, %error, "Failed to save block timings")
                     }
                 }
             }
@@ -67,8 +67,9 @@ impl BlockLog {
         let peer = (self.names)().into_iter().nth(leader.0.into()).unwrap_or_default();
         tracing::warn!(
             topic = "qbft", %peer, led, turns, blocks,
-            "one node leads more blocks than it has turns, and so chooses their builders. The beacon nodes of the leaders before it may be \
-             slow, or it keeps its votes from them: compare the operators' settings for builders, and the logs of skipped rounds"
+            help = "the beacon nodes of earlier leaders may be slow, or it may be withholding votes from them. Compare the operators' \
+                    builder settings and check the logs for skipped rounds",
+            "One node is leading more than its share of blocks, and so chooses their builders"
         );
     }
 }

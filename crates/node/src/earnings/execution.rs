@@ -13,12 +13,14 @@ pub(super) async fn evidence(node: &Rpc, payload: &Payload, recipients: &[Addres
     match has_succeeded(node, last, payload.block_hash).await {
         Ok(has_succeeded) => execution.has_last_succeeded = Some(has_succeeded),
         Err(error) => {
-            tracing::warn!(topic = "tracker", %error, "cannot read the receipt of the block's last transaction")
+            tracing::warn!(topic = "tracker", %error, "Failed to fetch the receipt of the block's last transaction")
         }
     }
     match account_changes(node, payload, recipients).await {
         Ok(accounts) => execution.accounts = Some(accounts),
-        Err(error) => tracing::warn!(topic = "tracker", %error, "cannot read the fee recipient's balance"),
+        Err(error) => {
+            tracing::warn!(topic = "tracker", %error, "Failed to fetch the fee recipient's balance")
+        }
     }
     execution
 }

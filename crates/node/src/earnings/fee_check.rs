@@ -112,7 +112,7 @@ impl FeeCheck {
         let answer = self.chain.config.client.payment_if_shown(block).await;
         let payment = answer
             .inspect_err(
-                |error| tracing::debug!(topic = "tracker", %slot, %error, "cannot tell whom the block pays"),
+                |error| tracing::debug!(topic = "tracker", %slot, %error, "Failed to determine the block's fee recipient"),
             )
             .ok()??;
         let recipients = self.recipients(payment.proposer, slot)?;
@@ -153,7 +153,7 @@ impl FeeCheck {
         match self.chain.config.client.payload_if_shown(block).await {
             Ok(shown) => shown.filter(|payload| payload.block_hash == bid.block_hash),
             Err(error) => {
-                tracing::debug!(topic = "tracker", %block, %error, "cannot read the block's payload");
+                tracing::debug!(topic = "tracker", %block, %error, "Failed to fetch the block's payload");
                 None
             }
         }
@@ -199,17 +199,17 @@ impl FeeCheck {
         let text = fee.text();
         match fee.outcome {
             FeeOutcome::Paid => {
-                tracing::debug!(topic = "tracker", slot, text, "the block has paid the fee recipient")
+                tracing::debug!(topic = "tracker", slot, text, "Block paid the fee recipient")
             }
             FeeOutcome::Unknown => {
-                tracing::info!(topic = "tracker", slot, text, "it is not known what the block has paid")
+                tracing::info!(topic = "tracker", slot, text, "Unable to verify block payment")
             }
             _ => tracing::warn!(
                 topic = "tracker",
                 slot,
                 outcome,
                 text,
-                "the fee recipient has not got the fees of the block"
+                "Fee recipient did not receive the block's fees"
             ),
         }
         self.chain.config.metrics.upstream.block_fee(fee.outcome);
@@ -218,7 +218,7 @@ impl FeeCheck {
         let stored = fee.clone();
         // The collector of earnings tells the operator if the file fails.
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || file.store_fee(block, &stored)).await {
-            tracing::debug!(topic = "tracker", slot, %error, "cannot store the check of the block's fees");
+            tracing::debug!(topic = "tracker", slot, %error, "Failed to save the block's fee check");
         }
         self.chain.config.status.add_fee(fee);
     }

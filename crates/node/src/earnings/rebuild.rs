@@ -31,7 +31,7 @@ pub(crate) async fn until_trusted(untrusted: Option<PathBuf>) {
     if let Err(error) = rebuilt.unwrap_or_else(|error| Err(io::Error::from(error).into())) {
         tracing::warn!(
             topic = "tracker", %error,
-            "cannot read the history of earnings safely, so none are collected until the node is in its sandbox again; duties are not affected"
+            "Cannot read the earnings history safely, so earnings tracking is paused until the node is sandboxed again (duties are not affected)"
         );
         std::future::pending().await
     }

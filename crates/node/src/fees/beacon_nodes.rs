@@ -82,7 +82,7 @@ impl EndpointClaim {
         if should_warn && let Some((endpoint, problem)) = &failure {
             tracing::warn!(
                 topic = "sched", endpoint, %problem,
-                "this beacon node has not acknowledged the fee recipients: the fees of a block that it builds would be lost"
+                "Beacon node has not acknowledged the fee recipients; fees from any block it builds would be lost"
             );
         }
         failure.map_or(Ok(()), |(_, problem)| Err(problem))
@@ -201,7 +201,7 @@ impl ChainClient {
             Ok(()) => self.config.metrics.registered(true),
             Err(error) => {
                 self.config.metrics.registered(false);
-                tracing::warn!(topic = "bcast", %epoch, %error, "no beacon node accepted the builder registrations");
+                tracing::warn!(topic = "bcast", %epoch, %error, "No beacon node accepted the builder registrations");
             }
         }
     }

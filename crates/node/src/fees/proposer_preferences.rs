@@ -39,8 +39,8 @@ impl ChainClient {
         {
             tracing::warn!(
                 topic = "bcast", slot = %one.proposal_slot, gas_limit = one.target_gas_limit, expected,
-                "the cluster's preferences have another gas limit than this node expects. Unless it was just changed, update all \
-                 nodes and beacon nodes, and check the gas limit of validator clients"
+                help = "unless it was just changed, update all nodes and beacon nodes, and check the gas limit in the validator clients",
+                "Unexpected gas limit in the cluster's proposer preferences"
             );
         }
         let answers = self.config.client.submit_proposer_preferences(fork, &first).await;
@@ -125,8 +125,8 @@ impl ChainClient {
         if let Some(expected) = self.other_gas_limit(signed) {
             tracing::warn!(
                 topic = "vapi", %slot, gas_limit, expected,
-                "the validator client's preferences have another gas limit than the cluster's, so too few nodes may sign the \
-                 same: set the expected one in the client"
+                help = "set the expected gas limit in the validator client",
+                "Validator client's gas limit differs from the cluster's, so its proposer preferences may not get enough signatures"
             );
         }
         match published.filter(|published| published != signed) {
@@ -186,13 +186,13 @@ fn log_schedule(schedule: &GasLimitSchedule) {
     if let Some((epoch, gas_limit)) = absurd {
         tracing::warn!(
             topic = "sched", %epoch, gas_limit,
-            "the beacon node's gas limit schedule is not plausible, so the registered gas limit holds from that epoch on: \
-             check the beacon node's configuration"
+            help = "check the beacon node's configuration",
+            "Ignoring implausible gas limit schedule, using the registered gas limit from this epoch"
         );
     } else if let Some((epoch, gas_limit)) = schedule.0.last_key_value() {
         tracing::info!(
             topic = "sched", %epoch, gas_limit,
-            "the network schedules a gas limit; it holds for validators whose operators chose none"
+            "Network gas limit scheduled, applies to validators without a custom gas limit"
         );
     }
 }

@@ -169,7 +169,7 @@ impl FeeState {
             Ok(()) => self.unstored.clear(),
             Err(_) if has_failed_before => {}
             Err(error) => {
-                tracing::warn!(topic = "lock", %error, "the node cannot store changed fee recipients, and keeps trying")
+                tracing::warn!(topic = "lock", %error, "Failed to save fee recipient changes, retrying")
             }
         }
         self.registrations.set_has_unstored_changes(!self.unstored.is_empty());
@@ -187,7 +187,7 @@ impl FeeState {
         let read = fees::read(&self.overrides_file);
         self.ignores_a_change = read.is_err();
         if let Err(error) = &read {
-            tracing::error!(topic = "lock", %error, "the changed fee recipients do not count");
+            tracing::error!(topic = "lock", %error, "Ignoring fee recipient changes");
         }
         let Effective { changed, early, problems } =
             self.verify_newer_registrations(read.unwrap_or_default(), now_s);
@@ -197,12 +197,13 @@ impl FeeState {
             self.ignores_a_change = true;
             tracing::error!(
                 topic = "lock", %file, validators = early.len(), problem = fees::too_early(&far.message, now_s),
-                "a changed fee recipient does not count before its time: check the clock, or sign the change again"
+                help = "check the clock, or sign the change again",
+                "Ignoring future-dated fee recipient change until its timestamp"
             );
         }
         self.ignores_a_change |= !problems.is_empty();
         for problem in problems {
-            tracing::error!(topic = "lock", %file, problem, "a changed fee recipient does not count");
+            tracing::error!(topic = "lock", %file, problem, "Ignoring fee recipient change");
         }
         changed
     }
@@ -240,7 +241,7 @@ impl FeeState {
         if let Err(error) = &written
             && !self.is_former_file_outdated
         {
-            tracing::warn!(topic = "lock", %error, "the node cannot store the former fee recipients, and keeps trying");
+            tracing::warn!(topic = "lock", %error, "Failed to save previous fee recipients, retrying");
         }
         self.is_former_file_outdated = written.is_err();
     }

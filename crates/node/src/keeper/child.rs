@@ -44,9 +44,6 @@ const LINE_BYTES: u64 = 1 << 16;
 /// The maximum number of refused paths that the keeper logs.
 const MOST_REFUSALS: usize = 32;
 
-const FILE_ACCESS_DENIED: &str =
-    "the confined node may not use this file so. If something fails, please report it";
-
 /// What the keeper needs to start a confined node as its child process.
 pub struct Program {
     /// The arguments with which this program is run again.
@@ -170,7 +167,12 @@ fn serve_files(socket: &OwnedFd, files: &CurrentFiles) {
         }
         let is_new = logged_paths.insert(path.to_owned());
         if is_new {
-            tracing::warn!(topic = "keeper", ?path, "{FILE_ACCESS_DENIED}");
+            tracing::warn!(
+                topic = "keeper",
+                ?path,
+                help = "if something fails, please report it",
+                "Sandbox blocked a file access"
+            );
         }
     };
     confinement::serve(socket, |path| files.right(path), log_refusal);

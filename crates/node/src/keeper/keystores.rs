@@ -21,14 +21,15 @@ const BETWEEN_REPORTS: Duration = Duration::from_secs(10);
 /// shares. So one notification per share would be slow.
 const BETWEEN_NOTIFICATIONS: Duration = Duration::from_millis(200);
 
-const OTHERS_HAVE_TO_SIGN: &str = "a validator client or a remote signer has to sign for these";
+const OTHERS_HAVE_TO_SIGN: &str =
+    "a validator client or remote signer must sign for the validators without a keystore";
 
 const PASSPHRASE_WRONG: &str =
     "the passphrase is missing or wrong: name its file with --validator-keys-password-file";
 
-const LACKS_SOME_SHARES: &str = "this node signs with its own key shares, but has none of some validators";
+const LACKS_SOME_SHARES: &str = "Key shares loaded, but some validators have none";
 
-const ALREADY_SIGNING_WHILE_DECRYPTING: &str = "decrypting keystores; those that are ready sign";
+const ALREADY_SIGNING_WHILE_DECRYPTING: &str = "Decrypting keystores, signing with those that are ready";
 
 /// The keystores of a node, read but not decrypted.
 pub(crate) struct Keystores {
@@ -95,7 +96,7 @@ impl Keystores {
                 format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
             return Err(Error::Setting { flag: "--validator-keys-password-file", why: why.into() });
         }
-        file_errors.iter().for_each(|why| tracing::error!(topic = "sign", %why, "a keystore is not used"));
+        file_errors.iter().for_each(|why| tracing::error!(topic = "sign", %why, "Skipping keystore"));
         Ok(Keystores { directory: found, count, file_errors, keyring, key_cache })
     }
 
@@ -126,7 +127,8 @@ impl Keystores {
             tracing::warn!(
                 topic = "sign",
                 missing,
-                "some validators have no keystore: {OTHERS_HAVE_TO_SIGN}"
+                help = OTHERS_HAVE_TO_SIGN,
+                "Some validators have no keystore"
             );
         }
         let is_passphrase_wrong =
@@ -155,12 +157,7 @@ impl Keystores {
     pub(crate) fn decrypt(&self, on_usable: impl Fn() + Sync, on_report: impl Fn() + Sync) -> bool {
         // `decrypt_ahead` may have done all the work already.
         if self.keyring.missing().is_empty() {
-            tracing::info!(
-                topic = "sign",
-                ready = self.count,
-                took_ms = 0,
-                "this node signs with its own key shares"
-            );
+            tracing::info!(topic = "sign", ready = self.count, took_ms = 0, "Key shares loaded");
             on_report();
             return true;
         }
@@ -180,7 +177,7 @@ impl Keystores {
                         *due = Instant::now() + BETWEEN_NOTIFICATIONS;
                     }
                 }
-                Err(why) => tracing::error!(topic = "sign", %why, "a keystore is not used"),
+                Err(why) => tracing::error!(topic = "sign", %why, "Skipping keystore"),
             }
             let mut reported_at = last_report.lock();
             if reported_at.elapsed() >= BETWEEN_REPORTS {
@@ -194,16 +191,21 @@ impl Keystores {
         let took_ms = began.elapsed().as_millis();
         let missing = self.keyring.missing().len();
         if missing == 0 {
-            tracing::info!(topic = "sign", ready, took_ms, "this node signs with its own key shares");
+            tracing::info!(topic = "sign", ready, took_ms, "Key shares loaded");
         } else if ready == 0 {
-            tracing::error!(topic = "sign", "{}", diagnosis::explanation::keystores_locked().text());
+            tracing::error!(
+                topic = "sign",
+                text = diagnosis::explanation::keystores_locked().text(),
+                "Keystores are locked"
+            );
         } else {
             tracing::warn!(
                 topic = "sign",
                 ready,
                 missing,
                 took_ms,
-                "{LACKS_SOME_SHARES}: {OTHERS_HAVE_TO_SIGN}"
+                help = OTHERS_HAVE_TO_SIGN,
+                "{LACKS_SOME_SHARES}"
             );
         }
         on_report();
@@ -213,7 +215,7 @@ impl Keystores {
     /// Writes the key cache. That can take a key derivation, so call it after the node has been told that its key shares can sign.
     pub(crate) fn save_key_cache(self) {
         if let Err(why) = self.directory.save_key_cache(&self.key_cache) {
-            tracing::warn!(topic = "sign", %why, "the key cache is not saved, so the next start is slow too");
+            tracing::warn!(topic = "sign", %why, "Failed to save the key cache, so the next start will also be slow");
         }
     }
 }

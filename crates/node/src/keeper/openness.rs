@@ -127,17 +127,21 @@ fn conflicting_settings_error(reason: &UnconfinedReason) -> Error {
 
 impl fmt::Display for UnconfinedReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the network code runs in one process with the key shares")?;
+        f.write_str("the network code runs in the same process as the key shares")?;
         match self {
-            UnconfinedReason::Setting => f.write_str(", because of --confine=false"),
-            UnconfinedReason::System(why) => write!(f, ", because {why}"),
+            UnconfinedReason::Setting => f.write_str(" because of --confine=false"),
+            UnconfinedReason::System(why) => write!(f, " because {why}"),
             // `--switch-keymanager-address` is needed only during a cluster change, to send the new keystores to the key manager.
             UnconfinedReason::KeyManager => f.write_str(
-                ", because of --switch-keymanager-address. Leave that setting out until the next change of the cluster",
+                " because of --switch-keymanager-address. Remove that setting until the next cluster change",
             ),
-            UnconfinedReason::Pipe => f.write_str(", because --lock-file or --private-key-file is no plain file"),
-            UnconfinedReason::Ceremony => f.write_str(" until the approved change of the cluster is over"),
-            UnconfinedReason::Recovery => f.write_str(" until the restored node has caught up with its cluster"),
+            UnconfinedReason::Pipe => {
+                f.write_str(" because --lock-file or --private-key-file is not a regular file")
+            }
+            UnconfinedReason::Ceremony => f.write_str(" until the approved cluster change is complete"),
+            UnconfinedReason::Recovery => {
+                f.write_str(" until the restored node has caught up with its cluster")
+            }
         }
     }
 }

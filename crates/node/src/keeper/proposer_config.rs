@@ -169,7 +169,7 @@ impl Writer {
 
         let Err(error) = proposer_config::write(file, json) else {
             if is_rewritten {
-                tracing::warn!(topic = "vapi", %path, "Updated proposer config; restart the validator client");
+                tracing::warn!(topic = "vapi", %path, help = "restart the validator client", "Updated proposer config");
             } else {
                 tracing::info!(topic = "vapi", %path, "Wrote proposer config");
             }

@@ -12,8 +12,7 @@ use store::ledger_setup;
 
 use crate::{Config, Error};
 
-const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "these keys were split: the node performs no duty until no other client has \
-     attested with them for some epochs (--doppelganger-epochs)";
+const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "Running doppelganger check for split keys: duties start once no other client has attested with them for --doppelganger-epochs";
 
 /// The startup checks that the engine must complete before it signs.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
@@ -50,7 +49,7 @@ impl StartupChecks {
             // A ledger may be incomplete after a migration from Charon, or after a restore from a backup.
             tracing::warn!(
                 topic = "witness",
-                "ignoring --trust-ledger: the slashing ledger began after Charon, or was restored, and may still lack signatures"
+                "Ignoring --trust-ledger: the slashing DB was restored or created after migrating from Charon, and may be missing signatures"
             );
         }
         let runs_doppelganger_check = set_up_doppelganger_check(config, spec, precautions)?;
@@ -75,7 +74,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
             if precautions.is_restored {
                 tracing::warn!(
                     topic = "backup",
-                    "--doppelganger-epochs 0: this restored node does not make sure that its key shares have not expired"
+                    "--doppelganger-epochs is 0, so this restored node will not check whether its key shares have expired"
                 );
             }
             // Ignore a failed removal: a leftover marker only causes one extra check when checks are turned on again.
@@ -93,7 +92,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
         }
     };
     if runs_check && precautions.is_restored {
-        tracing::info!(topic = "backup", "{}", diagnosis::explanation::WAITS_AFTER_RESTORE);
+        tracing::info!(topic = "backup", "Restored from backup, running safety checks before signing");
     } else if runs_check {
         tracing::warn!(topic = "ledger", epochs, "{DUTIES_WAIT_FOR_DOPPELGANGER_CHECK}");
     }

@@ -28,7 +28,7 @@ impl Runtime {
         tracing::info!(
             topic = "app",
             builder_api = is_on,
-            "this node has no --builder-api of its own, and takes that of its cluster"
+            "--builder-api is not set, using the cluster's setting"
         );
         self.parts.chain.config.builders.are_wanted.store(is_on, Ordering::Relaxed);
         self.parts.host.set_takes_builders(is_on);
@@ -38,7 +38,7 @@ impl Runtime {
         let chain = self.parts.chain.clone();
         self.tasks.spawn_blocking(move || {
             if let Err(error) = store::builders::write_learned_setting(&data, chain.config.builders.are_wanted()) {
-                tracing::warn!(topic = "app", %error, "cannot store the cluster's --builder-api: a restart would forget it");
+                tracing::warn!(topic = "app", %error, "Failed to save the cluster's --builder-api setting, so it will be lost on restart");
             }
         });
     }

@@ -100,7 +100,7 @@ impl Runtime {
                     tracing::info!(
                         topic = "p2p",
                         peer = self.parts.host.operator(from),
-                        "a peer leaves: its node is stopped or restarted"
+                        "Peer is shutting down"
                     );
                 }
                 self.step_from(Some(from), Input::Message { from, message })
@@ -119,6 +119,7 @@ impl Runtime {
                 self.step(Input::Connected(peer));
             }
             net::Event::Disconnected(peer) => {
+                self.log_if_offline(peer);
                 self.note_connected_peers();
                 self.step(Input::Disconnected(peer));
             }
@@ -150,8 +151,24 @@ impl Runtime {
             net::Event::Fault { peer, .. } if !self.may_log_fault(peer) => {}
             net::Event::Fault { peer, fault } => {
                 let peer = self.parts.host.operator(peer);
-                tracing::warn!(topic = "p2p", peer, why = %fault, "dropped a message of a peer");
+                tracing::warn!(topic = "p2p", peer, why = %fault, "Dropped message from peer");
             }
+        }
+    }
+
+    /// A peer whose connection was only replaced is not offline.
+    fn log_if_offline(&self, peer: qbft::PeerIndex) {
+        let Components { host, engine, .. } = &self.parts;
+        let connected = host.connected();
+        if !connected.contains(&peer) {
+            let is_planned = self.leaving_peers.contains(&peer);
+            notices::log_peer_offline(
+                &host.operator(peer),
+                peer,
+                is_planned,
+                connected.len() + 1,
+                engine.threshold(),
+            );
         }
     }
 

@@ -51,7 +51,7 @@ impl Runtime {
                 tracing::info!(
                     topic = "clock",
                     by_ms,
-                    "the peers confirm wall time, so the node's clock catches up"
+                    "Advanced the node's clock to the system time, confirmed by peers"
                 );
             }
             Output::Restart => self.parts.restart.request(RestartReason::Clock),
@@ -119,7 +119,10 @@ impl Runtime {
     fn end_doppelganger_check(&self) {
         self.parts.status.update(|state| state.is_checking_for_doppelgangers = false);
         if let Err(error) = ledger_setup::remove_doppelganger_marker(&self.parts.data) {
-            tracing::warn!(topic = "ledger", %error, "cannot delete this file; the next start would repeat the doppelganger check");
+            tracing::warn!(
+                topic = "ledger", %error,
+                "Failed to delete the doppelganger marker, so the check will run again on the next start"
+            );
         }
         self.end_restore();
     }
@@ -187,6 +190,7 @@ impl Runtime {
             Notice::BeaconNode { source, condition } => self.parts.chain.note_condition(*source, *condition),
             _ => {}
         }
+        self.published.note(notice, now, &self.parts.spec, |key| self.parts.chain.known_index(key));
         let host = &self.parts.host;
         let is_connected = |peer| peer == self.parts.me || host.connected().contains(&peer);
         notices::log(notice, &self.parts.status.observations, |peer| host.operator(peer), is_connected);

@@ -45,13 +45,13 @@ impl Runtime {
         let protocols = texts(PROTOCOLS);
         let proposals = texts(PROPOSALS);
         let version = version.first().map_or("none", String::as_str);
-        tracing::info!(
+        tracing::debug!(
             topic = "infosync",
             version,
             ?protocols,
             ?proposals,
             nodes = common.reports.len(),
-            "the cluster agreed on what its nodes have in common"
+            "Negotiated cluster capabilities"
         );
         if self.parts.builder_setting.is_on() && is_without_builders {
             let against = common.against_builders().into_iter();
@@ -60,7 +60,8 @@ impl Runtime {
             tracing::warn!(
                 topic = "infosync",
                 ?without_builders,
-                "too few nodes accept blocks from builders, so this node proposes none. Set --builder-api alike on all nodes"
+                help = "use the same --builder-api setting on all nodes",
+                "Not proposing builder blocks: too few nodes accept them"
             );
         }
     }

@@ -29,7 +29,8 @@ impl Runtime {
             tracing::warn!(
                 topic = "clock",
                 drift_ms,
-                "wall time and the node's clock differ. Check time sync"
+                help = "check time synchronisation (NTP)",
+                "System time has drifted from the node's clock"
             );
         }
         // The clocks usually differ by microseconds, and an input each second would only fill the recording.
@@ -50,7 +51,7 @@ impl Runtime {
         self.parts.status.update(|state| state.is_clock_wrong = is_wrong);
         if is_wrong {
             let text = Readiness::ClockWrong.text();
-            tracing::error!(topic = "clock", text, "this machine's clock is wrong, and duties are missed");
+            tracing::error!(topic = "clock", text, "System clock is wrong, duties are being missed");
         }
     }
 
@@ -89,7 +90,11 @@ impl Runtime {
             self.parts.metrics.votes_from(check.map_or(0, |check| check.votes_from.0));
             // With running peers the check takes less than a second.
             if is_late && let Some(check) = check {
-                tracing::warn!(topic = "witness", "{}", rollback_check(&check).text());
+                tracing::warn!(
+                    topic = "witness",
+                    text = rollback_check(&check).text(),
+                    "Waiting for the startup slashing protection check"
+                );
             }
         }
         let withheld = self.parts.engine.withholds();
@@ -108,6 +113,7 @@ impl Runtime {
             return;
         }
         self.slot = slot;
+        self.published.begin_slot(slot);
         let epoch = self.parts.spec.epoch_of(slot);
         self.parts.metrics.slot(slot.0, epoch.0);
         self.show_nodes_that_block_builders(epoch);
@@ -115,7 +121,7 @@ impl Runtime {
             return;
         }
         if let Err(newer) = self.parts.spec.check_known(epoch) {
-            tracing::error!(topic = "app", "nothing is signed: {newer}");
+            tracing::error!(topic = "app", error = %newer, "Not signing: unsupported fork");
         }
         let ledger = self.parts.ledger.clone();
         self.tasks.spawn(async move { ledger.compact().await });

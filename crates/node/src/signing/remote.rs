@@ -34,7 +34,7 @@ pub(super) async fn watch(
 
         let validators = signer.validators();
         if let Err(why) = &listed {
-            tracing::error!(topic = "sign", reason = why.code(), %why, "a remote signer cannot be used");
+            tracing::error!(topic = "sign", reason = why.code(), %why, "Remote signer unavailable");
         }
         if known.as_ref() != Some(&validators) {
             if let Ok(keys) = listed {
@@ -45,7 +45,7 @@ pub(super) async fn watch(
                     signer = signer.name(),
                     found,
                     missing,
-                    "a remote signer has key shares"
+                    "Found key shares on remote signer"
                 );
             }
             changed();

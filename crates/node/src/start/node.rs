@@ -196,7 +196,7 @@ impl Node {
             peer = host.operator(membership.me),
             validators = membership.lock.validators.len(),
             slot_ms = spec.slot_duration_ms,
-            "the node is running"
+            "Node started"
         );
 
         let mut tasks = Tasks::default();
@@ -283,7 +283,7 @@ async fn serve_validator_api(
 ) {
     let Some(listener) = listener else { return shutdown.cancelled().await };
     if let Err(error) = server.serve(listener, shutdown).await {
-        tracing::error!(topic = "vapi", %error, "the validator API stopped");
+        tracing::error!(topic = "vapi", %error, "Validator API stopped");
     }
 }
 

@@ -78,7 +78,7 @@ fn peer_names(config: &Config, membership: &Membership) -> Vec<String> {
     peers::names(&membership.lock.operators().unwrap_or_default(), &config.peer_names)
 }
 
-fn network_name(fork_version: Version) -> String {
+pub(super) fn network_name(fork_version: Version) -> String {
     let known = cluster::Network::from_fork_version(fork_version);
     known.map_or_else(|| fork_version.to_string(), |network| network.name.into_owned())
 }

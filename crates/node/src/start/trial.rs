@@ -32,7 +32,7 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
     if first_action == FirstAction::Switch {
         tracing::warn!(
             topic = "change",
-            "the next start first switches to a new cluster lock, whose files are not examined here"
+            "The next start will switch to a new cluster lock, whose files were not checked"
         );
         // Half of the files may be the new ones already.
         if config.data.node_state().phase == Phase::Switching {

@@ -33,7 +33,7 @@ async fn restore(chain: &ChainClient, data: DataDirectory) {
     let read = spawn_blocking(move || (store::attempts::read(&data), store::attempts::dismissed(&data)));
     let Ok((stored, dismissed)) = read.await else { return };
     let stored = stored.unwrap_or_else(|error| {
-        tracing::warn!(topic = "tracker", %error, "earlier failures are forgotten; duties are not affected");
+        tracing::warn!(topic = "tracker", %error, "Discarding failure history (duties are not affected)");
         Vec::new()
     });
 
@@ -91,7 +91,7 @@ async fn follow_files(status: Arc<Status>, data: DataDirectory) {
             }
             Ok(Err(error)) if !has_warned => {
                 has_warned = true;
-                tracing::warn!(topic = "tracker", %error, "a restart would forget the latest failures; duties are not affected");
+                tracing::warn!(topic = "tracker", %error, "Failed to save failure history (duties are not affected)");
             }
             _ => {}
         }

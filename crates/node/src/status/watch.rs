@@ -20,6 +20,9 @@ use crate::keymanager::FailedImports;
 /// unknown for a minute.
 const ASK_AGAIN_AFTER: u64 = 5;
 
+/// Screens show the start of a problem to the minute, so it is enough to record it at every so many looks.
+const ONSETS_AFTER: u64 = 5;
+
 const BETWEEN_DISK_CHECKS: Duration = Duration::from_secs(60);
 
 /// Watches the peers' pings, and keeps the peers informed whether this node can sign.
@@ -34,7 +37,7 @@ pub(crate) async fn peers(
         sleep(BETWEEN_LOOKS).await;
         let connected = host.connected();
         let others = (0..=u8::MAX).map(PeerIndex).filter(|peer| *peer != me);
-        let answers = others.zip(host.peer_readings()).map(|(peer, read)| (peer, read.round_trips.1));
+        let answers = others.zip(host.peer_readings()).map(|(peer, read)| (peer, read.round_trips));
         let awaits_recovery = status.update(|state| {
             state.liveness.look(answers.filter(|(peer, _)| connected.contains(peer)), clock.now());
             // The brake mostly stops the peers too, and they are released one by one.
@@ -47,6 +50,11 @@ pub(crate) async fn peers(
 
         let facts = status.read(|state| Facts::gather(&identity, me.0.into(), state, clock.now(), &spec));
         host.set_ability(diagnosis::own_ability(&facts));
+
+        if look % ONSETS_AFTER == 0 {
+            let troubles = diagnosis::diagnose(&facts).troubles;
+            status.update(|state| state.onsets.update(&troubles, facts.now));
+        }
     }
 }
 

@@ -36,7 +36,6 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
     // Read now: an update may replace the file while the node runs.
     let program = std::env::current_exe().context("cannot find this program")?;
     let log_counters = start_log(&arguments.log)?;
-    version::log();
     for warning in settings.warnings.drain(..) {
         tracing::warn!(topic = "cmd", "{}", terminal::one_line(&warning));
     }
@@ -62,10 +61,10 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
         }
         match reason {
             node::RestartReason::NextLock => {
-                tracing::info!(topic = "cmd", "restarting with the new cluster lock")
+                tracing::info!(topic = "cmd", "Restarting with the new cluster lock")
             }
-            node::RestartReason::Confinement => tracing::info!(topic = "cmd", "restarting, because {reason}"),
-            _ => tracing::warn!(topic = "cmd", "{error}; restarting now"),
+            node::RestartReason::Confinement => tracing::info!(topic = "cmd", why = %reason, "Restarting"),
+            _ => tracing::warn!(topic = "cmd", why = %reason, "Restarting"),
         }
         return Err(restart(program, Some(*reason), verified));
     }
@@ -124,7 +123,7 @@ fn restart(
         return error;
     }
     // An upgrade may have removed the program's file. The kernel still has the program that runs.
-    tracing::warn!(topic = "cmd", error = %crate::errors::in_full(&error), "restarting with the release that runs now");
+    tracing::warn!(topic = "cmd", error = %crate::errors::in_full(&error), "Restarting with the currently running release");
     replace_process(Path::new("/proc/self/exe"), &program, reason, verified)
 }
 
@@ -259,14 +258,15 @@ fn switch_keymanager(arguments: &Run) -> Option<node::SwitchKeyManager> {
     if (setup::keymanager::KeyManager { address: address.clone(), token: None }).is_unencrypted() {
         tracing::warn!(
             topic = "cmd",
-            "new keystores and their passwords will be sent to --switch-keymanager-address unencrypted. Use https"
+            help = "use an https:// address",
+            "New keystores and their passwords will be sent to --switch-keymanager-address unencrypted"
         );
     }
     // A client writes its token at its first start, which may come after the node's.
     if let Some((path, Err(error))) =
         token_file.as_ref().map(|path| (path.display(), std::fs::File::open(path)))
     {
-        tracing::warn!(topic = "cmd", %path, %error, "cannot read --switch-keymanager-token-file, so no keystore can be imported yet");
+        tracing::warn!(topic = "cmd", %path, %error, "Cannot read --switch-keymanager-token-file, so keystores cannot be imported yet");
     }
     Some(node::SwitchKeyManager { address, token_file })
 }

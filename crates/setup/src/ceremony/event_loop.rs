@@ -227,7 +227,7 @@ async fn next(
                 Event::Named { peer, nickname, version } => {
                     names.learn(peer, nickname.clone());
                     let peer = names.of(peer).to_string();
-                    tracing::info!(topic = "dkg", peer, nickname, version, "an operator has connected");
+                    tracing::info!(topic = "dkg", peer, nickname, version, "Operator connected");
                 }
             }
         }

@@ -125,7 +125,8 @@ pub(super) fn ways_out(forward: &str) -> String {
 
 /// This machine's addresses, without those that a VPN hides.
 fn interfaces() -> Vec<IpAddr> {
-    let found = if_addrs::get_if_addrs().inspect_err(|error| tracing::debug!(%error, "no interfaces"));
+    let found = if_addrs::get_if_addrs()
+        .inspect_err(|error| tracing::debug!(%error, "Failed to list network interfaces"));
     let shared = found.unwrap_or_default().into_iter().filter(|interface| !is_local_bridge(&interface.name));
     let mut all: Vec<IpAddr> = shared.map(|interface| interface.ip()).collect();
     let exposure = net::Exposure::now([]);

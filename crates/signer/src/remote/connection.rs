@@ -92,18 +92,11 @@ impl Connection {
         match build_clients(&self.config) {
             Ok(clients) => {
                 *self.http.write() = clients;
-                tracing::info!(
-                    topic = "sign",
-                    signer,
-                    "the certificates for the remote signer were read again"
-                );
+                tracing::info!(topic = "sign", signer, "Reloaded remote signer certificates");
             }
-            Err(why) => tracing::warn!(
-                topic = "sign",
-                signer,
-                %why,
-                "the new certificates for the remote signer cannot be used; the old ones serve on"
-            ),
+            Err(why) => {
+                tracing::warn!(topic = "sign", signer, %why, "Failed to reload remote signer certificates, keeping the old ones")
+            }
         }
     }
 

@@ -120,7 +120,7 @@ impl WatchedSigner {
         health.answered_at = Some(Instant::now());
         let had_failed = health.rests_until.take().is_some();
         if had_failed {
-            tracing::info!(topic = "sign", signer = self.signer.name(), "a signer answers again");
+            tracing::info!(topic = "sign", signer = self.signer.name(), "Signer is back online");
         }
     }
 
@@ -137,7 +137,7 @@ impl WatchedSigner {
                 topic = "sign",
                 signer = self.signer.name(),
                 reason,
-                "a signer has failed or is late; any other signer with its key shares is asked first"
+                "Signer failed or is slow, preferring any other signer with the same key shares"
             );
         }
     }

@@ -54,7 +54,7 @@ impl VerifiedMarker {
             let path = self.path.display();
             tracing::warn!(
                 topic = "lock", %path, %error,
-                "cannot store that the cluster lock is verified; the next start verifies it again"
+                "Failed to cache cluster lock verification, will verify again on the next start"
             );
         }
     }

@@ -126,7 +126,7 @@ impl PreferenceStore {
         if let Some(path) = locked_path.as_ref()
             && let Err(error) = directory::replace_file(path, &json, 0o644)
         {
-            tracing::warn!(topic = "bcast", %error, "cannot store the published preferences: a restart would forget them");
+            tracing::warn!(topic = "bcast", %error, "Failed to save published proposer preferences, so they will be lost on restart");
         }
         to_publish
     }

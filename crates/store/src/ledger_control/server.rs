@@ -52,7 +52,7 @@ impl ControlServer {
                 match listener.accept().await {
                     Ok((stream, _)) => serve_one(stream, lock_hash, clock, &ledger, &lock_rotation).await,
                     Err(error) => {
-                        tracing::warn!(topic = "ledger", %error, "ledger control socket: accept failed");
+                        tracing::warn!(topic = "ledger", %error, "Failed to accept a connection on the slashing DB control socket");
                         tokio::time::sleep(PAUSE).await;
                     }
                 }
@@ -168,15 +168,17 @@ fn log(command: Command, reply: &Reply) {
         (Command::Promise(last), Reply::Done) => {
             tracing::warn!(
                 topic = "ledger", %last,
-                "a DKG changes the cluster: the key shares of this node sign nothing after this epoch"
+                "Key ceremony in progress: this node's key shares will not sign after the epoch shown"
             );
         }
         (Command::Release, Reply::Done) => {
-            tracing::info!(
-                topic = "ledger",
-                "the cluster is not changed: the key shares of this node do not expire"
-            );
+            tracing::info!(topic = "ledger", "Cluster change cancelled, key shares will not expire");
         }
-        _ => tracing::debug!(topic = "ledger", ?command, ?reply, "a DKG asked the slashing ledger"),
+        _ => tracing::debug!(
+            topic = "ledger",
+            ?command,
+            ?reply,
+            "Handled slashing DB request from key ceremony"
+        ),
     }
 }

@@ -81,7 +81,7 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
 /// Deletes the key cache of key shares that have ended. It opens nothing without their keystores, so a failure must not stop a switch.
 pub(super) fn discard_key_cache(data: &DataDirectory) {
     if let Err(why) = custody::remove_key_cache(&data.path(names::KEY_CACHE)) {
-        tracing::warn!(topic = "change", %why, "the key cache of the former key shares remains: delete it");
+        tracing::warn!(topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");
     }
 }
 

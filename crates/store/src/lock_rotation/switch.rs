@@ -133,7 +133,7 @@ impl Switching<'_> {
             Operation::ReplaceLock => replace_file(data.lock(), &self.next.to_json(), 0o444),
             Operation::RemoveNext => {
                 self.lock_rotation.remove()?;
-                tracing::info!(topic = "change", "this node has switched to the new cluster lock");
+                tracing::info!(topic = "change", "Switched to the new cluster lock");
                 Ok(())
             }
         }
@@ -146,7 +146,7 @@ impl Switching<'_> {
         let archive_path = self.lock_rotation.abandon(Id(self.next.lock_hash))?;
         tracing::warn!(
             topic = "change", kept = %archive_path.display(),
-            "the lock of more validators is put away, because its key shares have ended"
+            "Archived the pending cluster lock with added validators, because its key shares have expired"
         );
         Ok(())
     }
@@ -262,7 +262,8 @@ fn archive_passwords_without_keystore(from: &Path, archive: &Path) -> Result<(),
             let kept = archive.join(entry.file_name());
             tracing::warn!(
                 topic = "change", kept = %kept.display(),
-                "a new keystore was moved without its password: put this file beside it"
+                help = "put this file next to the keystore",
+                "New keystore was moved without its password file"
             );
         }
     }

@@ -244,6 +244,17 @@ mod tests {
     }
 
     #[test]
+    fn published_attestations_are_never_suppressed_and_reset_no_warning() {
+        let news = news(|_| {
+            for slot in 0..3 {
+                tracing::warn!(topic = "tracker", "Aggregator selection proof incomplete");
+                tracing::info!(topic = "duty", slot, count = 1, "Published attestations");
+            }
+        });
+        assert_eq!(news, [true, true, false, true, false, true]);
+    }
+
+    #[test]
     fn an_information_line_resets_its_topic_except_for_lines_about_a_duty() {
         let news = news(|_| {
             let refused = || tracing::warn!(topic = "fetcher", "refused");

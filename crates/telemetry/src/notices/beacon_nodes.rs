@@ -8,6 +8,16 @@ use duty::beacon_nodes::{Condition, EndpointDetail, Exposure, Harm, Overview, Si
 use parking_lot::Mutex;
 use qbft::PeerIndex;
 
+/// The most characters of a client's name, which the beacon node chooses.
+const CLIENT_CHARACTERS: usize = 32;
+
+/// Logs the first contact with a beacon node. `url` has no credentials. `client` is a name, or a version string that begins with one.
+pub fn log_beacon_node_connected(url: &str, client: Option<&str>, synced: bool) {
+    let name = client.and_then(|client| client.trim().split('/').next()).filter(|name| !name.is_empty());
+    let client = name.map(|name| String::from_iter(name.chars().take(CLIENT_CHARACTERS)));
+    tracing::info!(topic = "beacon", %url, client, synced, "Connected to beacon node");
+}
+
 /// Logs the new condition of one of this node's beacon nodes. `problem` is its latest failed request, with the remedy for that.
 /// `lasted` is the length of a trouble that has ended.
 pub fn log_beacon_node(
@@ -22,7 +32,7 @@ pub fn log_beacon_node(
     let condition = condition.name();
     if text.is_none() {
         let after = lasted.map(|lasted| duration(lasted.as_secs()));
-        return tracing::info!(topic = "beacon", endpoint, condition, after, "a beacon node is {words}");
+        return tracing::info!(topic = "beacon", endpoint, condition, after, "Beacon node is {words}");
     }
     let slots_behind = detail.map(|detail| detail.slots_behind).filter(|slots| *slots > 0);
     tracing::warn!(
@@ -32,7 +42,7 @@ pub fn log_beacon_node(
         slots_behind,
         problem,
         text,
-        "a beacon node is {words}"
+        "Beacon node is {words}"
     );
 }
 
@@ -42,15 +52,15 @@ pub fn log_lasting_trouble(endpoint: &str, condition: Condition, lasted: Duratio
     let text = beacon_nodes::remedy(condition).map(|step| step.to_string());
     let condition = condition.name();
     let minutes = lasted.as_secs() / 60;
-    tracing::warn!(topic = "beacon", endpoint, condition, minutes, text, "a beacon node is still {words}");
+    tracing::warn!(topic = "beacon", endpoint, condition, minutes, text, "Beacon node is still {words}");
 }
 
 pub(super) fn log_split(sides: &[Side], status: &Mutex<Observations>, name: impl Fn(PeerIndex) -> String) {
     if sides.is_empty() {
-        return tracing::info!(topic = "beacon", "the split is over: the cluster's beacon nodes agree again");
+        return tracing::info!(topic = "beacon", "Beacon nodes agree on the chain again");
     }
     let text = beacon_nodes::split(&Overview { split: sides.to_vec(), ..latest(status) }, name).join(" ");
-    tracing::error!(topic = "beacon", text, "the beacon nodes have split");
+    tracing::error!(topic = "beacon", text, "Beacon nodes disagree on the chain");
 }
 
 pub(super) fn log_exposure(
@@ -61,9 +71,9 @@ pub(super) fn log_exposure(
     let text =
         beacon_nodes::exposure(&Overview { exposure: exposure.clone(), ..latest(status) }, name).join(" ");
     if exposure.lacks_second_client || exposure.harm() == Harm::WrongFork {
-        tracing::warn!(topic = "beacon", text, "the cluster needs other clients");
+        tracing::warn!(topic = "beacon", text, "Client diversity is too low");
     } else {
-        tracing::info!(topic = "beacon", text, "what one client's bug can do has changed");
+        tracing::info!(topic = "beacon", text, "Client diversity changed");
     }
 }
 
@@ -86,6 +96,8 @@ mod tests {
         status.lock().beacon_overview = Some(overview.clone().into());
         let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
         tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
+            log_beacon_node_connected("one", Some("Lighthouse/v8.1.0/x86_64-linux"), true);
+            log_beacon_node_connected("two", None, false);
             log_beacon_node("one", Condition::Behind, overview.local.first(), Some("timed out"), None);
             log_beacon_node("one", Condition::Healthy, overview.local.first(), Some("timed out"), None);
             log_split(&overview.split, &status, name);
@@ -100,13 +112,15 @@ mod tests {
         assert_eq!(
             text.lines().map(str::trim).collect::<Vec<_>>(),
             [
-                "WARN a beacon node is behind the chain topic=beacon endpoint=one condition=behind slots_behind=10 problem=timed out \
+                "INFO Connected to beacon node topic=beacon url=one client=Lighthouse synced=true",
+                "INFO Connected to beacon node topic=beacon url=two synced=false",
+                "WARN Beacon node is behind the chain topic=beacon endpoint=one condition=behind slots_behind=10 problem=timed out \
                  text=Check its execution client and its peers, even if it calls itself synced.",
-                "INFO a beacon node is healthy topic=beacon endpoint=one condition=healthy",
-                &format!("ERROR the beacon nodes have split topic=beacon text={split}"),
-                "INFO the split is over: the cluster's beacon nodes agree again topic=beacon",
-                &format!("WARN the cluster needs other clients topic=beacon text={wrong_fork}"),
-                &format!("INFO what one client's bug can do has changed topic=beacon text={stop}"),
+                "INFO Beacon node is healthy topic=beacon endpoint=one condition=healthy",
+                &format!("ERROR Beacon nodes disagree on the chain topic=beacon text={split}"),
+                "INFO Beacon nodes agree on the chain again topic=beacon",
+                &format!("WARN Client diversity is too low topic=beacon text={wrong_fork}"),
+                &format!("INFO Client diversity changed topic=beacon text={stop}"),
             ]
         );
     }

@@ -8,18 +8,13 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
     match notice {
         Notice::LedgerTrusted(TrustReason::Peers(peers)) => {
             let peers = names(peers);
-            tracing::info!(
-                topic = "witness",
-                ?peers,
-                "trusting the slashing ledger: peers have reported the signatures that they have seen of this node"
-            );
+            tracing::info!(topic = "witness", ?peers, "Slashing DB confirmed by peers");
         }
         Notice::LedgerTrusted(reason) => {
             tracing::warn!(
                 topic = "witness",
                 ground = ?reason,
-                "trusting the slashing ledger after two epochs without a report: no peer could tell which signatures \
-                 it has seen of this node"
+                "Trusting the slashing DB without confirmation: no peer reported its watermarks within two epochs"
             );
         }
         Notice::LedgerBehind { validators, ledger, seen, peers } => {
@@ -32,13 +27,13 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
                 ledger,
                 seen,
                 ?peers,
-                "the slashing ledger lacks signatures that peers have seen: it was restored, copied or lost. This \
-                 node signs nothing up to what the peers have seen. See docs/operate/slashing-ledger.md"
+                help = "this node will not sign anything at or below what its peers have seen. See docs/operate/slashing-ledger.md",
+                "Slashing DB is missing signatures that peers have seen: it was restored, copied or lost"
             );
         }
         Notice::FalseWatermarks(peer) => {
             let peer = peer_name(*peer);
-            tracing::warn!(topic = "witness", peer, "a peer reports signatures of this node from the future");
+            tracing::warn!(topic = "witness", peer, "Peer reported future-dated signatures from this node");
         }
         Notice::RunsTwice { status, peers, other } => {
             let peers = names(peers);
@@ -54,12 +49,13 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
                 peer,
                 older,
                 newer,
-                "two nodes run with this peer's key. Tell its operator"
+                help = "tell the peer's operator",
+                "Two nodes are running with this peer's node key"
             );
         }
         Notice::PeerRunsOnce(peer) => {
             let peer = peer_name(*peer);
-            tracing::info!(topic = "witness", peer, "only one node runs with this peer's key again");
+            tracing::info!(topic = "witness", peer, "Peer's duplicate node has stopped");
         }
         _ => {}
     }
@@ -72,24 +68,24 @@ pub(super) fn log_after_restore(notice: &Notice) {
             topic = "witness",
             validators,
             seen = shown(seen),
-            "the peers have reported what this node signed after its backup, and the slashing ledger has it now"
+            "Slashing DB caught up from peers after restore"
         ),
         Notice::DoppelgangerFound { epoch, validators, .. } => tracing::warn!(
             topic = "backup", %epoch, validators = validators.len(),
-            "the beacon node has seen messages of the validators, but this restored node has not yet seen enough peers that sign with its \
-             key shares, so it waits. That is usual just after a restore. If it lasts, check the connections to the peers. If the \
-             cluster has got new key shares since the backup, stop this node: see docs/operate/machine-gone.md"
+            help = "this is normal just after a restore. If it persists, check the peer connections. If the cluster has reshared since \
+                    the backup, stop this node: see docs/operate/machine-gone.md",
+            "Restored node is waiting: the validators are active, but too few peers have been seen signing with the same key share set"
         ),
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
                 topic = "backup",
-                "the cluster signs with the key shares of this restored node: this node signs again as soon as its slashing ledger is confirmed too"
+                "Restored key shares are current, signing resumes once the slashing DB is confirmed"
             );
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
                 topic = "backup",
-                "no other key shares attest for these validators: this node signs again as soon as its slashing ledger is confirmed too"
+                "No other key shares are attesting, signing resumes once the slashing DB is confirmed"
             );
         }
         _ => {}
@@ -99,14 +95,14 @@ pub(super) fn log_after_restore(notice: &Notice) {
 fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) {
     match status {
         DuplicateStatus::Single => {
-            tracing::info!(topic = "witness", "only one node runs with this node's key again")
+            tracing::info!(topic = "witness", "Duplicate of this node has stopped")
         }
         DuplicateStatus::Unconfirmed => {
             tracing::warn!(
                 topic = "witness",
                 ?peers,
                 other,
-                "some peers report a second node with this node's key, but too few to be believed"
+                "Unconfirmed report of a second node with this node's key"
             );
         }
         DuplicateStatus::Older => {
@@ -114,8 +110,8 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
                 topic = "witness",
                 ?peers,
                 other,
-                "a second node runs with this node's key and was started later. This one continues. Stop one of the \
-                 two"
+                help = "stop one of the two nodes",
+                "A second node was started with this node's key; this node continues signing"
             );
         }
         DuplicateStatus::Newer => {
@@ -123,8 +119,8 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
                 topic = "witness",
                 ?peers,
                 other,
-                "a second node runs with this node's key and was started earlier. This one signs nothing slashable. \
-                 Stop one of the two"
+                help = "stop one of the two nodes",
+                "Another node was already running with this node's key; this node will not sign anything slashable"
             );
         }
     }

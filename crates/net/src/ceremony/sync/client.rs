@@ -85,7 +85,7 @@ impl SyncClient {
                 REFUSED_PAUSE
             }
             Err(error) => {
-                tracing::debug!(peer = %self.peer, %error, "our reports ended");
+                tracing::debug!(peer = %self.peer, %error, "Outgoing sync stream ended");
                 RETRY_PAUSE
             }
         }

@@ -42,7 +42,7 @@ impl SyncServer {
     pub(crate) async fn serve(&self, from: PeerIndex, stream: &mut Stream) {
         let session = self.peers.new_session();
         if let Err(error) = self.answer_all(from, session, stream).await {
-            tracing::debug!(peer = %from, %error, "the peer's reports ended");
+            tracing::debug!(peer = %from, %error, "Incoming sync stream ended");
         }
         self.peers.change(from, |peer| {
             peer.reports = peer.reports.filter(|current| *current != session);

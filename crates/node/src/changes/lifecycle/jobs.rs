@@ -141,7 +141,7 @@ fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), F
             if !has_next_lock {
                 return Err("its file is missing".into());
             }
-            tracing::debug!(topic = "change", "the next cluster lock is verified");
+            tracing::debug!(topic = "change", "Verified the next cluster lock");
         }
         Action::SweepParcels => recovery.parcels.sweep(),
         Action::StoreBrake(slashed) => {

@@ -26,8 +26,7 @@ pub(super) async fn expire(context: &Context, last: Epoch) {
     if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(
             topic = "change",
-            "the other operators have proven that the key shares of this node end with epoch {last}, so it signs no later \
-             attestation or block with them"
+            "Peers proved that this node's key shares expire after epoch {last}; it will not sign later attestations or blocks with them"
         );
     }
 }
@@ -38,12 +37,13 @@ pub(super) async fn leave(context: &Context) {
         return;
     }
     if let Err(error) = context.keeper.tell(Request::Leave).await {
-        tracing::error!(topic = "change", %error, "cannot move the expired key shares into former-locks");
+        tracing::error!(topic = "change", %error, "Failed to move expired key shares to former-locks");
     }
     tracing::warn!(
         topic = "change",
-        "this operator has left the cluster, and its node stops for good. Disable its service. Keep its directory and its \
-         backups until the other operators tell you that their new key shares are safe. Then run `phalanx keys drop-former`"
+        help = "disable its service. Keep its directory and backups until the other operators confirm that their new key shares are \
+                safe, then run `phalanx keys drop-former`",
+        "You have left the cluster, stopping the node permanently"
     );
     context.shutdown.cancel();
 }

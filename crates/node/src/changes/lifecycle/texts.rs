@@ -34,20 +34,20 @@ const DELETED: &str = "The present key shares of all operators are safe, so this
     Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
     `phalanx keys drop-former`.";
 
-const LOSES_EXITS: &str = "this operator's pending exits end with the old key shares, because the threshold falls. Sign those that you \
-    still want after the switch";
+const LOSES_EXITS: &str = "Your pending exits will be lost with the old key shares, because the threshold is being lowered. Sign any that you still want \
+     again after the key rotation";
 
 const DO_NOT_DEPOSIT_YET: &str = "Nobody pays for them until `phalanx deposit check` says so";
 
 const CANNOT_READ_OR_WRITE_SLASHED_LIST: &str =
-    "cannot keep the brake on the disk, and tries again. The brake stays as it is";
+    "Failed to save the slashing brake, retrying; its state is unchanged";
 
 const KEEP_ORIGINALS: &str = "Leave them there";
 
 const ALL_HAVE_BACKUP_AND_ATTEST: &str = "All operators report a backup and work";
 
 const SIGN_EXITS_AGAIN_AFTER_SWITCH: &str =
-    "pending exits do not carry over to the new key shares: sign them again then";
+    "Pending exits will not carry over to the new key shares. Sign them again after the key rotation";
 
 pub(super) struct Texts {
     recovery: Arc<RecoveryProtocol>,
@@ -121,7 +121,8 @@ impl Texts {
             tracing::warn!(
                 topic = "change",
                 peer,
-                "a peer runs another cluster lock than this node. `phalanx status` says what to do"
+                help = "run `phalanx status` for the next step",
+                "Peer is using a different cluster lock"
             );
         }
     }
@@ -194,9 +195,9 @@ impl Texts {
         if is_new || is_reminder_due {
             self.remind_at = Some(Instant::now() + REMINDER);
             if notice.urgency == Urgency::Alarm {
-                tracing::error!(topic = "change", "{}", notice.advice.text());
+                tracing::error!(topic = "change", text = notice.advice.text(), "Key shares need attention");
             } else {
-                tracing::warn!(topic = "change", "{}", notice.advice.text());
+                tracing::warn!(topic = "change", text = notice.advice.text(), "Key shares need attention");
             }
         }
     }
@@ -215,7 +216,7 @@ impl Texts {
         if let Some(failure) = &next_lock_failure
             && self.note_and_check_if_new(failure)
         {
-            tracing::error!(topic = "change", "{failure}");
+            tracing::error!(topic = "change", error = failure, "Cannot switch to the next cluster lock");
         }
         let status_text = next_lock_failure.or(wait_text);
         *context.waiting.lock() = status_text;
@@ -252,7 +253,7 @@ impl Texts {
         }
         for text in warnings {
             if self.note_and_check_if_new(&text) {
-                tracing::warn!(topic = "backup", "{text}");
+                tracing::warn!(topic = "backup", text, "New backup needed");
             }
         }
     }
@@ -312,10 +313,10 @@ fn log_new_wait(context: &Context, previous: Option<Waiting>, current: Waiting) 
         let time = utc_time(unix_time(&context.spec, postponed_to));
         tracing::info!(
             topic = "change",
-            "too few other nodes can sign, so this node takes the new validators at {time}"
+            "Too few other nodes can sign, so this node will load the new validators at {time}"
         );
     } else {
-        tracing::info!(topic = "change", "{}", waiting_text(context, current));
+        tracing::info!(topic = "change", text = waiting_text(context, current), "Cluster change in progress");
     }
 }
 

@@ -19,7 +19,7 @@ use super::messages::{Asked, PART_BYTES, Request};
 use crate::changes::addresses;
 use crate::changes::context::Context;
 
-const FETCH_FROM_SOURCE_FAILED: &str = "this node has got no newer key shares there";
+const FETCH_FROM_SOURCE_FAILED: &str = "Failed to get newer key shares from this source";
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -172,7 +172,7 @@ impl CatchUp {
         self.context.lock_rotation().recover(present, &files, addresses.as_deref())?;
         tracing::info!(
             topic = "backup",
-            "the cluster has changed since the backup, and this node has got its newer key shares from a parcel"
+            "Cluster changed since the backup, recovered the current key shares from an encrypted share bundle"
         );
         // A change that only added validators has kept the existing key shares, so their pending exits stay valid.
         let has_new_shares = next.shares_hash() != self.generation.shares;
@@ -180,7 +180,8 @@ impl CatchUp {
         if has_new_shares && has_pending_exits() {
             tracing::warn!(
                 topic = "exit",
-                "pending exits of the backup may not carry over: check them with `phalanx exit list`"
+                help = "check them with `phalanx exit list`",
+                "Pending exits from the backup may not carry over"
             );
         }
         Ok(())

@@ -99,7 +99,7 @@ impl Parcels {
         let owner = lock.position(from)?;
         let result = self.store.lock().put(owner, parcel);
         if let Err(error) = result {
-            tracing::warn!(topic = "backup", %error, "cannot keep the parcel of a peer");
+            tracing::warn!(topic = "backup", %error, "Failed to save a peer's encrypted share bundle");
             return None;
         }
         Some(())
@@ -214,7 +214,7 @@ impl Parcels {
         tracing::info!(
             topic = "backup",
             backups = recipients.len(),
-            "this node seals its key shares for its older backups"
+            "Encrypting current key shares for older backups"
         );
         let position = self.own_position_in(hash).ok_or("the node is not in that lock")?;
         self.store.lock().put(position, &parcel)?;

@@ -28,7 +28,7 @@ const LONGEST_VISIT_PAUSE_IF_RESTORED: Duration = LONGEST_PAUSE;
 /// How long a visit waits for its connections.
 const DIAL_PATIENCE: Duration = Duration::from_secs(10);
 
-const PROOF_EXCHANGE_HOST_FAILED: &str = "cannot exchange the ends of locks with absent nodes";
+const PROOF_EXCHANGE_HOST_FAILED: &str = "Failed to exchange cluster lock updates with offline nodes";
 
 impl RecoveryProtocol {
     /// Keeps visiting the disconnected peers. A *visit* is a short extra connection. Over it, the nodes exchange proofs that a cluster lock

@@ -58,7 +58,7 @@ impl Inviter {
         loop {
             let Err(error) = self.watch().await;
             if last.replace(error.to_string()) != last {
-                tracing::warn!(topic = "change", %error, "the node cannot serve an invitation, and keeps trying");
+                tracing::warn!(topic = "change", %error, "Failed to serve invitation, retrying");
             }
             tokio::time::sleep(RETRY).await;
         }
@@ -295,7 +295,7 @@ fn admit(
         && let Ok(withdrawal) = stored.board.decline(id, now)
     {
         stored.store(&withdrawal)?;
-        tracing::warn!(topic = "change", %id, why, "the node has withdrawn the suggestion of a newcomer");
+        tracing::warn!(topic = "change", %id, why, "Withdrew the suggestion to add an operator");
     }
     if !is_first {
         return refuse("another node has used this invitation. Tell the operator who sent it".to_owned());

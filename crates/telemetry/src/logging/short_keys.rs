@@ -1,0 +1,96 @@
+//! Shortens public keys and roots in INFO lines of the text format. Warnings, errors and debug lines keep them whole, for searching.
+
+use std::io::{self, Write};
+
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
+
+/// The hex digits of a root. An address has fewer and stays whole, because operators have to compare all of it.
+const LONG_DIGITS: usize = 64;
+
+const LEADING_DIGITS: usize = 8;
+const TRAILING_DIGITS: usize = 4;
+
+/// Wraps the destination of the text format.
+pub(super) struct ShortKeys<M>(pub(super) M);
+
+/// Takes one line, which the formatter writes in a single call.
+pub(super) struct Line<W> {
+    destination: W,
+    shortens: bool,
+}
+
+impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for ShortKeys<M> {
+    type Writer = Line<M::Writer>;
+
+    fn make_writer(&'a self) -> Self::Writer {
+        Line { destination: self.0.make_writer(), shortens: false }
+    }
+
+    fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> Self::Writer {
+        Line { destination: self.0.make_writer_for(metadata), shortens: *metadata.level() == Level::INFO }
+    }
+}
+
+impl<W: Write> Write for Line<W> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        match std::str::from_utf8(line) {
+            Ok(text) if self.shortens => self.destination.write_all(shorten(text).as_bytes())?,
+            _ => self.destination.write_all(line)?,
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.destination.flush()
+    }
+}
+
+fn shorten(line: &str) -> String {
+    let mut parts = line.split("0x");
+    let mut shortened = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        shortened.push_str("0x");
+
+        // A name such as `exit-0x….json` is of no use unless it is whole.
+        let digits = part.bytes().take_while(u8::is_ascii_hexdigit).count();
+        let is_in_path = shortened.ends_with("/0x") || shortened.ends_with("-0x");
+        if digits >= LONG_DIGITS && !is_in_path {
+            shortened.extend([&part[..LEADING_DIGITS], "…", &part[digits - TRAILING_DIGITS..]]);
+        } else {
+            shortened.push_str(part);
+        }
+    }
+    shortened
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_and_roots_are_shortened_but_addresses_and_paths_are_not() {
+        let [key, root, address] = [48, 32, 20].map(|bytes| format!("0x{}cdef", "ab".repeat(bytes - 2)));
+
+        assert_eq!(
+            shorten(&format!("key={key} block=\"{root}\" to={address} file=a/{key}.json 0x\n")),
+            format!("key=0xabababab…cdef block=\"0xabababab…cdef\" to={address} file=a/{key}.json 0x\n")
+        );
+    }
+
+    #[test]
+    fn only_info_lines_are_shortened() {
+        let key = format!("0x{}", "ab".repeat(48));
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let lines = tracing_subscriber::fmt().with_max_level(Level::DEBUG);
+        let lines = lines.with_writer(ShortKeys(file.reopen().expect("a file")));
+        tracing::subscriber::with_default(lines.finish(), || {
+            tracing::debug!(key, "one");
+            tracing::info!(key, "two");
+            tracing::warn!(key, "three");
+        });
+
+        let text = std::fs::read_to_string(file.path()).expect("text");
+        assert_eq!(Vec::from_iter(text.lines().map(|line| line.contains(&key))), [true, false, true]);
+    }
+}
