@@ -56,27 +56,27 @@ impl Explain for Error {
     fn explain(&self) -> Explanation {
         match self {
             Error::NoEndpoint => {
-                Explanation::new("no beacon node is configured").help("name at least one endpoint")
+                Explanation::new("no beacon node is configured").help("specify at least one endpoint")
             }
             Error::BadEndpoint { endpoint, why } => {
-                Explanation::new(format!("beacon node endpoint {endpoint} cannot be used: {why}"))
+                Explanation::new(format!("invalid beacon node endpoint {endpoint}: {why}"))
             }
             Error::BadHeader { name } => {
-                Explanation::new(format!("header {name:?} for beacon nodes is not valid HTTP"))
+                Explanation::new(format!("invalid beacon node HTTP header {name:?}"))
                     .help("check its name and value for control characters")
             }
-            Error::Http { why } => Explanation::new(format!("the HTTP client cannot start: {why}")).help(
-                "Install the system's root certificates (ca-certificates), or name beacon nodes by \
-                 http://",
+            Error::Http { why } => Explanation::new(format!("failed to create the HTTP client: {why}")).help(
+                "Install the system's root certificates (ca-certificates), or use http:// beacon node URLs",
             ),
             Error::BadPath { path } => Explanation::new(format!(
-                "{path:?} has dot segments; they are not forwarded to a beacon node"
+                "{path:?} contains dot segments, so it will not be forwarded to a beacon node"
             )),
-            Error::Failed { request, failures } => {
-                Explanation::new(format!("{request}: no beacon node gave a valid answer: {}", join(failures)))
-            }
+            Error::Failed { request, failures } => Explanation::new(format!(
+                "{request}: no valid response from any beacon node: {}",
+                join(failures)
+            )),
             Error::Rejected { request, failures } => Explanation::new(format!(
-                "{request}: beacon nodes refused {} of the items, first: {}",
+                "{request}: beacon nodes rejected {} of the items, first: {}",
                 failures.len(),
                 first(failures)
             )),
@@ -294,34 +294,34 @@ impl Problem {
 
     fn remedy(&self) -> &'static str {
         match self {
-            Problem::Unreachable(_) => "check that it runs and that the address is right",
+            Problem::Unreachable(_) => "check that it is running and that the URL is correct",
             Problem::Certificate(_) => https::CERTIFICATE_REMEDY,
-            Problem::Broke(_) => "see its log, and check proxies and firewalls in between",
-            Problem::TimedOut(_) => "check its load and the network, or raise the timeout",
-            Problem::NotImported(_) => "see its log",
+            Problem::Broke(_) => "check its log, and any proxies or firewalls in between",
+            Problem::TimedOut(_) => "check its load and the network, or increase the timeout",
+            Problem::NotImported(_) => "check its log",
             Problem::NoGenesis { code: 404, .. } => {
-                "wait until it has its genesis state, and check that the URL is a beacon node's"
+                "wait until it has loaded the genesis state, and check that the URL points to a beacon node"
             }
             Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => match code {
                 401 => "check the credentials in its URL or headers",
                 403 => {
                     "check the credentials in its URL or headers, and that it allows this host name (Teku: --rest-api-host-allowlist)"
                 }
-                300..=399 => "configure the URL it redirects to",
-                413 => "raise the limit on the size of requests at its proxy (nginx: client_max_body_size)",
-                429 => "raise its rate limit",
-                _ => "see its log",
+                300..=399 => "use the URL that it redirects to",
+                413 => "increase the request size limit on its proxy (nginx: client_max_body_size)",
+                429 => "increase its rate limit",
+                _ => "check its log",
             },
-            Problem::TooLarge { .. } | Problem::Malformed(_) => "check that the URL is a beacon node's",
-            Problem::UnsupportedFork(_) => "update this program",
-            Problem::Reorganised => "the node asks again",
+            Problem::TooLarge { .. } | Problem::Malformed(_) => "check that the URL points to a beacon node",
+            Problem::UnsupportedFork(_) => "upgrade Phalanx",
+            Problem::Reorganised => "the request will be retried",
             Problem::AcceptedInReserve => "check the preferred beacon nodes",
             Problem::Syncing { .. } | Problem::Demoted | Problem::SecondBest | Problem::NoBlock => {
                 "wait until it has caught up"
             }
             Problem::NoExecution | Problem::Unverified => "check its execution client",
-            Problem::WrongNetwork { .. } => "point to a beacon node of the cluster's network",
-            Problem::OtherChain(_) => "update it, or point to a beacon node of the cluster's network",
+            Problem::WrongNetwork { .. } => "use a beacon node on the cluster's network",
+            Problem::OtherChain(_) => "update it, or use a beacon node on the cluster's network",
         }
     }
 }
@@ -330,17 +330,17 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Problem::Unreachable(why) => write!(f, "is unreachable ({why})"),
-            Problem::Certificate(why) => write!(f, "has a TLS certificate that is not accepted: {why}"),
+            Problem::Certificate(why) => write!(f, "has an invalid or untrusted TLS certificate: {why}"),
             Problem::NotImported(why) if why.is_empty() => {
                 write!(f, "broadcast the block, but did not import it")
             }
             Problem::NotImported(why) => {
                 write!(f, "broadcast the block, but did not import it: {why}")
             }
-            Problem::Broke(why) => write!(f, "broke the connection ({why})"),
-            Problem::TimedOut(after) => write!(f, "gave no answer within {after:?}"),
+            Problem::Broke(why) => write!(f, "dropped the connection ({why})"),
+            Problem::TimedOut(after) => write!(f, "did not respond within {after:?}"),
             Problem::Status { code, message, failures, .. } => {
-                write!(f, "answered {code}")?;
+                write!(f, "returned HTTP {code}")?;
                 if !message.is_empty() {
                     write!(f, ": {message}")?;
                 }
@@ -351,26 +351,31 @@ impl fmt::Display for Problem {
                 }
                 Ok(())
             }
-            Problem::TooLarge { limit } => write!(f, "answered more than {limit} bytes"),
-            Problem::Malformed(why) => write!(f, "sent an answer that violates the Beacon API: {why}"),
-            Problem::UnsupportedFork(why) => write!(f, "answered with an unsupported fork: {why}"),
+            Problem::TooLarge { limit } => write!(f, "sent a response larger than {limit} bytes"),
+            Problem::Malformed(why) => write!(f, "sent a response that violates the Beacon API: {why}"),
+            Problem::UnsupportedFork(why) => write!(f, "returned an unsupported fork: {why}"),
             Problem::NoGenesis { code, message } => {
-                write!(f, "does not return its genesis ({})", format!("{code} {message}").trim())
+                write!(f, "did not return its genesis ({})", format!("{code} {message}").trim())
             }
-            Problem::NoExecution => write!(f, "has no synced execution client"),
+            Problem::NoExecution => write!(f, "has an execution client that is offline or not synced"),
             Problem::Unverified => write!(f, "has not verified the block"),
             Problem::Syncing { distance } => {
                 write!(f, "is syncing, {} behind", cluster::words::count(*distance, "slot"))
             }
-            Problem::Demoted => write!(f, "is in a worse condition than another beacon node"),
-            Problem::SecondBest => write!(f, "gave an answer that another beacon node may improve on"),
-            Problem::AcceptedInReserve => write!(f, "has accepted it, but is in reserve or lacks the head"),
-            Problem::Reorganised => write!(f, "changed its chain between the parts of the query"),
-            Problem::NoBlock => write!(f, "has seen no block of the slot"),
-            Problem::WrongNetwork { expected, found } => {
-                write!(f, "is of another network: expected genesis fork version {expected}, found {found}")
+            Problem::Demoted => write!(f, "is less healthy than another beacon node"),
+            Problem::SecondBest => write!(f, "sent a response that another beacon node may improve on"),
+            Problem::AcceptedInReserve => {
+                write!(f, "accepted the submission, but is only a standby or is missing the head block")
             }
-            Problem::OtherChain(difference) => write!(f, "is not used, because its {difference}"),
+            Problem::Reorganised => write!(f, "reorged between parts of the query"),
+            Problem::NoBlock => write!(f, "has not seen a block for the slot"),
+            Problem::WrongNetwork { expected, found } => {
+                write!(
+                    f,
+                    "is on a different network: expected genesis fork version {expected}, found {found}"
+                )
+            }
+            Problem::OtherChain(difference) => write!(f, "is not being used because its {difference}"),
         }?;
         write!(f, "; {}", self.remedy())
     }

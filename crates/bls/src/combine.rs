@@ -53,10 +53,12 @@ pub struct NotEnough {
 impl fmt::Display for NotEnough {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.usable < self.needed {
-            write!(f, "{} usable partial signatures, {} needed: wait for more", self.usable, self.needed)
+            write!(f, "only {} valid partial signatures, {} needed", self.usable, self.needed)
         } else {
             // Each partial signature is valid for its share's key, but their combination is invalid for the group key.
-            f.write_str("the share keys are not shares of the group key: check the cluster lock")
+            f.write_str(
+                "the public key shares do not match the validator's public key: check the cluster lock",
+            )
         }
     }
 }

@@ -13,16 +13,18 @@ pub enum Error {
     #[error("secret key is zero or not below the group order: check the keystore it came from")]
     SecretKey,
     /// The source of randomness produced a zero secret. By chance, this happens only once in 2²⁵⁵ draws.
-    #[error("randomness gave a zero secret: the source is broken or its bytes were not filled in")]
+    #[error("the random source produced a zero secret key: it is broken or returned no data")]
     Randomness,
     /// The bytes are not a public key.
     #[error("public key {0}: check the file or message it came from")]
     PublicKey(Defect),
     /// The bytes are not a valid signature. The [`Defect`] says why.
-    #[error("signature {0}: its sender is at fault")]
+    #[error("signature {0}: the sender is at fault")]
     Signature(Defect),
     /// A threshold outside 1 ≤ threshold ≤ shares.
-    #[error("threshold {threshold} does not fit {shares} shares: it must be from 1 to their number")]
+    #[error(
+        "invalid threshold {threshold} for {shares} key shares: it must be between 1 and the number of shares"
+    )]
     Threshold {
         /// Shares needed to sign.
         threshold: u8,
@@ -30,24 +32,24 @@ pub enum Error {
         shares: u8,
     },
     /// More shares than there are share numbers.
-    #[error("{count} shares, but shares are numbered from 1 to 255")]
+    #[error("{count} key shares exceed the maximum of 255")]
     TooManyShares {
         /// Shares given.
         count: usize,
     },
     /// The same share twice.
-    #[error("share {0} is given twice: leave one out")]
+    #[error("key share {0} was given twice: remove one")]
     DuplicateShare(ShareIndex),
     /// The list is empty.
-    #[error("nothing given to add up: at least one is needed")]
+    #[error("nothing to aggregate: at least one input is needed")]
     Empty,
     /// A share's public key is inconsistent with the other shares. The lock file was created wrongly or has been altered.
-    #[error(
-        "public key of share {0} does not lie on the polynomial of the other shares: the sharing is broken"
-    )]
+    #[error("public key share {0} is inconsistent with the other key shares: the sharing is invalid")]
     ForeignShare(ShareIndex),
     /// The shares are consistent with each other, but do not interpolate to the group's public key.
-    #[error("the shares do not make up the group's public key: they belong to another validator")]
+    #[error(
+        "the key shares do not combine to the validator's public key: they belong to a different validator"
+    )]
     ForeignGroup,
 }
 

@@ -129,9 +129,9 @@ impl Newcomer {
             address.len() <= ADDRESS_CHARACTERS && address.chars().all(is_allowed)
         };
         if self.addresses.len() > ADDRESSES || !self.addresses.iter().all(is_plain) {
-            return Err(impossible("the addresses of the new operator cannot be used"));
+            return Err(impossible("the new operator's addresses are invalid"));
         }
-        let invalid = || impossible("the record of the new operator is not valid");
+        let invalid = || impossible("the new operator's node record (ENR) is invalid");
         let enr = self.record.parse::<Enr>().map_err(|_| invalid())?;
         // Only the canonical spelling of the ENR is accepted.
         if enr.as_str() != self.record {
@@ -270,7 +270,7 @@ impl Content {
                 dkg::Change::ReplaceOperator { leaving: PeerIndex(*leaving), joining: joining.enr()? }
             }
             Content::AddOperators(joining) if joining.len() > NEWCOMERS => {
-                return Err(impossible(format!("a suggestion adds at most {NEWCOMERS} operators")));
+                return Err(impossible(format!("a suggestion can add at most {NEWCOMERS} operators")));
             }
             Content::AddOperators(joining) => {
                 dkg::Change::AddOperators(joining.iter().map(Newcomer::enr).collect::<Result<_, _>>()?)
@@ -321,7 +321,9 @@ impl Content {
             check_fees(groups)?;
             // The registration with the latest timestamp wins, so a timestamp in the future would block later changes of the fees.
             if *timestamp > created.saturating_add(CLOCK_TOLERANCE_S) {
-                return Err(impossible("its registrations are dated ahead: check this machine's clock"));
+                return Err(impossible(
+                    "its builder registrations are dated in the future: check this machine's clock",
+                ));
             }
         }
         Ok(())
@@ -371,12 +373,12 @@ impl Content {
             let all_helpers_leave = helping.iter().all(|helper| leaving.contains(helper));
             let are_lists_valid = is_distinct(leaving) && is_distinct(helping) && all_helpers_leave;
             if !are_lists_valid {
-                return Err(impossible("it names an operator twice, or a helper that does not leave"));
+                return Err(impossible("it lists an operator twice, or lists a helper who is not leaving"));
             }
         }
         for (_, newcomer) in self.newcomers(lock) {
             if lock.share_index(&newcomer.enr()?.public_key).is_ok() {
-                return Err(impossible("the new operator's node is in the cluster already"));
+                return Err(impossible("the new operator's node is already in the cluster"));
             }
         }
         change.preview(&lock.definition).map(Some).map_err(|error| impossible(error.to_string()))
@@ -386,10 +388,10 @@ impl Content {
 /// Checks the validators that a change names. Their count must be within the limits. Each must appear only once, and must be in the lock.
 fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Refusal> {
     if positions.is_empty() || positions.len() > VALIDATORS {
-        return Err(impossible(format!("a suggestion concerns 1 to {VALIDATORS} validators")));
+        return Err(impossible(format!("a suggestion must cover 1 to {VALIDATORS} validators")));
     }
     if !is_distinct(positions) || positions.iter().any(|position| key_at(lock, *position).is_none()) {
-        return Err(impossible("it names a validator twice, or one that the cluster does not have"));
+        return Err(impossible("it lists a validator twice, or one that is not in the cluster"));
     }
     Ok(())
 }
@@ -397,7 +399,7 @@ fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Refus
 /// Checks an encryption key's length and characters. Operators encrypt their partial exit signatures to this key.
 fn check_encryption_key(key: &str) -> Result<(), Refusal> {
     if key.len() > RECIPIENT_CHARACTERS || !key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        return Err(impossible("its key for the signatures is not valid"));
+        return Err(impossible("its key for encrypting the signatures is invalid"));
     }
     Ok(())
 }
@@ -409,7 +411,7 @@ fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
     let is_dated_ahead = list.timestamp > created.saturating_add(CLOCK_TOLERANCE_S);
     if is_undated || is_dated_ahead {
         return Err(impossible(
-            "its list of builders has no date, or is dated ahead: check this machine's clock",
+            "its builder list is undated or dated in the future: check this machine's clock",
         ));
     }
     list.check().map_err(|why| impossible(why.to_string()))
@@ -427,14 +429,14 @@ fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
 }
 
 fn too_many_or_empty_fee_groups() -> Refusal {
-    impossible(format!("a suggestion has at most {GROUPS} different values, and no unused one"))
+    impossible(format!("a suggestion can have at most {GROUPS} different values, and all must be used"))
 }
 
 /// Checks the groups of new validators, and returns the addresses of each new validator.
 fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Refusal> {
     let count: u64 = groups.iter().map(|group| u64::from(group.count)).sum();
     if count > NEW_VALIDATORS as u64 || groups.iter().any(|group| group.count == 0) {
-        return Err(impossible(format!("a suggestion adds 1 to {NEW_VALIDATORS} validators")));
+        return Err(impossible(format!("a suggestion can add 1 to {NEW_VALIDATORS} validators")));
     }
     reject_zero_address(groups.iter().flat_map(|group| [group.fee_recipient, group.withdrawal]))?;
     let addresses_of_group = |group: &NewValidators| {
@@ -447,7 +449,7 @@ fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Re
 
 fn reject_zero_address(mut addresses: impl Iterator<Item = Address>) -> Result<(), Refusal> {
     if addresses.any(|address| address.is_zero()) {
-        return Err(impossible("no one controls the zero address, so the money would be lost"));
+        return Err(impossible("no one controls the zero address, so the funds would be lost"));
     }
     Ok(())
 }

@@ -218,7 +218,10 @@ impl Ends {
             for report in reports {
                 let signer = lock.nodes.get(usize::from(report.operator));
                 if report.lock != lock.hash || !signer.is_some_and(|node| report.is_signed_by(node)) {
-                    return Err(format!("a report of operator {} lacks its signature", report.operator));
+                    return Err(format!(
+                        "a report from operator {} is missing its signature",
+                        report.operator
+                    ));
                 }
             }
         }

@@ -163,14 +163,14 @@ impl Holder {
         let validators = count(validator_count, "validator");
         match self {
             Holder::Operator(_) => format!(
-                "{} has exit files of {validators}. Whoever has such a file can exit its validator at any time",
+                "{} holds exit files for {validators}. Anyone with an exit file can exit that validator at any time",
                 self.name(lock)
             ),
             Holder::File => format!(
-                "files have partial exits of {validators}. Partial exits of enough operators make a complete exit"
+                "partial exits for {validators} have been saved to files. Partial exits from enough operators combine into a full exit"
             ),
             Holder::Cluster => format!(
-                "the nodes have got partial exits of {validators}. Partial exits of enough operators make a complete exit"
+                "the nodes have received partial exits for {validators}. Partial exits from enough operators combine into a full exit"
             ),
         }
     }

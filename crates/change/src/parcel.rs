@@ -80,15 +80,15 @@ impl Generation {
             // A newer parcel alone proves nothing. Its key shares may come from an abandoned ceremony. The cluster would then still sign
             // with the restored shares.
             if newest.is_some() {
-                return Err("it has a parcel, but no proof that the cluster has changed");
+                return Err("the peer has a share bundle, but no proof that the cluster has changed");
             }
             return Ok(None);
         }
         if offered.is_empty() {
-            return Err("it has no parcel of this node");
+            return Err("the peer has no share bundle for this node");
         }
         if newest.is_none() {
-            return Err("it has only an outdated parcel");
+            return Err("the peer has only an outdated share bundle");
         }
         Ok(newest)
     }
@@ -206,7 +206,7 @@ impl TryFrom<Unverified> for Parcel {
     fn try_from(read: Unverified) -> Result<Parcel, &'static str> {
         let is_signed = read.label.node.verify(&digest(&read.label, &read.content), &read.signature);
         if !is_signed {
-            return Err("its signature does not fit");
+            return Err("its signature is invalid");
         }
         Ok(Parcel(read))
     }

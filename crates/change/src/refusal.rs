@@ -33,30 +33,32 @@ pub enum Refusal {
 impl Explain for Refusal {
     fn explain(&self) -> Explanation {
         match self {
-            Refusal::Forged => Explanation::new("it is not signed by an operator for this cluster lock"),
+            Refusal::Forged => Explanation::new("it is not signed by an operator of this cluster lock"),
             Refusal::Impossible(why) => Explanation::new(why),
             Refusal::Time => Explanation::new(format!(
-                "it is dated ahead, has expired, or would wait for more than {} days",
+                "it is dated in the future, has expired, or would stay open for more than {} days",
                 LIFETIME_S / 86_400
             )),
             Refusal::TooMany => Explanation::new(format!(
-                "its author has made {PER_AUTHOR} suggestions that have not expired yet"
+                "its author has reached the limit of {PER_AUTHOR} unexpired suggestions"
             ))
-            .help("Another operator can suggest it"),
-            Refusal::Unknown => Explanation::new("this node knows no such suggestion"),
-            Refusal::NotAsked => {
-                Explanation::new("this operator takes no part in that change, so its word is not needed")
-            }
-            Refusal::Misplaced => Explanation::new("it does not fit the suggestion"),
-            Refusal::Closed => Explanation::new("the suggestion is closed, or this operator has declined it")
-                .help("Suggest the change again"),
-            Refusal::Conflict(id) => Explanation::new(format!(
-                "it conflicts with suggestion {id}, which this operator has approved"
-            ))
-            .help(format!("Wait until that is carried out, or run `phalanx decline {id}`")),
-            Refusal::TooLate => Explanation::new(
-                "this node has done its part of the change already, and that cannot be taken back",
+            .help("Ask another operator to suggest it"),
+            Refusal::Unknown => Explanation::new("suggestion not found on this node"),
+            Refusal::NotAsked => Explanation::new(
+                "this operator is not involved in that change, so their approval is not needed",
             ),
+            Refusal::Misplaced => Explanation::new("it does not match the suggestion"),
+            Refusal::Closed => {
+                Explanation::new("the suggestion is closed, or this operator has already declined it")
+                    .help("Suggest the change again")
+            }
+            Refusal::Conflict(id) => Explanation::new(format!(
+                "it conflicts with suggestion {id}, which this operator has already approved"
+            ))
+            .help(format!("Wait until that suggestion is complete, or run `phalanx decline {id}`")),
+            Refusal::TooLate => {
+                Explanation::new("this node has already done its part of the change, which cannot be undone")
+            }
         }
     }
 }

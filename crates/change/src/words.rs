@@ -13,14 +13,14 @@ impl Content {
         match self {
             Content::Fees { .. } => format!("change the fee recipient or gas limit of {validators}"),
             Content::Exit { .. } => format!("exit {validators}"),
-            Content::ExitFiles { .. } => format!("give its author exit files of {validators}"),
-            Content::Builders(list) if list.builders.is_empty() => "ask no builder for bids".to_owned(),
-            Content::Builders(list) => format!("ask {} for bids", count(list.builders.len(), "builder")),
+            Content::ExitFiles { .. } => format!("give its author exit files for {validators}"),
+            Content::Builders(list) if list.builders.is_empty() => "stop requesting builder bids".to_owned(),
+            Content::Builders(list) => format!("request bids from {}", count(list.builders.len(), "builder")),
             Content::Validators(groups) => {
                 let added: u64 = groups.iter().map(|group| u64::from(group.count)).sum();
                 format!("add {}", count(added, "validator"))
             }
-            Content::NewShares => "make new key shares".to_owned(),
+            Content::NewShares => "reshare the validator keys".to_owned(),
             Content::ReplaceOperator { leaving, .. } => format!("replace {}", OperatorName::at(*leaving)),
             Content::AddOperators(joining) => format!("add {}", count(joining.len(), "operator")),
             Content::RemoveOperators { leaving, .. } => {
@@ -37,20 +37,20 @@ impl Entry {
     pub fn state_text(&self, now: u64) -> String {
         match self.state(now) {
             State::Open => {
-                format!("approved by {} of the {} needed", self.approved().len(), self.needed.count)
+                format!("approved by {} of {} required", self.approved().len(), self.needed.count)
             }
             State::Agreed if self.content().recipient().is_some() => {
-                "approved, and its author has yet to collect the files".to_owned()
+                "approved, waiting for its author to collect the files".to_owned()
             }
-            State::Agreed => "approved, and the nodes are carrying it out".to_owned(),
-            State::Done => "carried out".to_owned(),
+            State::Agreed => "approved, in progress".to_owned(),
+            State::Done => "completed".to_owned(),
             State::Withdrawn => "withdrawn by its author".to_owned(),
             State::Declined => "declined".to_owned(),
             // A ceremony that fails may leave a last epoch in the ledgers.
             State::Failed if self.content().changes_lock() => "failed".to_owned(),
-            State::Failed => "failed, and nothing has changed".to_owned(),
+            State::Failed => "failed, nothing was changed".to_owned(),
             State::Overtaken => {
-                "overtaken by another change; suggest it again if you still want it".to_owned()
+                "superseded by another change; suggest it again if you still want it".to_owned()
             }
             State::Expired => "expired".to_owned(),
         }

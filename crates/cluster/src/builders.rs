@@ -56,28 +56,28 @@ pub struct BuilderList {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBuilder {
     /// The list is too long.
-    #[error("a cluster lists at most {BUILDERS_MAX} builders")]
+    #[error("a cluster can list at most {BUILDERS_MAX} builders")]
     TooMany,
     /// Two builders have the same data, so they are one builder.
     #[error("the builder {0} is listed twice")]
     Repeated(String),
     /// The address is no plain URL.
     #[error(
-        "a builder's address begins with http:// or https://, and has at most {URL_MAX} characters. All operators see it, so it has \
-         no user name, password or query"
+        "a builder URL must start with http:// or https:// and be at most {URL_MAX} characters long. All operators can see it, so it \
+         must not contain a username, password or query"
     )]
     Url,
     /// The data is empty or too long.
-    #[error("the data to sign for a builder has 1 to {DATA_MAX} bytes")]
+    #[error("a builder's signing data must be 1 to {DATA_MAX} bytes long")]
     Data,
     /// The builder has too many keys, or one that is no point of the curve.
-    #[error("a builder has at most {KEYS_MAX} keys, and each is a BLS public key")]
+    #[error("a builder can have at most {KEYS_MAX} keys, and each must be a BLS public key")]
     Keys,
     /// The trust is beyond the limit.
     #[error("a builder can be trusted with at most {} ETH", eth(TRUSTED_GWEI_MAX))]
     TooMuchTrust,
     /// The builder is trusted, but no node could recognise its bids.
-    #[error("a builder can be trusted only together with the key that signs its bids")]
+    #[error("to trust a builder, you must also give the key that signs its bids")]
     TrustWithoutKey,
 }
 

@@ -117,13 +117,13 @@ impl Explain for Error {
     fn explain(&self) -> Explanation {
         match self {
             Error::Json { file, problem } => {
-                Explanation::new(format!("the {file} cannot be read: {problem}"))
+                Explanation::new(format!("cannot read the {file}: {problem}"))
                     .help("get an intact copy from another operator or from a backup")
             }
-            Error::Text { file, problem } => problem.explain().within(format!("the {file} cannot be read")),
+            Error::Text { file, problem } => problem.explain().within(format!("cannot read the {file}")),
             Error::UnknownVersion(version) => {
-                Explanation::new(format!("cluster file version \"{}\" is unknown (known are v1.0.0 to v1.11.0)", shown(version)))
-                    .help("update Phalanx if it is newer")
+                Explanation::new(format!("unknown cluster file version \"{}\" (supported: v1.0.0 to v1.11.0)", shown(version)))
+                    .help("upgrade Phalanx if the file uses a newer version")
             }
             Error::Field { field, expected } => {
                 Explanation::new(format!("{field} in the cluster file is not {expected}"))
@@ -134,20 +134,20 @@ impl Explain for Error {
                     .help("get an intact copy of the file")
             }
             Error::TooLong { field, limit } => {
-                Explanation::new(format!("{field} in the cluster file is longer than the {limit} the format allows"))
+                Explanation::new(format!("{field} in the cluster file exceeds the format's limit of {limit}"))
                     .help("shorten it")
             }
             Error::AddressCount { validators, addresses } => {
-                Explanation::new(format!("the definition announces {validators} validators but lists addresses for {addresses}"))
-                    .help("correct it")
+                Explanation::new(format!("the cluster definition declares {validators} validators but lists addresses for {addresses}"))
+                    .help("fix the cluster definition")
             }
             Error::ValidatorCount { announced, found } => {
-                Explanation::new(format!("the definition announces {announced} validators but the lock holds {found}"))
-                    .help("get an intact lock")
+                Explanation::new(format!("the cluster definition declares {announced} validators but the cluster lock contains {found}"))
+                    .help("get an intact cluster lock")
             }
             Error::HashMismatch { which, stored, computed } => {
                 Explanation::new(format!(
-                    "the {which} hash in the file is {stored} but its content hashes to {computed}: it was edited or damaged"
+                    "the {which} hash in the file is {stored}, but its contents hash to {computed}: the file was edited or is corrupt"
                 ))
                     .help("get an intact copy from another operator")
             }
@@ -157,80 +157,82 @@ impl Explain for Error {
             }
             Error::Threshold { threshold, nodes, minimum } => {
                 Explanation::new(format!(
-                    "the threshold is {threshold} of {nodes} nodes but must be from {minimum} to {nodes}: with fewer, nodes that lie could make the cluster sign twice"
+                    "the threshold is {threshold} of {nodes} nodes but must be between {minimum} and {nodes}: with a lower threshold, \
+                     malicious nodes could make the cluster double-sign"
                 ))
                     .help(format!("create a new cluster with a threshold of {minimum}"))
             }
             Error::Enr { operator, problem } => {
-                Explanation::new(format!("the node record of operators[{operator}] is invalid: {}", problem.explain().cause))
-                    .help("ask that operator for a valid one")
+                Explanation::new(format!("the node record (ENR) of operators[{operator}] is invalid: {}", problem.explain().cause))
+                    .help("ask that operator for a valid ENR")
             }
             Error::SameNode { first, second } => {
                 Explanation::new(format!("operators[{first}] and operators[{second}] have the same node key"))
-                    .help("each operator needs its own")
+                    .help("each operator needs their own node key")
             }
             Error::UnknownNetwork(version) => {
-                Explanation::new(format!("no known network has fork version {version}, so wallet signatures cannot be checked"))
-                    .help("name the network")
+                Explanation::new(format!("fork version {version} does not match any known network, so wallet signatures cannot be verified"))
+                    .help("specify the network")
             }
             Error::WalletSignature { what } => {
-                Explanation::new(format!("{what} is missing or not by the wallet the definition names"))
-                    .help("have it signed again (for a smart-contract wallet, name an execution node with --execution-client-rpc-endpoint)")
+                Explanation::new(format!("{what} is missing or was not made by the wallet in the cluster definition"))
+                    .help("have it signed again (for a smart contract wallet, pass an execution client with \
+                         --execution-client-rpc-endpoint)")
             }
             Error::OtherDefinition => {
-                Explanation::new("it is a copy of another definition: only signatures may differ")
+                Explanation::new("it is a different cluster definition: copies may differ only in their signatures")
                     .help("have all operators sign the same file")
             }
             Error::KeyAlgorithm(name) => {
                 Explanation::new(format!(
-                    "there is no key generation algorithm called \"{}\"; there are default, frost and pedersen", shown(name)
+                    "unknown DKG algorithm \"{}\"; expected default, frost or pedersen", shown(name)
                 ))
             }
             Error::ConsensusProtocol(name) => {
-                Explanation::new(format!("there is no consensus protocol called \"{}\"; there is qbft", shown(name)))
+                Explanation::new(format!("unknown consensus protocol \"{}\"; expected qbft", shown(name)))
             }
             Error::ShareCount { validator, found, nodes } => {
-                Explanation::new(format!("validator {validator} has {found} shares for {nodes} operators"))
-                    .help("get an intact lock")
+                Explanation::new(format!("validator {validator} has {found} key shares for {nodes} operators"))
+                    .help("get an intact cluster lock")
             }
             Error::DuplicateKey { validator, key } => {
-                Explanation::new(format!("key {key} of validator {validator} occurs twice in the lock"))
-                    .help("do not run this lock, repeat the DKG")
+                Explanation::new(format!("key {key} of validator {validator} appears twice in the cluster lock"))
+                    .help("do not use this cluster lock; repeat the key ceremony")
             }
             Error::GroupKey { validator, problem } => {
                 Explanation::new(format!("the key of validator {validator} is invalid: {problem}"))
-                    .help("get an intact lock")
+                    .help("get an intact cluster lock")
             }
             Error::ShareKey { validator, share, problem } => {
-                Explanation::new(format!("share {share} of validator {validator} is invalid: {problem}"))
-                    .help("get an intact lock")
+                Explanation::new(format!("key share {share} of validator {validator} is invalid: {problem}"))
+                    .help("get an intact cluster lock")
             }
             Error::Sharing { validator, problem } => {
                 Explanation::new(format!("validator {validator}: {problem}"))
-                    .help("do not run this lock, repeat the DKG")
+                    .help("do not use this cluster lock; repeat the key ceremony")
             }
             Error::SignatureAggregate { shares } => {
-                Explanation::new(format!("signature_aggregate is not by all {shares} shares, so a node may lack its share"))
-                    .help("get an intact lock")
+                Explanation::new(format!("signature_aggregate was not signed by all {shares} key shares, so a node may be missing its key share"))
+                    .help("get an intact cluster lock")
             }
             Error::Registration { validator, problem } => {
-                Explanation::new(format!("the builder registration of validator {validator} {problem}"))
-                    .help("get an intact lock")
+                Explanation::new(format!("the builder registration for validator {validator} {problem}"))
+                    .help("get an intact cluster lock")
             }
             Error::Deposit { validator, problem } => {
-                Explanation::new(format!("a deposit of validator {validator} {problem}"))
-                    .help("do not make it, get an intact lock")
+                Explanation::new(format!("a deposit for validator {validator} {problem}"))
+                    .help("do not make this deposit; get an intact cluster lock")
             }
             Error::NodeSignatureCount { found, nodes } => {
-                Explanation::new(format!("the lock has {found} node signatures for {nodes} operators"))
-                    .help("get an intact lock")
+                Explanation::new(format!("the cluster lock has {found} node signatures for {nodes} operators"))
+                    .help("get an intact cluster lock")
             }
             Error::NodeSignature { operator } => {
-                Explanation::new(format!("node_signatures[{operator}] is not by the node key of operators[{operator}]"))
-                    .help("get an intact lock")
+                Explanation::new(format!("node_signatures[{operator}] was not signed by the node key of operators[{operator}]"))
+                    .help("get an intact cluster lock")
             }
             Error::NotAnOperator(key) => {
-                Explanation::new(format!("node key {key} belongs to no operator of this cluster"))
+                Explanation::new(format!("node key {key} does not belong to any operator in this cluster"))
                     .help("check the private key file and the lock file")
             }
             Error::NodeKeyText => {
@@ -242,65 +244,65 @@ impl Explain for Error {
                     .help("restore the file from a backup")
             }
             Error::NodePublicKey => {
-                Explanation::new("the node public key is not a point of secp256k1")
-                    .help("take it from a node record")
+                Explanation::new("the node public key is not a valid secp256k1 point")
+                    .help("copy it from a node record (ENR)")
             }
             Error::Randomness => {
-                Explanation::new("the random source is broken: it yields no valid secret key")
-                    .help("do not make keys on this machine")
+                Explanation::new("the random source is broken: it did not produce a valid secret key")
+                    .help("do not generate keys on this machine")
             }
             Error::NodeCount(nodes) => {
                 Explanation::new(format!("a cluster cannot have {nodes} nodes"))
-                    .help("choose from 3 to 255")
+                    .help("choose between 3 and 255")
             }
             Error::NewValidatorCount(validators) => {
                 Explanation::new(format!("a cluster cannot have {validators} validators"))
-                    .help("choose from 1 to 65536")
+                    .help("choose between 1 and 65536")
             }
             Error::NewAddressCount { what, found, validators } => {
-                Explanation::new(format!("{found} {what} addresses for {validators} validators"))
-                    .help("give one for all or one for each")
+                Explanation::new(format!("got {found} {what} addresses for {validators} validators"))
+                    .help("give either one address for all validators or one per validator")
             }
             Error::ZeroAddress { what } => {
-                Explanation::new(format!("a {what} address is zero, and funds sent there are lost"))
-                    .help("give an address whose key you hold")
+                Explanation::new(format!("a {what} address is the zero address, and funds sent there are lost"))
+                    .help("use an address that you control")
             }
-            Error::Address(problem) => Explanation::new(format!("not an address: {problem}")),
+            Error::Address(problem) => Explanation::new(format!("invalid address: {problem}")),
             Error::AddressChecksum(address) => {
-                Explanation::new(format!("the address {address} has a wrong checksum, so a character of it is mistyped"))
+                Explanation::new(format!("the address {address} has an invalid checksum, so it probably contains a typo"))
                     .help("copy it again")
             }
             Error::WalletCount { found, nodes } => {
-                Explanation::new(format!("{found} wallet addresses for {nodes} operators"))
-                    .help("give one for each or none")
+                Explanation::new(format!("got {found} wallet addresses for {nodes} operators"))
+                    .help("give one per operator, or none")
             }
             Error::NoCreator => {
-                Explanation::new("operators' wallets are named without the creator's, which must sign too")
-                    .help("name the creator's address")
+                Explanation::new("operator wallets were given without the creator's wallet, which must also sign")
+                    .help("add the creator's address")
             }
             Error::EndpointCount { found, nodes } => {
-                Explanation::new(format!("{found} node addresses for {nodes} nodes"))
-                    .help("give one for each or none")
+                Explanation::new(format!("got {found} node addresses for {nodes} nodes"))
+                    .help("give one per node, or none")
             }
             Error::DepositAmount { gwei, maximum_eth } => {
                 let amount = crate::words::eth(*gwei);
-                let error = Explanation::new(format!("a deposit of {amount} ETH is refused; each must be from 1 ETH to {maximum_eth} ETH"));
+                let error = Explanation::new(format!("invalid deposit amount {amount} ETH; each deposit must be between 1 and {maximum_eth} ETH"));
                 if *maximum_eth == 32 && *gwei > 32_000_000_000 {
-                    return error.help("Only validators made with --compounding hold more");
+                    return error.help("Only validators created with --compounding can hold more");
                 }
                 error
             }
             Error::DepositSum { gwei } => {
                 Explanation::new(format!(
-                    "the deposits add up to {} ETH, less than the 32 ETH a validator needs", crate::words::eth(*gwei)
+                    "the deposits add up to {} ETH, less than the 32 ETH that a validator needs", crate::words::eth(*gwei)
                 ))
-                    .help("add some")
+                    .help("increase the amounts or add another deposit")
             }
             Error::SameSecret { key } => {
-                Explanation::new(format!("the secret key of validator {key} is given twice"))
-                    .help("leave one out")
+                Explanation::new(format!("the secret key of validator {key} was given twice"))
+                    .help("remove the duplicate")
             }
-            Error::Split(problem) => Explanation::new(format!("keys cannot be split: {problem}")),
+            Error::Split(problem) => Explanation::new(format!("cannot split the keys: {problem}")),
         }
     }
 }
@@ -345,18 +347,20 @@ pub enum EnrError {
 impl Explain for EnrError {
     fn explain(&self) -> Explanation {
         match self {
-            EnrError::Prefix => Explanation::new("a node record starts with enr:"),
+            EnrError::Prefix => Explanation::new("a node record must start with enr:"),
             EnrError::Base64 => Explanation::new("it is not URL-safe base64"),
-            EnrError::Incomplete => Explanation::new("it is incomplete").help("copy it again, up to its end"),
-            EnrError::Several => Explanation::new("it has several different records")
-                .help("give one, and in a list put commas between them"),
+            EnrError::Incomplete => {
+                Explanation::new("it is incomplete").help("copy it again, including the end of the line")
+            }
+            EnrError::Several => Explanation::new("it contains several different records")
+                .help("give a single record, or separate a list of records with commas"),
             EnrError::TooLong => Explanation::new(format!("it is longer than {ENR_BYTES_MAX} bytes")),
             EnrError::Structure => {
                 Explanation::new("it is not a list of signature, sequence number and sorted key-value pairs")
             }
             EnrError::Scheme => Explanation::new("its identity scheme is not v4"),
             EnrError::Entry(key) => Explanation::new(format!("its entry {key:?} is malformed")),
-            EnrError::Signature => Explanation::new("its signature is not by the key it carries"),
+            EnrError::Signature => Explanation::new("its signature does not match its public key"),
         }
     }
 }
@@ -426,8 +430,8 @@ impl fmt::Display for RegistrationProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             RegistrationProblem::Missing => "is missing",
-            RegistrationProblem::OtherValidator => "names another validator's key",
-            RegistrationProblem::FeeRecipient => "pays another fee recipient than the definition says",
+            RegistrationProblem::OtherValidator => "is for a different validator's key",
+            RegistrationProblem::FeeRecipient => "has a different fee recipient than the cluster definition",
             RegistrationProblem::Signature => "is not signed by the validator for this network",
         })
     }
@@ -447,8 +451,8 @@ pub enum DepositProblem {
 impl fmt::Display for DepositProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            DepositProblem::OtherValidator => "names another validator's key",
-            DepositProblem::Withdrawal => "pays back to another address than the definition says",
+            DepositProblem::OtherValidator => "is for a different validator's key",
+            DepositProblem::Withdrawal => "has a different withdrawal address than the cluster definition",
             DepositProblem::Signature => "is not signed by the validator for this network",
         })
     }

@@ -85,7 +85,7 @@ const PAST_FORKS: [(&str, &[(u32, u64)]); 3] = [
 const fn root(hex: &str) -> Root {
     match const_hex::const_decode_to_array(hex.as_bytes()) {
         Ok(bytes) => Root(bytes),
-        Err(_) => panic!("a root has 64 hex digits"),
+        Err(_) => panic!("a root must have 64 hex digits"),
     }
 }
 

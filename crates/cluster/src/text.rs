@@ -35,13 +35,13 @@ pub enum NotText {
 impl Explain for NotText {
     fn explain(&self) -> Explanation {
         match self {
-            NotText::Encoding { line } => {
-                Explanation::new(format!("line {line} is neither UTF-8 nor marked as UTF-16"))
-                    .help("save the file as UTF-8")
-            }
-            NotText::Utf16 => Explanation::new("it is marked as UTF-16, but that is damaged")
+            NotText::Encoding { line } => Explanation::new(format!(
+                "line {line} is not valid UTF-8, and the file is not marked as UTF-16"
+            ))
+            .help("save the file as UTF-8"),
+            NotText::Utf16 => Explanation::new("the file is marked as UTF-16 but is not valid UTF-16")
                 .help("copy the file again, or save it as UTF-8"),
-            NotText::Unmarked => Explanation::new("it looks like UTF-16 without a byte order mark")
+            NotText::Unmarked => Explanation::new("the file looks like UTF-16 without a byte order mark")
                 .help("save the file as UTF-8"),
         }
     }

@@ -10,7 +10,7 @@ use crate::Right;
 
 /// Returns the reason why this system cannot confine a process.
 pub fn obstacle() -> io::Result<Option<String>> {
-    Ok(Some("the sandbox needs Linux on x86-64 or arm64".to_owned()))
+    Ok(Some("the sandbox requires Linux on x86-64 or arm64".to_owned()))
 }
 
 /// Always fails, because this system does not support confinement.

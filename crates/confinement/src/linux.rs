@@ -34,18 +34,18 @@ const LANDLOCK: ABI = ABI::V1;
 /// confinement off after an error.
 pub fn obstacle() -> io::Result<Option<String>> {
     let trial = std::thread::Builder::new().spawn(try_confining_thread)?;
-    trial.join().map_err(|_| io::Error::other("the trial has panicked"))?
+    trial.join().map_err(|_| io::Error::other("the sandbox self-test panicked"))?
 }
 
 /// Applies Landlock and seccomp to the calling thread. Returns an explanation if either mechanism is unavailable.
 fn try_confining_thread() -> io::Result<Option<String>> {
     // A failure means that the kernel lacks the mechanism, or that systemd or the container runtime blocks its system calls.
     if let Err(error) = restrict_file_access(&[]) {
-        let why = "the kernel has no Landlock, or a filter of the service or the container refuses its calls";
+        let why = "the kernel does not support Landlock, or the service's or container's system call filter blocks it";
         return explain_if_unavailable(error, why);
     }
     if let Err(error) = filter::try_out() {
-        let why = "the kernel has no seccomp, or a filter of the service or the container refuses that call";
+        let why = "the kernel does not support seccomp, or the service's or container's system call filter blocks it";
         return explain_if_unavailable(error, why);
     }
     Ok(None)
@@ -165,7 +165,7 @@ pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -
     let ended_process = unsafe { libc::waitpid(child, &raw mut status, 0) };
     let has_exited = ended_process == child && libc::WIFEXITED(status);
     if !has_exited {
-        return Err(io::Error::other("its sandboxed process was killed"));
+        return Err(io::Error::other("the sandboxed test process was killed"));
     }
     std::process::exit(libc::WEXITSTATUS(status))
 }

@@ -60,7 +60,7 @@ impl CeremonyJournal {
             journal_error(
                 path,
                 Explanation::new(error.to_string())
-                    .help("If nothing can be written there, name another place with --journal-file"),
+                    .help("If that location is not writable, choose another with --journal-file"),
             )
         })?;
         sync_directory_of(path)?;
@@ -132,16 +132,15 @@ impl CeremonyJournal {
                 journal_error(
                     &self.path,
                     Explanation::new(
-                        "it was written with another passphrase or another node's key, or is \
-                         damaged",
+                        "it was written with a different passphrase or node key, or is corrupt",
                     )
                     .help(
-                        "Use the key with which the DKG began, and its passphrase if it had \
-                         one (--validator-keys-password-file or --ask-passphrase)",
+                        "Use the node key that started the key ceremony, and the same passphrase if there was one \
+                         (--validator-keys-password-file or --ask-passphrase)",
                     )
                     .help(
-                        "If both are right, this node's part is lost: all operators stop, delete \
-                         their journals and start again, unless one of them has a cluster lock",
+                        "If both are correct, this node's part of the key ceremony is lost. Unless an operator already has the cluster \
+                         lock, all operators must stop, delete their journals and start over",
                     ),
                 )
             })?;
@@ -191,13 +190,14 @@ fn read_salt(path: &Path, connection: &Connection, ceremony: Root) -> Result<[u8
     match known {
         Some((hash, salt)) if hash == ceremony.0 => Ok(salt),
         Some((hash, _)) => {
-            let what = Explanation::new(format!("it is of another DKG ({})", Root(hash)));
-            Err(journal_error(path, what.help("finish that one first, or remove the journal")))
+            let what = Explanation::new(format!("it belongs to a different key ceremony ({})", Root(hash)));
+            Err(journal_error(path, what.help("finish that ceremony first, or delete the journal")))
         }
         None => {
             let mut salt = [0; 32];
-            getrandom::fill(&mut salt)
-                .map_err(|error| journal_error(path, format!("the system gives no random bytes: {error}")))?;
+            getrandom::fill(&mut salt).map_err(|error| {
+                journal_error(path, format!("failed to get random bytes from the system: {error}"))
+            })?;
             connection.execute("INSERT INTO ceremony VALUES (?1, ?2)", (ceremony.0, salt)).map_err(failed)?;
             Ok(salt)
         }
@@ -209,7 +209,8 @@ fn database_error(path: &Path, error: &rusqlite::Error) -> Error {
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => journal_error(
             path,
-            Explanation::new("another process takes part in the DKG with it").help("stop that one first"),
+            Explanation::new("another process is using it for the key ceremony")
+                .help("stop that process first"),
         ),
         _ => journal_error(path, Explanation::new(error.to_string()).help(database_remedy(error))),
     }

@@ -244,96 +244,91 @@ impl Explain for Error {
     fn explain(&self) -> Explanation {
         match self {
             Error::LedgerMissing { path } => {
-                Explanation::new(format!("there is no slashing ledger at {}", path.display()))
+                Explanation::new(format!("no slashing protection database found at {}", path.display()))
                     .help(
-                        "If it is elsewhere, name the lock beside it with --lock-file, or its own place \
-                         with --slashing-ledger-file",
+                        "If it is somewhere else, pass its path with --slashing-ledger-file, or the cluster lock next to it with \
+                         --lock-file",
                     )
                     .help(
-                        "If this node has ever signed, restore it; never start without it. A node that \
-                         never signed makes one when it starts",
+                        "If this node has ever signed, restore the database; never start without it. A node that has never signed \
+                         creates one on startup",
                     )
                     .about(About::MissingLedger(path.clone()))
             }
             Error::LedgerExists { path } => Explanation::new(format!(
-                "{} exists already: a slashing ledger is never overwritten",
+                "{} already exists, and a slashing DB is never overwritten",
                 path.display()
             ))
             .about_file(path),
             Error::LedgerLogLeft { path } => Explanation::new(format!(
-                "{} belongs to an earlier slashing ledger, and may hold the last it signed",
+                "{} belongs to an earlier slashing DB and may contain its most recent signatures",
                 path.display()
             ))
-            .help("keep both in one other place before a new ledger is made")
+            .help("move both files to the same new location before creating a new slashing DB")
             .about_file(path),
             Error::LedgerInUse { path } => Explanation::new(format!(
-                "the slashing ledger {} is in use by another process",
+                "the slashing DB {} is in use by another process",
                 path.display()
             ))
-            .help("stop the other node first, two must never share a key share")
+            .help("stop the other node first; two nodes must never use the same key share")
             .about_file(path),
             Error::NotALedger { path, what } => {
-                Explanation::new(format!("{} is not a slashing ledger: {what}", path.display()))
-                    .help("Put the ledger of this node in its place")
+                Explanation::new(format!("{} is not a slashing protection database: {what}", path.display()))
+                    .help("Replace it with this node's slashing DB")
                     .about_file(path)
             }
             Error::LedgerCorrupt { path, what } => {
-                Explanation::new(format!("the slashing ledger {} is damaged: {what}", path.display()))
+                Explanation::new(format!("the slashing DB {} is corrupt: {what}", path.display()))
                     .help(
-                        "Do not go on with an older copy or without one: move it away, with the log beside \
-                         it (-wal), leave this node stopped for at least two epochs, then create a new \
-                         ledger and import this node's latest history (EIP-3076) into it",
+                        "Do not continue with an older copy or without a slashing DB. Move it away together with its -wal file, keep \
+                         this node stopped for at least two epochs, then create a new database and import this node's latest EIP-3076 \
+                         history",
                     )
                     .about_file(path)
             }
             Error::LedgerLogMissing { path } => Explanation::new(format!(
-                "the slashing ledger {} was not closed, and its log (the same name with -wal) is \
-                 missing: it lacks what was signed last",
+                "the slashing DB {} was not closed cleanly and its -wal file is missing, so the most recent signatures are not in it",
                 path.display()
             ))
             .help(
-                "Put the log back beside it; a copy of a ledger is only whole when its node was \
-                 stopped",
+                "Put the -wal file back next to it; a copy of a slashing DB is only complete if the node was stopped first",
             )
             .about_file(path),
             Error::LedgerNotClosed { path } => Explanation::new(format!(
-                "the slashing ledger {} was not closed, and its disk is mounted read-only",
+                "the slashing DB {} was not closed cleanly, and its disk is mounted read-only",
                 path.display()
             ))
             .help(
-                "stop its node in order, or copy the ledger with its log (the same name with -wal) \
-                 to a disk that can be written to",
+                "shut its node down cleanly, or copy the database and its -wal file to a writable disk",
             )
             .about_file(path),
             Error::UnknownSchema { path, found, known } => Explanation::new(format!(
-                "the slashing ledger {} has schema version {found}, this release knows {known}",
+                "the slashing DB {} has schema version {found}, but this release supports version {known}",
                 path.display()
             ))
             .help("use the release that wrote it")
             .about_file(path),
             Error::WrongNetwork { path, found, expected } => Explanation::new(format!(
-                "the slashing ledger {} is of another network: its genesis_validators_root is \
-                 {found}, this node's is {expected}",
+                "the slashing DB {} is for a different network: its genesis_validators_root is {found}, but this node's is {expected}",
                 path.display()
             ))
-            .help("Point the node at its own ledger")
+            .help("Point the node at its own slashing DB")
             .about_file(path),
             Error::ForeignLock { path, recorded } => Explanation::new(format!(
-                "the slashing ledger {} belongs to another cluster (lock {recorded}): it knows none \
-                 of this lock's validators",
+                "the slashing DB {} belongs to a different cluster (lock {recorded}): it contains none of this cluster's validators",
                 path.display()
             ))
-            .help("Point the node at its own ledger")
+            .help("Point the node at its own slashing DB")
             .about_file(path),
             Error::OtherShares { path, lock, last } => Explanation::new(format!(
-                "the slashing ledger {} speaks for the key shares of lock {lock}, which sign \
-                 nothing after epoch {last}. The new shares have a ledger of their own",
+                "the slashing DB {} belongs to the key shares of cluster lock {lock}, which expire after epoch {last}. The new key \
+                 shares have their own slashing DB",
                 path.display()
             ))
-            .help("run the new lock in the directory that the DKG made")
+            .help("run the new cluster lock from the directory that the key ceremony created")
             .about_file(path),
             Error::LedgerDisk { path, cause } => {
-                Explanation::new(format!("cannot use the slashing ledger {}: {cause}", path.display()))
+                Explanation::new(format!("cannot use the slashing DB {}: {cause}", path.display()))
                     .help(database_remedy(cause))
                     .about_file(path)
             }
@@ -342,98 +337,94 @@ impl Explain for Error {
                 fault.explain().within(format!("cannot use the keystore {}", path.display())).about_file(path)
             }
             Error::NoPassword { keystore, password } => {
-                Explanation::new(format!("there is no password for the keystore {}", keystore.display()))
+                Explanation::new(format!("no password found for the keystore {}", keystore.display()))
                     .help(format!(
-                        "name a file with the passphrase with --validator-keys-password-file, or put the \
-                         keystore's own password into {}",
+                        "pass a passphrase file with --validator-keys-password-file, or put the keystore's password in {}",
                         password.display()
                     ))
                     .about_file(keystore)
             }
             Error::Password { path, why } => {
-                why.explain().within(format!("cannot read the password {}", path.display())).about_file(path)
+                why.explain().within(format!("cannot read the password file {}", path.display())).about_file(path)
             }
             Error::LongPassword { path, max_bytes } => {
-                Explanation::new(format!("{} has more than {max_bytes} bytes", path.display()))
-                    .help("name a file that holds only the password")
+                Explanation::new(format!("{} is larger than {max_bytes} bytes", path.display()))
+                    .help("use a file that contains only the password")
                     .about_file(path)
             }
             Error::Definitions { path, why } => {
-                Explanation::new(format!("cannot tell which keys {} disables: {why}", path.display()))
-                    .help("Correct the file. Until then, no key of its directory is used")
+                Explanation::new(format!("cannot determine which keys {} disables: {why}", path.display()))
+                    .help("Fix the file. No key in its directory will be used until then")
                     .about_file(path)
             }
             Error::Disabled { path } => Explanation::new(format!(
-                "{} is disabled in validator_definitions.yml, so its key may sign elsewhere",
+                "{} is disabled in validator_definitions.yml, so its key may be in use elsewhere",
                 path.display()
             ))
             .help("Leave it disabled")
-            .help("To go on without this key, move the keystore away")
+            .help("To continue without this key, move the keystore out of the directory")
             .help(
-                "To use it, make sure that it signs nowhere, and copy it with its password into a \
-                 directory of its own, as keystore-0.json and keystore-0.txt",
+                "To use it, make sure that it is not signing anywhere else, then copy it and its password into a separate directory as \
+                 keystore-0.json and keystore-0.txt",
             )
             .about_file(path),
             Error::NoKeystores { directory } => {
-                Explanation::new(format!("there are no keystores in {} or below it", directory.display()))
+                Explanation::new(format!("no keystores found in {} or its subdirectories", directory.display()))
                     .help(
-                        "Name this node's with --validator-keys-dir, or its remote signer with \
-                         --web3signer-url",
+                        "Pass this node's keystores with --validator-keys-dir, or its remote signer with --web3signer-url",
                     )
                     .about_file(directory)
             }
             Error::ManyFiles { directory, most } => Explanation::new(format!(
-                "there are more than {most} files in and below {}",
+                "more than {most} files found in {} and its subdirectories",
                 directory.display()
             ))
-            .help("name the directory of the keystores itself")
+            .help("pass the keystore directory itself")
             .about_file(directory),
             Error::Conversion { directory, why } => why
                 .within(format!("cannot convert the keystores in {}", directory.display()))
                 .about_file(directory),
             Error::ForeignKeystore { path } => Explanation::new(format!(
-                "{} contains a key that is no share of this cluster",
+                "{} contains a key that is not a key share of this cluster",
                 path.display()
             ))
             .about_file(path),
             Error::MissingShares { key, others, places, causes } => {
                 let others = if *others > 0 { format!(" and {others} others") } else { String::new() };
                 let causes: String = causes.iter().map(|cause| format!(". {cause}")).collect();
-                Explanation::new(format!("there is no key share of validator {key}{others} in {places}{causes}"))
-                    .help("Name this node's keystores with --validator-keys-dir, or its remote signer with --web3signer-url")
+                Explanation::new(format!("no key share for validator {key}{others} found in {places}{causes}"))
+                    .help("Pass this node's keystores with --validator-keys-dir, or its remote signer with --web3signer-url")
             }
-            Error::NothingToSign => Explanation::new("there is nothing to sign").help("name a validator"),
+            Error::NothingToSign => Explanation::new("nothing to sign").help("specify a validator"),
             Error::SeveralNodes { places } => {
-                Explanation::new(format!("there are shares of several nodes in {places}"))
-                    .help("name those of one with --validator-keys-dir or --web3signer-url")
+                Explanation::new(format!("found key shares of several nodes in {places}"))
+                    .help("pass only one node's key shares with --validator-keys-dir or --web3signer-url")
             }
             Error::ShareLacks { key } => {
-                Explanation::new(format!("--validator-keys-dir lacks this node's key share of {key}"))
+                Explanation::new(format!("this node's key share for {key} is missing from --validator-keys-dir"))
                     .help("restore its keystore")
             }
             Error::SharesAreRemote { purpose } => Explanation::new(format!(
-                "{purpose} needs the key shares themselves, and a remote signer never hands them \
-                 out"
+                "{purpose} needs direct access to the key shares, which a remote signer never provides"
             ))
             .help(
-                "Copy this node's keystores from the signer or from a backup to this machine, and \
-                 name them with --validator-keys-dir",
+                "Copy this node's keystores from the signer or from a backup to this machine, and pass them with --validator-keys-dir",
             ),
             Error::NotSigned(error) => error.explain(),
             Error::UnknownShare { share_key } => Explanation::new(format!(
-                "the key share {share_key} is none of this node's in the cluster lock"
+                "key share {share_key} does not belong to this node in the cluster lock"
             ))
-            .help("remove it, or use its own lock"),
+            .help("remove it, or use the cluster lock that it belongs to"),
             Error::WholeKey { key } => {
-                Explanation::new(format!("this is the whole key of validator {key}, not a share"))
-                    .help("take it off this machine; it must never sign while the cluster runs")
+                Explanation::new(format!("this is the full key of validator {key}, not a key share"))
+                    .help("remove it from this machine; it must never sign while the cluster is running")
             }
             Error::RemoteSigner { signer, why } => {
                 why.within(format!("cannot use the remote signer {signer}"))
             }
             Error::InFile { path, why } => why.explain().within(path.display()).about_file(path),
             Error::Journal { path, what } => {
-                what.within(format!("cannot use the DKG's journal {}", path.display())).about_file(path)
+                what.within(format!("cannot use the key ceremony journal {}", path.display())).about_file(path)
             }
             Error::Io { path, action, cause } => {
                 Explanation::new(format!("cannot {action} {}: {cause}", path.display()))
@@ -444,19 +435,19 @@ impl Explain for Error {
     }
 }
 
-const GRANT_ACCESS_OR_SWITCH_USER: &str = "The user that runs this has no permission: change the owner or the mode of the file and of the \
-    directories above it, or run this as the user that has it";
+const GRANT_ACCESS_OR_SWITCH_USER: &str = "The current user does not have permission: change the owner or mode of the file and its parent directories, or run the command as \
+     a user with access";
 
 /// Returns advice for the operator about a file error, if there is specific advice for that kind of error.
 pub fn remedy(cause: &io::Error) -> Option<&'static str> {
     Some(match cause.kind() {
         io::ErrorKind::PermissionDenied => GRANT_ACCESS_OR_SWITCH_USER,
-        io::ErrorKind::IsADirectory => "This is a directory: name the file in it",
-        io::ErrorKind::NotADirectory => "A part of the path is no directory: correct the path",
+        io::ErrorKind::IsADirectory => "This is a directory: pass the path of the file inside it",
+        io::ErrorKind::NotADirectory => "Part of the path is not a directory: check the path",
         io::ErrorKind::ReadOnlyFilesystem => {
-            "The disk is mounted read-only: mount it writable, or name another place"
+            "The disk is mounted read-only: remount it as writable, or choose another location"
         }
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "Make room on the disk",
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "Free up disk space",
         _ => return None,
     })
 }
@@ -464,11 +455,11 @@ pub fn remedy(cause: &io::Error) -> Option<&'static str> {
 /// Returns advice for the operator when SQLite cannot use its file.
 pub(crate) fn database_remedy(cause: &rusqlite::Error) -> &'static str {
     match cause.sqlite_error_code() {
-        Some(ErrorCode::DiskFull) => "Make room on the disk",
+        Some(ErrorCode::DiskFull) => "Free up disk space",
         Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly | ErrorCode::PermissionDenied) => {
-            "The user that runs this has to be allowed to write the file and its directory"
+            "The current user needs write access to the file and its directory"
         }
-        _ => "Check the disk's space, health and permissions",
+        _ => "Check the disk's free space, health and permissions",
     }
 }
 

@@ -108,9 +108,9 @@ pub fn require_no_promise<S: Store>(ledger: &Ledger<S>) -> Reply {
 /// Builds a refusal with this reason: the ledger has already promised to sign nothing after epoch `last`.
 fn already_promised(last: Epoch) -> Reply {
     Reply::Refused(format!(
-        "the cluster was changed before, and these key shares stop after epoch {last}. Change the new cluster lock \
-         instead of this one. If that change failed and no operator has a new lock, stop this node and run `phalanx \
-         slashing resume --no-new-shares`"
+        "the cluster has already been changed, and these key shares expire after epoch {last}. Apply your change to the new cluster \
+         lock instead. If the earlier change failed and no operator has a new cluster lock, stop this node and run `phalanx slashing \
+         resume --no-new-shares`"
     ))
 }
 

@@ -90,16 +90,16 @@ pub enum KeystoreFault {
 impl Explain for KeystoreFault {
     fn explain(&self) -> Explanation {
         match self {
-            KeystoreFault::Malformed(why) => Explanation::new(format!("it is not an EIP-2335 keystore: {why}")),
+            KeystoreFault::Malformed(why) => Explanation::new(format!("not an EIP-2335 keystore: {why}")),
             KeystoreFault::Unsupported(why) => Explanation::new(format!("{why} is not supported")),
-            KeystoreFault::TooCostly(why) => Explanation::new(format!("its key derivation asks for too much ({why}): such a file may be meant to exhaust \
-                                                                       this machine")),
-            KeystoreFault::WrongPassword => Explanation::new("the password is wrong, or the file is damaged"),
-            KeystoreFault::WrongPasswordWithSpace => Explanation::new("the password is wrong, or the file is damaged. The password file begins or ends with a space, which counts").help("take it away unless the password has one"),
-            KeystoreFault::NoPassword => Explanation::new("its password file is empty").help("put the password into it"),
-            KeystoreFault::NotAKey => Explanation::new("it does not hold a BLS secret key"),
-            KeystoreFault::OtherKey { declared, actual } => Explanation::new(format!("it declares the public key {declared} but holds the secret of {actual}")),
-            KeystoreFault::NoRandomness(why) => Explanation::new(format!("the system gives no random bytes: {why}")),
+            KeystoreFault::TooCostly(why) => Explanation::new(format!("its key derivation parameters are too expensive ({why}): the file may be designed to exhaust this machine's resources")),
+            KeystoreFault::WrongPassword => Explanation::new("wrong password, or the file is corrupt"),
+            KeystoreFault::WrongPasswordWithSpace => Explanation::new("wrong password, or the file is corrupt. The password file starts or ends with a space, which counts as part of the \
+                 password").help("remove the space unless it belongs to the password"),
+            KeystoreFault::NoPassword => Explanation::new("the password file is empty").help("put the password in it"),
+            KeystoreFault::NotAKey => Explanation::new("it does not contain a BLS secret key"),
+            KeystoreFault::OtherKey { declared, actual } => Explanation::new(format!("it declares public key {declared} but contains the secret key for {actual}")),
+            KeystoreFault::NoRandomness(why) => Explanation::new(format!("failed to get random bytes from the system: {why}")),
         }
     }
 }
@@ -111,7 +111,7 @@ impl Keystore {
     /// The file is malformed, of a kind that is not supported, or would take too much memory or time to decrypt.
     pub fn from_json(bytes: &[u8]) -> Result<Keystore, KeystoreFault> {
         if bytes.len() > MAX_JSON_BYTES {
-            return Err(KeystoreFault::Malformed(format!("it has more than {MAX_JSON_BYTES} bytes")));
+            return Err(KeystoreFault::Malformed(format!("the file is larger than {MAX_JSON_BYTES} bytes")));
         }
         let json: Json =
             cluster::text::from_json(bytes).map_err(|why| KeystoreFault::Malformed(why.to_string()))?;

@@ -147,7 +147,9 @@ impl SqliteStore {
     fn require_intact(&self) -> Result<(), StoreError> {
         if self.is_broken {
             let path = self.path.display();
-            return Err(StoreError::new(format!("an earlier write to {path} failed: open the ledger again")));
+            return Err(StoreError::new(format!(
+                "an earlier write to {path} failed: reopen the slashing DB"
+            )));
         }
         Ok(())
     }
@@ -352,7 +354,7 @@ impl State<'_> {
 
 /// Turns a missing validator into an error. The ledger registers each validator before use, so a missing validator is a bug.
 fn require_registered<T>(validator: Option<T>) -> rusqlite::Result<T> {
-    debug_assert!(validator.is_some(), "a batch names a validator that was never registered");
+    debug_assert!(validator.is_some(), "a batch refers to a validator that was never registered");
     validator.ok_or(rusqlite::Error::QueryReturnedNoRows)
 }
 

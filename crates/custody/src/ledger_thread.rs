@@ -308,7 +308,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             // The ledger refuses if the shares have already signed after `handover.last_epoch`.
             acceptance.map_err(|epoch| {
                 format!(
-                    "it has signed in epoch {epoch}, after its key shares expired in epoch {}",
+                    "it signed in epoch {epoch}, after its key shares expired in epoch {}",
                     handover.last_epoch
                 )
             })?;

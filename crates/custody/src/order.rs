@@ -143,10 +143,10 @@ pub enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NeedsAuthorization {
     /// The message is a block or an attestation, and needs a permit of the ledger.
-    #[error("blocks and attestations are signed only with a permit of the slashing ledger")]
+    #[error("blocks and attestations can only be signed after a slashing protection check")]
     Permit,
     /// The message is an exit, a registration or a deposit, and needs the operator's consent.
-    #[error("exits, registrations and deposits are signed only with the operator's consent")]
+    #[error("exits, registrations and deposits can only be signed with the operator's consent")]
     Consent,
 }
 

@@ -88,7 +88,7 @@ impl<'de> Deserialize<'de> for Point {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Point, D::Error> {
         let bytes = const_hex::decode_to_array(<&str>::deserialize(deserializer)?).ok();
         let point = bytes.and_then(|bytes| Signature::from_trusted(&bytes));
-        point.map(Point).ok_or_else(|| serde::de::Error::custom("no point of the curve"))
+        point.map(Point).ok_or_else(|| serde::de::Error::custom("not a valid curve point"))
     }
 }
 

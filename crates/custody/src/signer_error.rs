@@ -111,68 +111,64 @@ impl Explain for SignerError {
     fn explain(&self) -> Explanation {
         match self {
             SignerError::NoShare { key } => {
-                Explanation::new(format!("there is no key share of validator {key} here"))
+                Explanation::new(format!("no key share found for validator {key}"))
                     .help("add its keystore")
             }
             SignerError::NotPermitted { key } => Explanation::new(format!(
-                "the slashing ledger has not permitted this signature of validator {key}"
+                "slashing protection did not allow this signature for validator {key}"
             ))
-            .help("check the ledger with `phalanx status`"),
+            .help("check the slashing DB with `phalanx status`"),
             SignerError::Unreachable { signer, why } => {
-                Explanation::new(format!("the remote signer {signer} cannot be reached ({why})"))
-                    .help("check that it runs, and its address")
+                Explanation::new(format!("the remote signer {signer} is unreachable ({why})"))
+                    .help("check that it is running and that the URL is correct")
             }
             SignerError::Certificate { signer, why } => Explanation::new(format!(
-                "no connection to the remote signer {signer}, because a certificate is not \
-                 accepted: {why}"
+                "TLS certificate error while connecting to the remote signer {signer}: {why}"
             )),
             SignerError::TimedOut { signer } => {
-                Explanation::new(format!("the remote signer {signer} did not answer in time"))
-                    .help("check its load, and the way to it")
+                Explanation::new(format!("the remote signer {signer} timed out"))
+                    .help("check its load and the network connection")
             }
             SignerError::UnknownKey { signer, key } => Explanation::new(format!(
-                "the remote signer {signer} does not have the key share of validator {key}"
+                "the remote signer {signer} does not have the key share for validator {key}"
             ))
-            .help("load it there"),
+            .help("import the key share into the signer"),
             SignerError::WholeKey { signer, key } => Explanation::new(format!(
-                "the remote signer {signer} has the whole key of validator {key}, not only a share"
+                "the remote signer {signer} has the full key of validator {key}, not just a key share"
             ))
-            .help("remove it there; it must never sign while the cluster runs"),
+            .help("remove the full key from the signer; it must never sign while the cluster is running"),
             SignerError::SlashingProtection { signer, key, message } => Explanation::new(format!(
-                "the slashing protection of the remote signer {signer} refuses to sign for \
-                 validator {key} ({message})"
+                "slashing protection on the remote signer {signer} blocked a signature for validator {key} ({message})"
             ))
-            .help("make sure that nothing else signs with this key share"),
+            .help("make sure that nothing else is signing with this key share"),
             SignerError::Failed { signer, status, message, .. } => Explanation::new(format!(
-                "the remote signer {signer} answers with status {status} ({message})"
+                "the remote signer {signer} returned status {status} ({message})"
             ))
             .help(status_remedy(*status, message)),
             SignerError::LacksGloas { signer, status, message } => Explanation::new(format!(
-                "the remote signer {signer} refuses a message of Gloas with status {status} \
-                 ({message}). From that fork on it would sign no payloads, payload attestations or \
-                 proposer preferences"
+                "the remote signer {signer} rejected a Gloas message with status {status} ({message}). After the fork, it would not \
+                 sign payloads, payload attestations or proposer preferences"
             ))
             .help(
-                "update it to a release that knows Gloas on this network (Web3Signer: one whose \
-                 release notes name this network's fork)",
+                "update it to a release that supports Gloas on this network (for Web3Signer, one whose release notes mention this \
+                 network's fork)",
             ),
             SignerError::NoSignature { signer, why } => {
-                Explanation::new(format!("the answer of the remote signer {signer} is no signature ({why})"))
-                    .help("check that a signer is at this address")
+                Explanation::new(format!("the remote signer {signer} did not return a valid signature ({why})"))
+                    .help("check that the URL points to a remote signer")
             }
             SignerError::WrongSignature { signer, key } => Explanation::new(format!(
-                "the signature of the remote signer {signer} is not by this node's key share of \
-                 validator {key}"
+                "the signature from the remote signer {signer} does not match this node's key share for validator {key}"
             ))
-            .help("check the signer's keystores and its network"),
+            .help("check the signer's keystores and network setting"),
             SignerError::NoRequest { signer } => {
-                Explanation::new(format!("this release cannot ask the remote signer {signer} to sign this"))
-                    .help("install a newer one")
+                Explanation::new(format!("this release cannot request this type of signature from the remote signer {signer}"))
+                    .help("upgrade Phalanx")
             }
             SignerError::NoKeyList { signer, why } => Explanation::new(format!(
-                "the answer of the remote signer {signer} is no list of keys ({why})"
+                "the remote signer {signer} did not return a valid key list ({why})"
             ))
-            .help("check that a signer is at this address"),
+            .help("check that the URL points to a remote signer"),
         }
     }
 }
@@ -180,18 +176,17 @@ impl Explain for SignerError {
 /// Returns advice for the operator about a remote signer's HTTP status.
 fn status_remedy(status: u16, message: &str) -> &'static str {
     match status {
-        300..=399 => "it redirects to another address; name that one",
-        401 => "check the user and the password in its address",
+        300..=399 => "the URL redirects; use the address that it redirects to",
+        401 => "check the username and password in the URL",
         403 if message.contains("Host not authorized") => {
-            "add the host name of its address to Web3Signer's --http-host-allowlist, which by default has only localhost and 127.0.0.1"
+            "add the URL's host name to Web3Signer's --http-host-allowlist, which by default allows only localhost and 127.0.0.1"
         }
         403 => {
-            "check the user and the password in its address; Web3Signer also has to list the host name of that address in \
-             --http-host-allowlist"
+            "check the username and password in the URL; Web3Signer also needs the URL's host name in --http-host-allowlist"
         }
-        404 => "check the path in its address",
-        429 | 503 => "it has too much to do or is still starting; see its log",
-        _ => "see its log",
+        404 => "check the path in the URL",
+        429 | 503 => "the signer is overloaded or still starting; check its log",
+        _ => "check the signer's log",
     }
 }
 

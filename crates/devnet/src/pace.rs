@@ -84,7 +84,7 @@ impl fmt::Display for Pace {
         let Pace { slot_ms, rate } = self;
         write!(
             f,
-            "This machine checks {rate} signatures a second, so slots last {slot_ms} ms. --slot-ms chooses others."
+            "This machine verifies {rate} signatures per second, so slots will last {slot_ms} ms. Use --slot-ms to change this."
         )
     }
 }
@@ -172,7 +172,7 @@ mod tests {
     fn the_line_names_the_measure_the_choice_and_the_flag() {
         assert_eq!(
             Pace { slot_ms: 4_500, rate: 930 }.to_string(),
-            "This machine checks 930 signatures a second, so slots last 4500 ms. --slot-ms chooses others."
+            "This machine verifies 930 signatures per second, so slots will last 4500 ms. Use --slot-ms to change this."
         );
     }
 }

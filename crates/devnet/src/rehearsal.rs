@@ -57,19 +57,21 @@ async fn ask<T: DeserializeOwned>(
 ) -> Result<T, Error> {
     let absent = |why: &str| {
         Error::Rehearsal(format!(
-            "no chain of a rehearsal answers at {chain} ({why}): start `phalanx rehearsal chain`, or give its --address"
+            "no rehearsal chain is responding at {chain} ({why}): start `phalanx rehearsal chain`, or pass its --address"
         ))
     };
     let failed = |error: reqwest::Error| absent(&https::innermost(&error));
     let client = https::client(None).timeout(TIMEOUT).build().map_err(failed)?;
     let answer = request(client).send().await.map_err(failed)?;
     let status = answer.status();
-    let body =
-        https::read_body(answer, MAX_BYTES).await.map_err(|_| absent("the answer is cut or too long"))?;
+    let body = https::read_body(answer, MAX_BYTES)
+        .await
+        .map_err(|_| absent("the response is truncated or too long"))?;
     let mut body: Value = serde_json::from_slice(&body).unwrap_or_default();
     if let Some(why) = body["message"].as_str().filter(|_| status == StatusCode::BAD_REQUEST) {
-        return Err(Error::Rehearsal(format!("the chain refuses it: {why}")));
+        return Err(Error::Rehearsal(format!("the chain rejected the request: {why}")));
     }
     let data = body.get_mut("data").map(Value::take).filter(|_| status.is_success());
-    data.and_then(|data| serde_json::from_value(data).ok()).ok_or_else(|| absent("another server is there"))
+    data.and_then(|data| serde_json::from_value(data).ok())
+        .ok_or_else(|| absent("a different server is running at that address"))
 }

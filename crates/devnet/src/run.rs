@@ -212,11 +212,12 @@ impl Run {
         self.nodes.kill_all().await;
         problems.extend_from_slice(self.nodes.problems());
         problems.extend(self.bypassed.map(|address| {
-            format!("a program connected to {address} around the lines, so the times and bytes of this run do not hold")
+            format!("a program connected to {address} and bypassed the simulated network links, so this run's timings and byte counts are \
+                 invalid")
         }));
         if options.replace.is_some() && self.former.is_empty() && finished.is_some() {
             problems.push(
-                "no operator was replaced: the new key shares had not begun by the last slot".to_owned(),
+                "no operator was replaced: the new key shares were not active by the last slot".to_owned(),
             );
         }
         let setting = Setting {

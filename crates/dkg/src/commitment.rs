@@ -20,6 +20,6 @@ pub(crate) fn check_length(validator: u32, threshold: u8, points: &[[u8; 48]]) -
     if points.len() == usize::from(threshold) {
         return Ok(());
     }
-    let problem = format!("{} points for a threshold of {threshold}", points.len());
+    let problem = format!("got {} points for a threshold of {threshold}", points.len());
     Err(Cause::Commitment { validator, problem })
 }

@@ -33,27 +33,28 @@ pub enum Cause {
     /// The operator asked for endorsements of two different announcements of one topic. It has either lied or lost its journal. In both
     /// cases, all operators have to start over.
     #[error(
-        "it announces different {0} than before: it lies, or it restarted without its journal; then all operators have to start over"
+        "it announced different {0} than before: it is malicious, or it restarted without its journal, in which case all operators \
+         must start over"
     )]
     Equivocation(Topic),
     /// The operator's signature of our announcement is invalid.
-    #[error("its endorsement of our {0} is not its signature")]
+    #[error("its endorsement of our {0} has an invalid signature")]
     Endorsement(Topic),
     /// An announcement without the signatures of all operators.
-    #[error("it announces {0} that not all operators have endorsed")]
+    #[error("it announced {0} that not all operators endorsed")]
     NotEndorsed(Topic),
     /// An announcement carries this node's endorsement, but this node does not remember giving it. Either the sender is lying, or this node
     /// has lost the journal of an earlier attempt. In both cases, all operators have to start over.
     #[error(
-        "it announces {0} of an earlier attempt: it lies, or this node restarted without its journal; then all operators \
-         have to start over"
+        "it announced {0} from an earlier attempt: it is malicious, or this node restarted without its journal, in which case all \
+         operators must start over"
     )]
     EarlierAttempt(Topic),
     /// The operator's message does not have exactly one entry for each validator.
-    #[error("it sent {0} for other validators than those of this DKG")]
+    #[error("it sent {0} for validators that are not part of this key ceremony")]
     Validators(&'static str),
     /// A commitment of the wrong length, or with invalid points.
-    #[error("its commitment for validator {validator} is refused: {problem}")]
+    #[error("its commitment for validator {validator} is invalid: {problem}")]
     Commitment {
         /// The validator's position.
         validator: u32,
@@ -61,75 +62,77 @@ pub enum Cause {
         problem: String,
     },
     /// A wrong proof of knowledge of the committed secret.
-    #[error("its proof for its commitment for validator {0} is wrong")]
+    #[error("its commitment proof for validator {0} is invalid")]
     Proof(u32),
     /// The dealer has sent us a share that does not match the dealer's commitment. The field is the validator's position.
-    #[error("its share for us of validator {0} does not match its commitment")]
+    #[error("the key share it sent us for validator {0} does not match its commitment")]
     Share(u32),
     /// The operator sent a message of the wrong key generation algorithm (FROST or Pedersen).
-    #[error("it uses another algorithm than the one that was agreed on")]
+    #[error("it is using a different DKG algorithm than agreed")]
     Algorithm,
     /// The operator's ephemeral key for the ceremony is invalid.
-    #[error("its key for the DKG is refused: {0}")]
+    #[error("its DKG key is invalid: {0}")]
     CeremonyKey(String),
     /// Two operators announced the same ephemeral key. The ceremony cannot tell which operator copied the key.
-    #[error("operators {} and {} announced the same key for the DKG: one has copied the other's", .0.0, .1.0)]
+    #[error("operators {} and {} announced the same DKG key: one copied the other's", .0.0, .1.0)]
     SameKey(PeerIndex, PeerIndex),
     /// The operator announced its public key shares, but they differ from those in the running cluster's lock.
-    #[error("its key shares are not those of the cluster lock")]
+    #[error("its key shares do not match the cluster lock")]
     OldShares,
     /// A message of another ceremony.
-    #[error("its message belongs to another DKG")]
+    #[error("its message belongs to a different key ceremony")]
     Session,
     /// The message lacks a valid signature from the key that the operator uses in this ceremony.
-    #[error("its message is not signed with its key for the DKG")]
+    #[error("its message is not signed with its DKG key")]
     Unsigned,
     /// The operator sent a forbidden message. Usually the message claims a different sender, or names an operator that does not take part.
     /// The message may also be forbidden for the operator's role, or the operator may have sent too many messages.
-    #[error("its message names other operators than itself, or operators that do not take part")]
+    #[error("its message claims to be from other operators, or refers to operators who are not taking part")]
     OperatorIndex,
     /// The operator sent two different messages of the same kind for one validator.
-    #[error("it sent a different message for validator {0} before")]
+    #[error("it previously sent a different message for validator {0}")]
     Contradiction(u32),
     /// In a resharing, the dealer distributed a secret other than its old key share.
-    #[error("it distributes something else than its old share of validator {0}")]
+    #[error("it reshared something other than its old key share for validator {0}")]
     OldShare(u32),
     /// At least `threshold` members have complained about the same dealer. So at least one honest member got no valid share from that
     /// dealer.
     #[error(
-        "so many operators did not get their share of validator {0} from it that not all of them can lie"
+        "too many operators reported a missing key share from it for validator {0} for all of them to be lying"
     )]
     TooManyComplaints(u32),
     /// A dealer answered a complaint by revealing the share, but the revealed share is also wrong.
-    #[error("after a complaint it revealed a share of validator {0} that does not match its commitment")]
+    #[error(
+        "after a complaint, it revealed a key share for validator {0} that does not match its commitment"
+    )]
     Justification(u32),
     /// The operator's public key share does not match the commitments that this node received from the dealers. Either the operator lied,
     /// or a dealer sent different commitments to the operator and to us.
-    #[error("the keys of operator {}'s shares do not follow from the commitments that this node received", .0.0)]
+    #[error("the public key shares of operator {} do not match the commitments that this node received", .0.0)]
     ShareKeys(PeerIndex),
     /// A dealer (the first field) has not answered the complaint of a member (the second field). Either the dealer withheld the share, or
     /// the member did not send the complaint to the dealer.
     #[error(
-        "operator {} complained about its share from operator {}, which revealed none: one of the two lies", .1.0, .0.0
+        "operator {} complained about its key share from operator {}, who did not reveal it: one of the two is lying", .1.0, .0.0
     )]
     UnansweredComplaint(PeerIndex, PeerIndex),
     /// A share would be zero, and so known to everyone. This never happens by chance: a dealer must have chosen its polynomial after seeing
     /// the other polynomials.
-    #[error("operator {}'s share of validator {} would be zero, which is no accident: start over", .0.0, .1)]
+    #[error("operator {}'s key share for validator {} would be zero, which cannot happen by chance: start over", .0.0, .1)]
     ZeroShare(PeerIndex, u32),
     /// Keys that do not follow from the commitments.
-    #[error("its keys for validator {0} do not follow from the commitments")]
+    #[error("its keys for validator {0} do not match the commitments")]
     Keys(u32),
     /// The operator's partial signatures do not verify against its public key shares.
-    #[error("its signatures of {0} are not by its shares")]
+    #[error("its signatures on {0} do not match its key shares")]
     Signatures(SignedObject),
     /// The operator's node signature does not verify against our lock hash.
-    #[error("its node signed another lock")]
+    #[error("its node signed a different cluster lock")]
     NodeSignature,
     /// The operators agreed on a last epoch for the old key shares, but the shares have already signed in a later epoch. Either the
     /// ceremony ran past the agreed epoch, or too many operators falsely reported a low epoch.
     #[error(
-        "the old key shares were to expire after epoch {last}, but have signed up to epoch {signed}: start over"
+        "the old key shares should have expired after epoch {last}, but signed up to epoch {signed}: start over"
     )]
     HandoverTooLate {
         /// The last epoch that was agreed on.
@@ -138,10 +141,10 @@ pub enum Cause {
         signed: Epoch,
     },
     /// A message that cannot be decoded.
-    #[error("it sent a message that cannot be read: {0}")]
+    #[error("it sent a malformed message: {0}")]
     Unreadable(String),
     /// A peer ended the ceremony.
-    #[error("it ended the DKG: {0}")]
+    #[error("it aborted the key ceremony: {0}")]
     GaveUp(String),
     /// The result is invalid, and no operator is known to be at fault.
     #[error("the result is invalid: {0}")]
@@ -154,7 +157,7 @@ impl fmt::Display for Topic {
             Topic::FrostCommitments => "commitments",
             Topic::FrostKeys => "keys",
             Topic::NodeSignature => "node signature",
-            Topic::PedersenKeys => "key for the DKG",
+            Topic::PedersenKeys => "DKG key",
             Topic::SignedUpTo => "last signed epoch",
         })
     }
@@ -164,8 +167,8 @@ impl fmt::Display for SignedObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             SignedObject::Deposits(_) => "deposits",
-            SignedObject::Registrations => "registrations with builders",
-            SignedObject::LockHash => "the lock",
+            SignedObject::Registrations => "builder registrations",
+            SignedObject::LockHash => "the cluster lock",
         })
     }
 }

@@ -300,16 +300,18 @@ pub enum DutyFault {
 impl fmt::Display for DutyFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DutyFault::Consensus(why) => write!(f, "broke a rule of consensus: {why:?}"),
-            DutyFault::TooManyValues => f.write_str("named more values than there are leaders"),
-            DutyFault::TooLargeValues => f.write_str("named larger values than anybody needs"),
-            DutyFault::ForeignValidator => f.write_str("signed for a validator of another cluster"),
-            DutyFault::ForeignShare => f.write_str("sent a share that is not its own"),
-            DutyFault::OtherDuty => f.write_str("signed something else than the duty"),
-            DutyFault::ConflictingPartial => f.write_str("signed two different things for one duty"),
-            DutyFault::TooManyExits => f.write_str("signed too many exits of one validator"),
-            DutyFault::WrongPartial => f.write_str("sent a wrong partial signature"),
-            DutyFault::TooManyValueRequests => f.write_str("kept requesting a value that it had been sent"),
+            DutyFault::Consensus(why) => write!(f, "violated a consensus rule: {why:?}"),
+            DutyFault::TooManyValues => f.write_str("referenced more values than there are leaders"),
+            DutyFault::TooLargeValues => f.write_str("referenced oversized values"),
+            DutyFault::ForeignValidator => f.write_str("signed for a validator that is not in this cluster"),
+            DutyFault::ForeignShare => f.write_str("sent a signature from another node's key share"),
+            DutyFault::OtherDuty => f.write_str("signed something other than the duty"),
+            DutyFault::ConflictingPartial => f.write_str("signed two different messages for one duty"),
+            DutyFault::TooManyExits => f.write_str("signed too many exits for one validator"),
+            DutyFault::WrongPartial => f.write_str("sent an invalid partial signature"),
+            DutyFault::TooManyValueRequests => {
+                f.write_str("kept requesting a value that it had already received")
+            }
             DutyFault::WrongPayload => {
                 f.write_str("sent a payload that does not belong to the decided block")
             }

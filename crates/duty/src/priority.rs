@@ -111,16 +111,16 @@ pub enum PriorityError {
     #[error("a peer sent preferences twice")]
     DuplicatePeer,
     /// A peer names too many topics.
-    #[error("a peer names more than {MAX_TOPICS} topics")]
+    #[error("a peer listed more than {MAX_TOPICS} topics")]
     TooManyTopics,
     /// A peer names a topic twice.
-    #[error("a peer names a topic twice")]
+    #[error("a peer listed a topic twice")]
     DuplicateTopic,
     /// A peer names a priority twice.
-    #[error("a peer names a priority twice")]
+    #[error("a peer listed a priority twice")]
     DuplicatePriority,
     /// A peer names too many priorities.
-    #[error("a peer names {MAX_PRIORITIES} priorities or more")]
+    #[error("a peer listed {MAX_PRIORITIES} or more priorities")]
     TooManyPriorities,
 }
 

@@ -4,91 +4,90 @@
 pub const REFUSALS: [(&str, &str); 18] = [
     (
         "unknown_validator",
-        "The validator is not in this node's ledger. Check that the ledger belongs to this cluster lock.",
+        "The validator is not in this node's slashing protection database. Check that the database belongs to this cluster lock.",
     ),
     (
         "duty_mismatch",
-        "The node asked for a signature that does not belong to the duty: a fault of Phalanx. Nothing was signed; report it \
-         with the log.",
+        "The node requested a signature that does not match the duty, which is a bug in Phalanx. Nothing was signed. Please report it \
+         and include the log.",
     ),
     (
         "number_out_of_range",
-        "The value names an epoch or a slot that no chain reaches. The beacon node that it came from is wrong: update it.",
+        "The duty data has an impossibly high epoch or slot. The beacon node that supplied it is faulty: update it.",
     ),
     (
         "beyond_present",
-        "The value is for a slot or an epoch that has not come yet by this machine's clock. Such a signature could keep the \
-         validator from ever attesting again. Check the clock; if it is right, report this with the log.",
+        "The duty data is for a future slot or epoch according to this machine's clock. Signing it could stop the validator from ever \
+         attesting again. Check the clock; if it is correct, please report this and include the log.",
     ),
     (
         "source_after_target",
-        "The attestation's source is later than its target. The beacon node that it came from is wrong: update it.",
+        "The attestation's source is later than its target. The beacon node that supplied it is faulty: update it.",
     ),
     (
         "double_vote",
-        "The validator has signed another attestation for the same target epoch. After a reorganisation that moved its duty within \
-         the epoch this is as it should be. Otherwise check that nothing else signs with these keys.",
+        "The validator already signed a different attestation for the same target epoch. This is expected after a reorg that moved its \
+         duty within the epoch. Otherwise, check that nothing else is signing with these keys.",
     ),
     (
         "surrounding",
-        "The attestation would surround an earlier one: its source is older and its target newer. Check that the beacon nodes are \
-         synced and follow the same chain, and that nothing else signs with these keys.",
+        "The attestation would surround an earlier one: its source is older and its target is newer. Check that the beacon nodes are \
+         synced and on the same chain, and that nothing else is signing with these keys.",
     ),
     (
         "surrounded",
-        "An earlier attestation surrounds this one: its source is older and its target newer. Check that the beacon nodes are \
-         synced and follow the same chain, and that nothing else signs with these keys.",
+        "The attestation would be surrounded by an earlier one, which has an older source and a newer target. Check that the beacon \
+         nodes are synced and on the same chain, and that nothing else is signing with these keys.",
     ),
     (
         "source_below_watermark",
-        "The attestation's source epoch is below the validator's floor, the lowest that may still be signed. Check that the beacon \
-         nodes are synced. If the floor comes from an imported history or from what peers have seen, wait until the chain \
-         has justified that epoch.",
+        "The attestation's source epoch is below the validator's low watermark, the lowest epoch that can still be signed. Check that \
+         the beacon nodes are synced. If the watermark came from an imported history or from peers, wait until the chain has justified \
+         that epoch.",
     ),
     (
         "target_below_watermark",
-        "The attestation's target epoch is not above the validator's floor: attestations up to there may have been signed before. It rises \
-         with an imported history and with what peers have seen. The validator attests again in the first epoch above the floor, \
-         which the message names.",
+        "The attestation's target epoch is not above the validator's low watermark, so it may already have been signed. Importing a \
+         history or catching up from peers raises the watermark. The validator will attest again in the first epoch above the \
+         watermark shown in the message.",
     ),
     (
         "conflicting_block",
-        "The validator has signed another block for the same slot. Check that nothing else signs with these keys.",
+        "The validator already signed a different block for the same slot. Check that nothing else is signing with these keys.",
     ),
     (
         "slot_below_watermark",
-        "The block's slot is not above the validator's floor: blocks up to there may have been signed before. It rises with \
-         an imported history and with what peers have seen. Later blocks are signed.",
+        "The block's slot is not above the validator's low watermark, so it may already have been signed. Importing a history or \
+         catching up from peers raises the watermark. Later blocks will be signed.",
     ),
     (
         "turn_over",
-        "The cluster was changed, and its new key shares sign instead of this node's. Run the node of the new lock and stop \
-         this one.",
+        "The cluster has changed, and new key shares have replaced this node's. Run the node with the new cluster lock and stop this one.",
     ),
     (
         "keys_watched",
-        "The keys were split from whole ones, and the node watches whether another client still signs with those. Nothing to \
-         do: it signs when two epochs were quiet.",
+        "These key shares were split from full keys, and the node is checking that no other client is still signing with them. No \
+         action needed: it will sign after two epochs with no activity.",
     ),
     (
         "signed_elsewhere",
-        "Another client attests for this validator. Stop it for good, or the validator is slashed. This node signs when two \
-         epochs were quiet.",
+        "Another client is attesting for this validator. Stop it permanently, or the validator will be slashed. This node will sign \
+         after two epochs with no activity from that client.",
     ),
     (
         "validator_slashed",
-        "The validator is slashed on the chain, so the node signs nothing for it any more. Find out what else signed with \
-         its keys before you use others.",
+        "The validator has been slashed, so the node no longer signs for it. Find out what else signed with its keys before you use \
+         any other keys.",
     ),
     (
         "store_failed",
-        "The ledger could not be written, so nothing was signed. Check free space and health of the disk. The node tries \
-         again by itself.",
+        "Writing to the slashing protection database failed, so nothing was signed. Check the disk's free space and health. The node \
+         will retry automatically.",
     ),
     (
         "ledger_closed",
-        "The ledger is closed after a write that failed, so nothing is signed. Check free space and health of the disk. The \
-         node opens it again by itself.",
+        "The slashing protection database was closed after a failed write, so nothing is being signed. Check the disk's free space and \
+         health. The node will reopen it automatically.",
     ),
 ];
 

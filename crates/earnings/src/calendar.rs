@@ -52,9 +52,7 @@ impl FromStr for Date {
                 false => high = middle,
             }
         }
-        Some(Date(low))
-            .filter(|date| date.to_string() == text)
-            .ok_or("expected a day of the calendar, as in 2026-11-21")
+        Some(Date(low)).filter(|date| date.to_string() == text).ok_or("expected a date such as 2026-11-21")
     }
 }
 

@@ -16,20 +16,18 @@ pub(super) const SEVERAL: &str = "several";
 /// What the code of a loss's reason means.
 pub fn reason_text(code: &str) -> &'static str {
     match code {
-        NOT_INCLUDED => "the cluster published it, but no block included it",
-        INCLUDED_LATE => "a block included the attestation only after more than five slots",
-        WRONG_TARGET => "the attestation named another target than the chain has",
-        HEAD_MISSED => {
-            "the attestation named another head than the chain has, or was not in the next slot's block"
-        }
-        ORPHANED => "the cluster published the block, but the chain did not keep it",
-        NOT_OBSERVED => "this node did not see the duty: it was not running, or has restarted since",
+        NOT_INCLUDED => "published by the cluster, but not included in any block",
+        INCLUDED_LATE => "the attestation was included more than five slots late",
+        WRONG_TARGET => "the attestation had the wrong target",
+        HEAD_MISSED => "the attestation had the wrong head, or was not included in the next slot",
+        ORPHANED => "the block was published but orphaned",
+        NOT_OBSERVED => "this node has no record of the duty: it was offline, or has restarted since",
         FEES_UNDERPAID => {
-            "the block paid less than its builder promised, or much less than this node's own block"
+            "the block paid less than its builder promised, or much less than a locally built block"
         }
-        FEES_DIVERTED => "the block's fees went to another address",
-        FEES_MISSING => "the block brought no transactions onto the chain",
-        SEVERAL => "the smallest losses of an epoch with many different reasons",
-        _ => Reason::with_code(code).map_or("a reason of another release", Reason::text),
+        FEES_DIVERTED => "the block's fees went to a different address",
+        FEES_MISSING => "the block added no transactions to the chain",
+        SEVERAL => "other minor losses in an epoch with many different causes",
+        _ => Reason::with_code(code).map_or("a reason recorded by a different Phalanx release", Reason::text),
     }
 }

@@ -10,30 +10,31 @@ impl UnknownReason {
     pub fn text(self) -> &'static str {
         match self {
             UnknownReason::BlockNotShown => {
-                "No beacon node has told whom the block pays. Check the beacon node, and see another operator's report."
+                "No beacon node reported the block's fee recipient. Check the beacon node, and compare with another operator's report."
             }
             UnknownReason::PayloadNotShown => {
-                "No beacon node has shown the block's payload. Check the beacon node, and see another operator's report."
+                "No beacon node returned the block's payload. Check the beacon node, and compare with another operator's report."
             }
             UnknownReason::PayloadNotAdopted => {
-                "The chain has gone on without the payload, and pays the bid only if enough validators have attested to the block in \
-                 time. Look for the bid among the fee recipient's withdrawals of the next epochs."
+                "The chain continued without the payload, so the bid is paid only if enough validators attested to the block in time. \
+                 Look for the bid in the fee recipient's withdrawals over the next few epochs."
             }
             UnknownReason::NoExecutionNode => {
-                "Only an execution node shows whether a builder's payment has arrived. Name one with --execution-client-rpc-endpoint."
+                "Verifying a builder's payment requires an execution client. Set one with --execution-client-rpc-endpoint."
             }
             UnknownReason::ExecutionNodeFailed => {
-                "The execution node has not shown the payment's receipt or the fee recipient's balance. Check that the node of \
-                 --execution-client-rpc-endpoint answers and is synced."
+                "The execution client did not return the payment receipt or the fee recipient's balance. Check that \
+                 --execution-client-rpc-endpoint is reachable and synced."
             }
             UnknownReason::OtherPayments => {
-                "The payment cannot be told from the fee recipient's other income and spending. Look at the block in a block explorer."
+                "The payment cannot be separated from the fee recipient's other transactions. Check the block in a block explorer."
             }
             UnknownReason::NoOwnBlock => {
-                "The builder's block is empty, and this node does not know whether there were fees to earn. See another operator's report."
+                "The builder's block is empty, and this node cannot tell whether any fees were available. Compare with another \
+                 operator's report."
             }
             UnknownReason::Other => {
-                "A newer release has checked the block. Install that release to see the reason."
+                "This block was checked by a newer Phalanx release. Install that release to see the reason."
             }
         }
     }
@@ -45,7 +46,7 @@ impl Fee {
         if self.outcome == FeeOutcome::Unknown {
             return self
                 .reason
-                .map_or("The chain does not show what the block has paid.", UnknownReason::text)
+                .map_or("The block's payment cannot be determined from the chain.", UnknownReason::text)
                 .to_owned();
         }
         let mut sentences = vec![self.finding()];
@@ -54,11 +55,11 @@ impl Fee {
             && !self.is_promise_broken()
             && let Some(gwei) = self.own_block_gwei
         {
-            sentences.push(format!("This node's own block would have paid {} ETH.", short_eth(gwei)));
+            sentences.push(format!("A locally built block would have paid {} ETH.", short_eth(gwei)));
         }
         sentences.push(match &self.leader {
-            Some(leader) => format!("It was chosen by {leader}."),
-            None => "This node has not seen which operator chose it.".to_owned(),
+            Some(leader) => format!("The block was chosen by {leader}."),
+            None => "This node did not see which operator chose the block.".to_owned(),
         });
         sentences.join(" ")
     }
@@ -69,11 +70,11 @@ impl Fee {
             return "Compare with the other operators' `phalanx report`, and ask where the block came from.";
         }
         if self.trusted_gwei.unwrap_or(0) == 0 {
-            return "The cluster does not trust this builder, so the promise has not counted. If the builder is listed, you can run \
-                    `phalanx suggest builders` without it (docs/operate/mev-boost.md#list-the-builders).";
+            return "The cluster does not trust this builder, so its promised payment was not counted. If the builder is on the list, you \
+                 can run `phalanx suggest builders` without it (docs/operate/mev-boost.md#list-the-builders).";
         }
-        "Compare with the other operators' `phalanx report`. Then run `phalanx suggest builders` with less trust in this builder, or \
-         without it (docs/operate/mev-boost.md#list-the-builders)."
+        "Compare with the other operators' `phalanx report`. Then run `phalanx suggest builders` to lower your trust in this builder \
+         or remove it (docs/operate/mev-boost.md#list-the-builders)."
     }
 
     fn finding(&self) -> String {
@@ -83,18 +84,20 @@ impl Fee {
         let named = self.named_address.map(|address| address.to_string()).unwrap_or_default();
         match (self.outcome, self.evidence, self.paid_gwei) {
             (FeeOutcome::Diverted, FeeEvidence::Transfer | FeeEvidence::Receipt, _) => format!(
-                "Its fees go to {named}, and the payment in its last transaction gives the fee recipient nothing."
+                "The block's fees went to {named}, and its final transaction paid nothing to the fee recipient."
             ),
             (FeeOutcome::Diverted, ..) => {
-                format!("Its fees go to {named}, and the fee recipient gains nothing.")
+                format!("The block's fees went to {named}, and the fee recipient received nothing.")
             }
-            (FeeOutcome::Missing, FeeEvidence::EmptyPayload, _) => "It has no transactions.".to_owned(),
-            (FeeOutcome::Missing, ..) => "The chain has gone on without its payload.".to_owned(),
+            (FeeOutcome::Missing, FeeEvidence::EmptyPayload, _) => {
+                "The block has no transactions.".to_owned()
+            }
+            (FeeOutcome::Missing, ..) => "The chain continued without the block's payload.".to_owned(),
             (FeeOutcome::Underpaid, FeeEvidence::Transfer | FeeEvidence::Balance, Some(gwei)) => {
-                format!("The fee recipient gets at most {} ETH.", short_eth(gwei))
+                format!("The fee recipient received at most {} ETH.", short_eth(gwei))
             }
-            (_, _, Some(gwei)) => format!("The fee recipient gets {} ETH.", short_eth(gwei)),
-            (_, _, None) => "The fee recipient gets its priority fees.".to_owned(),
+            (_, _, Some(gwei)) => format!("The fee recipient received {} ETH.", short_eth(gwei)),
+            (_, _, None) => "The fee recipient received the block's priority fees.".to_owned(),
         }
     }
 
@@ -102,20 +105,20 @@ impl Fee {
     fn broken_promise(&self) -> String {
         let builder = self.builder.as_deref().unwrap_or_default();
         let promised = eth(self.promised_gwei.unwrap_or(0));
-        let mut promise = format!("The builder {builder} has promised {promised} ETH");
+        let mut promise = format!("The builder {builder} promised {promised} ETH");
         if let Some(trusted) = self.trusted_gwei
             && trusted > 0
             && Some(trusted) < self.promised_gwei
         {
-            promise.push_str(&format!(", of which the cluster trusts {} ETH", eth(trusted)));
+            promise.push_str(&format!(", of which the cluster trusted {} ETH", eth(trusted)));
         }
         match self.promise_paid_gwei {
             _ if self.outcome == FeeOutcome::Missing => format!(
-                "{promise}, but the chain has gone on without the payload. The builder may have withheld it, or the block may have come \
-                 too late."
+                "{promise}, but the chain continued without the payload. The builder may have withheld it, or the block may have been \
+                 late."
             ),
-            Some(paid @ 1..) => format!("{promise}, but the payload pays at most {} ETH.", eth(paid)),
-            _ => format!("{promise}, but the payload pays nothing."),
+            Some(paid @ 1..) => format!("{promise}, but the payload paid at most {} ETH.", eth(paid)),
+            _ => format!("{promise}, but the payload paid nothing."),
         }
     }
 }

@@ -76,13 +76,13 @@ pub enum FileError {
     #[error("{0}")]
     Io(#[from] std::io::Error),
     /// Its content makes no sense.
-    #[error("it is damaged")]
+    #[error("the file is corrupt")]
     Damaged,
     /// It has the history of another chain.
-    #[error("it belongs to another chain")]
+    #[error("the file belongs to a different chain")]
     OtherChain,
     /// A newer release has written it.
-    #[error("a newer release has written it: install that release")]
+    #[error("the file was written by a newer release: install that release")]
     Newer,
 }
 

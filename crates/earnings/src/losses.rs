@@ -10,8 +10,7 @@ use super::causes::reason_text;
 use super::figures::{Loss, PaidDuty, Participation};
 
 /// What stands for the reasons of a standstill, at which each kind of duty stops at another step.
-const TOO_FEW_NODES: (&str, &str) =
-    ("too_few_nodes", "more nodes were missing than the cluster can do without");
+const TOO_FEW_NODES: (&str, &str) = ("too_few_nodes", "too many nodes were offline for the cluster to sign");
 const STEPS_OF_A_STANDSTILL: [Reason; 3] =
     [Reason::Undecided, Reason::RandaoIncomplete, Reason::PartialsMissing];
 

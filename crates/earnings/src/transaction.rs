@@ -12,7 +12,7 @@ const FORWARDER: Address = Address(const_hex_address("feeeeee44046c3f61a8cc081e0
 const fn const_hex_address(hex: &str) -> [u8; 20] {
     match const_hex::const_decode_to_array(hex.as_bytes()) {
         Ok(bytes) => bytes,
-        Err(_) => panic!("an address has 40 hex digits"),
+        Err(_) => panic!("an address must have 40 hex digits"),
     }
 }
 

@@ -15,7 +15,7 @@ pub use vector::Vector;
 
 /// A collection has too many items, or not the exact number it must have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{found} items where the specification has {limit}")]
+#[error("got {found} items, but the specification's size is {limit}")]
 pub struct WrongLength {
     /// The limit, or the exact number.
     pub limit: usize,

@@ -7,10 +7,10 @@ use crate::{Fork, Preset, UnsupportedFork};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes are not valid SSZ of the type.
-    #[error("not the SSZ of the expected type: {0}")]
+    #[error("invalid SSZ for the expected type: {0}")]
     Ssz(#[from] libssz::DecodeError),
     /// The text is not valid JSON of the type.
-    #[error("not the JSON of the expected type: {why}")]
+    #[error("invalid JSON for the expected type: {why}")]
     Json {
         /// The parser's message, with line and column.
         why: String,
@@ -19,7 +19,7 @@ pub enum DecodeError {
     #[error(transparent)]
     UnsupportedFork(#[from] UnsupportedFork),
     /// A block is said to have its proposer's own payload, which does not fit its fork or its bid.
-    #[error("the block does not fit what is said of its payload")]
+    #[error("the block does not match its payload metadata")]
     NotOwnPayload,
     /// A value does not fit the sizes of the chain's preset.
     #[error("{what} does not fit the {preset} preset")]
@@ -42,13 +42,15 @@ impl From<serde_json::Error> for DecodeError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpecError {
     /// A required key is absent.
-    #[error("the beacon node's config/spec lacks {key}; is it a beacon node, and recent enough for Electra?")]
+    #[error(
+        "the beacon node's config/spec is missing {key}; check that it is a beacon node and supports Electra"
+    )]
     Missing {
         /// The absent key.
         key: String,
     },
     /// A value cannot be read or lies outside what the specification allows.
-    #[error("the beacon node's config/spec says {key} = {value:?}, expected {expected}")]
+    #[error("the beacon node's config/spec has {key} = {value:?}, expected {expected}")]
     Malformed {
         /// The key.
         key: String,
@@ -61,7 +63,7 @@ pub enum SpecError {
     #[error("the beacon node's PRESET_BASE: {0}")]
     UnknownPreset(#[from] crate::UnknownPreset),
     /// The configuration names a preset but has other sizes, which would make hash tree roots wrong.
-    #[error("the beacon node's config/spec says {key} = {theirs}, but the {preset} preset has {ours}")]
+    #[error("the beacon node's config/spec has {key} = {theirs}, but the {preset} preset has {ours}")]
     PresetMismatch {
         /// The key.
         key: &'static str,
@@ -73,7 +75,9 @@ pub enum SpecError {
         theirs: u64,
     },
     /// The configuration and the genesis answer belong to different chains.
-    #[error("the beacon node's config/spec has genesis fork version {spec}, its genesis answer {genesis}")]
+    #[error(
+        "the beacon node's config/spec has genesis fork version {spec}, but its genesis endpoint returns {genesis}"
+    )]
     GenesisMismatch {
         /// `GENESIS_FORK_VERSION` of the configuration.
         spec: crate::Version,

@@ -150,7 +150,7 @@ impl Fork {
 
 /// A fork is not built into this version of the program, or not all of it that is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("fork {fork} is not built into this version of the program")]
+#[error("fork {fork} is not supported by this version of Phalanx")]
 pub struct UnsupportedFork {
     /// The fork asked for.
     pub fork: Fork,
@@ -158,7 +158,7 @@ pub struct UnsupportedFork {
 
 /// An unknown fork name or number: a typing error, or a fork newer than this version of the program.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown fork {fork}; this version of the program knows {} to {}", Fork::ALL[0], Fork::ALL[Fork::ALL.len() - 1])]
+#[error("unknown fork {fork}; this version of Phalanx supports {} to {}", Fork::ALL[0], Fork::ALL[Fork::ALL.len() - 1])]
 pub struct UnknownFork {
     fork: String,
 }
@@ -228,13 +228,13 @@ mod tests {
         let refused = "heze".parse::<Fork>().expect_err("a fork of the future");
         assert_eq!(
             refused.to_string(),
-            r#"unknown fork "heze"; this version of the program knows phase0 to gloas"#
+            r#"unknown fork "heze"; this version of Phalanx supports phase0 to gloas"#
         );
         assert_eq!(Fork::from_number(8), None);
         let refused = Fork::try_from(8).expect_err("a fork of the future");
         assert_eq!(
             refused.to_string(),
-            "unknown fork number 8; this version of the program knows phase0 to gloas"
+            "unknown fork number 8; this version of Phalanx supports phase0 to gloas"
         );
         assert!("".parse::<Fork>().is_err());
         assert!(Fork::try_from(u64::MAX).is_err());

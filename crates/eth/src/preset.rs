@@ -78,7 +78,7 @@ impl Preset {
 
 /// The program does not know this preset.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown preset {name:?}; known are mainnet and minimal")]
+#[error("unknown preset {name:?}; expected mainnet or minimal")]
 pub struct UnknownPreset {
     name: String,
 }

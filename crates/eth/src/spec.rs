@@ -44,7 +44,7 @@ pub struct ScheduledFork {
 /// there.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the chain forks to {name} in epoch {epoch}, which this version of the program does not know: update it before"
+    "the chain forks to {name} at epoch {epoch}, which this version of Phalanx does not support: upgrade before then"
 )]
 pub struct NewerFork {
     /// The first epoch of the fork.
@@ -56,7 +56,7 @@ pub struct NewerFork {
 /// A scheduled fork whose blocks this version of the program cannot sign: it knows the fork only in part, or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the chain forks to {name} in epoch {epoch}, whose blocks this release cannot sign: install a newer one before"
+    "the chain forks to {name} at epoch {epoch}, and this release cannot sign its blocks: upgrade before then"
 )]
 pub struct ForkWithoutBlocks {
     /// The first epoch of the fork.

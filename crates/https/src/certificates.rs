@@ -22,14 +22,14 @@ use rustls::{
 use crate::system_roots::{reloaded_certificates, system_certificates};
 
 /// What an operator can do about a refused certificate.
-pub const CERTIFICATE_REMEDY: &str = "renew it, or have this machine trust it or the authority that signed it (see docs/operate/beacon-nodes.md)";
+pub const CERTIFICATE_REMEDY: &str = "renew the certificate, or add it or its CA to this machine's trusted certificates (see docs/operate/beacon-nodes.md)";
 
 /// The TLS configuration for connections to servers. It trusts the system's root certificates.
 ///
 /// # Errors
 /// When the system has no root certificates.
 pub fn client_tls() -> Result<ClientConfig, String> {
-    let config = config_trusting_system().ok_or("the system has no root certificates")?;
+    let config = config_trusting_system().ok_or("no root certificates are installed on this system")?;
     Ok(config.with_no_client_auth())
 }
 
@@ -38,7 +38,7 @@ pub fn client_tls() -> Result<ClientConfig, String> {
 /// # Errors
 /// When there is no usable certificate among them.
 pub fn client_tls_trusting(trusted: Vec<CertificateDer<'static>>) -> Result<ClientConfig, String> {
-    let config = config_trusting(trusted).ok_or("the system has no root certificates")?;
+    let config = config_trusting(trusted).ok_or("no root certificates are installed on this system")?;
     Ok(config.with_no_client_auth())
 }
 
@@ -101,13 +101,11 @@ fn describe(why: &CertificateError) -> String {
     match why {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => "it has expired".to_owned(),
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "it is not valid yet: compare the clocks".to_owned()
+            "it is not valid yet: check the clocks on both machines".to_owned()
         }
-        CertificateError::UnknownIssuer => {
-            "this machine does not trust the authority that signed it".to_owned()
-        }
+        CertificateError::UnknownIssuer => "this machine does not trust the CA that signed it".to_owned(),
         CertificateError::BadSignature => {
-            "it is not signed by the authority of that name that this machine trusts".to_owned()
+            "its signature does not match the trusted CA of the same name".to_owned()
         }
         _ if is_marked_as_authority(why) => "this machine does not trust it".to_owned(),
         other => other.to_string(),

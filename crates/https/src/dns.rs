@@ -162,7 +162,7 @@ fn entry<'a>(hosts: &'a mut BTreeMap<String, Host>, name: &str) -> io::Result<&'
     if hosts.len() >= MAX_NAMES && !hosts.contains_key(name) {
         let idle = hosts.iter().filter(|(_, host)| host.running.is_none());
         let oldest = idle.min_by_key(|(_, host)| host.used_at).map(|(name, _)| name.clone());
-        hosts.remove(&oldest.ok_or_else(|| io::Error::other("too many DNS lookups are running"))?);
+        hosts.remove(&oldest.ok_or_else(|| io::Error::other("too many concurrent DNS lookups"))?);
     }
 
     let used_at = Instant::now();

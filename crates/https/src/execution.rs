@@ -17,7 +17,7 @@ const MAX_RECEIPT_BYTES: usize = 1024 * 1024;
 /// Letters of a version that are shown.
 const LONGEST_VERSION: usize = 100;
 
-const NO_JSON_RPC: &str = "its answer is no JSON-RPC";
+const NO_JSON_RPC: &str = "the response is not valid JSON-RPC";
 
 /// The JSON-RPC server of an execution node.
 ///
@@ -36,7 +36,7 @@ pub struct Error {
 
 impl Explain for Error {
     fn explain(&self) -> Explanation {
-        Explanation::new(format!("the execution node {} cannot be used: {}", self.url, self.why))
+        Explanation::new(format!("cannot use the execution client {}: {}", self.url, self.why))
             .help("Check --execution-client-rpc-endpoint")
     }
 }
@@ -84,7 +84,7 @@ impl Rpc {
         let result =
             self.request("eth_getTransactionReceipt", json!([transaction]), MAX_RECEIPT_BYTES).await?;
         let receipt = result.map_err(|refusal| self.failed(refusal.message))?;
-        receipt.ok_or_else(|| self.failed(format!("it has no receipt of the transaction {transaction}")))
+        receipt.ok_or_else(|| self.failed(format!("no receipt found for transaction {transaction}")))
     }
 
     async fn request<T: DeserializeOwned>(

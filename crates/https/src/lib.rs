@@ -55,11 +55,7 @@ pub fn innermost(error: &reqwest::Error) -> String {
     while let Some(source) = cause.source() {
         cause = source;
     }
-    if std::ptr::addr_eq(cause, error) {
-        "the request could not be made".to_owned()
-    } else {
-        cause.to_string()
-    }
+    if std::ptr::addr_eq(cause, error) { "the request failed".to_owned() } else { cause.to_string() }
 }
 
 /// Why the body of an answer was not read.

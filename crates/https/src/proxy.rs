@@ -40,15 +40,13 @@ pub fn describe() -> Option<String> {
     Some(match (name, ENABLED.get().is_some()) {
         (None, false) => return None,
         (Some(name), false) => format!(
-            "{name} is set, but no proxy is used: add --use-proxy if a server can be reached only through it"
+            "{name} is set but ignored: add --use-proxy if a server is only reachable through the proxy"
         ),
         (Some(name), true) if is_enabled() => {
-            format!(
-                "the proxy of {name} is used, except for this machine, the hosts of NO_PROXY, signers and peers"
-            )
+            format!("using the proxy in {name}, except for localhost, NO_PROXY hosts, signers and peers")
         }
         (_, true) => {
-            "--use-proxy has no effect: set HTTP_PROXY, HTTPS_PROXY or ALL_PROXY, and keep * out of NO_PROXY"
+            "--use-proxy has no effect: set HTTP_PROXY, HTTPS_PROXY or ALL_PROXY, and remove * from NO_PROXY"
                 .to_owned()
         }
     })
@@ -87,7 +85,7 @@ fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Proxy>, String>
         let url = Url::parse(&address).ok().filter(|url| url.scheme() == "http");
         let proxy = url.and_then(|url| if is_secure { Proxy::https(url) } else { Proxy::http(url) }.ok());
         let proxy = proxy.ok_or_else(|| {
-            format!("--use-proxy: {name} needs an address such as http://proxy.example:3128; other kinds are not supported")
+            format!("--use-proxy: {name} must be a URL such as http://proxy.example:3128; other proxy types are not supported")
         })?;
         proxies.push(proxy.no_proxy(NoProxy::from_string(&format!("{LOOPBACK},{exempt}"))));
     }

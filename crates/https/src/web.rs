@@ -117,17 +117,17 @@ impl From<String> for Failure {
 
 fn describe_status(status: StatusCode) -> String {
     if status.is_redirection() {
-        return format!("it redirects to another address ({status}). Name that address instead");
+        return format!("the server redirects to another URL ({status}). Use that URL instead");
     }
 
     let remedy = match status.as_u16() {
         401 | 403 => "check the credentials",
-        404 => "check the path of the address",
-        429 => "it receives too many requests: wait a while",
-        500.. => "see its log",
-        _ => "check the address",
+        404 => "check the path in the URL",
+        429 => "the server is rate limiting requests, so try again later",
+        500.. => "check the server's log",
+        _ => "check the URL",
     };
-    format!("it answers {status}; {remedy}")
+    format!("the server returned {status}; {remedy}")
 }
 
 fn client(url: &Url, builder: fn(Option<ClientConfig>) -> ClientBuilder) -> Result<Client, String> {
@@ -146,7 +146,7 @@ async fn exchange(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Re
         return Err(Failure::Status(status));
     }
     crate::read_body(answer, max_bytes).await.map_err(|error| match error {
-        BodyError::TooLarge => format!("its answer is longer than {max_bytes} bytes").into(),
+        BodyError::TooLarge => format!("the response is larger than {max_bytes} bytes").into(),
         BodyError::Broken(error) => problem(&error, cause).into(),
     })
 }
@@ -154,10 +154,10 @@ async fn exchange(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Re
 /// What went wrong. It never contains the address.
 fn problem(error: &reqwest::Error, cause: Cause) -> String {
     if error.is_timeout() {
-        return "it did not answer completely in time".to_owned();
+        return "the request timed out".to_owned();
     }
     if let Some(why) = crate::certificate_refusal(error) {
-        return format!("its TLS certificate is not accepted: {why}; {}", crate::CERTIFICATE_REMEDY);
+        return format!("the server's TLS certificate was rejected: {why}; {}", crate::CERTIFICATE_REMEDY);
     }
     cause(error)
 }

@@ -8,7 +8,7 @@ use qbft::PeerIndex;
 pub enum Error {
     /// The peers are not numbered 0, 1, 2, … in order, or too many.
     #[error(
-        "the peers must be numbered from 0 without gaps, at most 256: peer {found} stands at position {expected}"
+        "peers must be numbered from 0 without gaps, up to 256 peers: found peer {found} at position {expected}"
     )]
     PeerOrder {
         /// The position in the list.
@@ -17,14 +17,14 @@ pub enum Error {
         found: PeerIndex,
     },
     /// Two peers have the same number.
-    #[error("two peers have the number {0}; each operator has its own")]
+    #[error("two peers have the number {0}; each operator needs a unique number")]
     SameNumber(PeerIndex),
     /// Two peers have the same key.
     #[error("peers {0} and {1} have the same node key; each operator needs its own")]
     SameKey(PeerIndex, PeerIndex),
     /// The node's key is not the one the cluster has for it.
     #[error(
-        "the node key is not that of peer {0} in the cluster lock; use the key the cluster was created with"
+        "the node key does not match peer {0} in the cluster lock; use the key that the cluster was created with"
     )]
     ForeignKey(PeerIndex),
     /// The limits contradict each other.
@@ -45,7 +45,7 @@ pub enum Error {
         reason: String,
     },
     /// A subprotocol cannot be opened.
-    #[error("cannot open a lane to the peers: {0}")]
+    #[error("cannot open a channel to the peers: {0}")]
     Subprotocol(&'static str),
     /// The secure transport could not be set up.
     #[error("cannot set up the secure transport: {0}")]

@@ -20,7 +20,7 @@ pub enum PeerFault {
     #[error("{}: the message did not arrive within the receive deadline", .0.name())]
     Stalled(Class),
     /// The peer sends more than its limit. The message was dropped.
-    #[error("{}: more messages than can be handled in time", .0.name())]
+    #[error("{}: too many messages to handle in time", .0.name())]
     Overrun(Class),
     /// The message was refused.
     #[error("{}: {reject}", .class.name())]

@@ -21,13 +21,13 @@ pub enum FrameError {
         limit: usize,
     },
     /// Its length is not a varint.
-    #[error("the frame's length is not an unsigned varint")]
+    #[error("the frame length is not an unsigned varint")]
     BadLength,
     /// The stream ended first.
-    #[error("the stream ended before the frame did")]
+    #[error("the stream ended in the middle of a frame")]
     Incomplete,
     /// The stream broke.
-    #[error("the stream broke: {0}")]
+    #[error("stream error: {0}")]
     Io(#[source] io::Error),
 }
 

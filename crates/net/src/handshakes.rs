@@ -245,7 +245,7 @@ impl Transport for Limited {
             let handshake = async move {
                 let ended = Abortable::new(handshake, registration).await;
                 let connection =
-                    ended.map_err(|_| io::Error::other("it has made room for a newer handshake"))??;
+                    ended.map_err(|_| io::Error::other("dropped to make room for a newer handshake"))??;
                 place.0.note_proved_address(&connection.0, &remote);
                 drop(place);
                 Ok(connection)

@@ -91,10 +91,10 @@ impl Question {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unanswered {
     /// No connection was made yet.
-    #[error("the node cannot be reached")]
+    #[error("the node is unreachable")]
     Unreachable,
     /// The node ends the connection at once, has not opened the subprotocol, or gives no answer.
-    #[error("the node refuses this one")]
+    #[error("the remote node rejected this node")]
     Refused,
 }
 

@@ -178,12 +178,16 @@ impl Metrics {
             "Open connections by peer, type and protocol",
             m.connections,
         );
-        to.register("p2p_peer_connection", "Connections made", m.connections_made);
-        to.register("p2p_peer_addresses", "Addresses at which a peer may be dialled", m.addresses);
-        to.register("p2p_refused_strangers", "Secured connections refused to strangers", m.strangers);
+        to.register("p2p_peer_connection", "Connections established", m.connections_made);
+        to.register("p2p_peer_addresses", "Known dial addresses for a peer", m.addresses);
+        to.register(
+            "p2p_refused_strangers",
+            "Secured connections rejected because the remote node is not in the cluster",
+            m.strangers,
+        );
         to.register(
             "p2p_dropped_handshakes",
-            "Inbound handshakes that had to make room for newer ones",
+            "Inbound handshakes dropped to make room for newer ones",
             m.dropped_handshakes,
         );
         to.register(
@@ -192,15 +196,19 @@ impl Metrics {
             m.reachability,
         );
         to.register("p2p_relay_connections", "1 while a relay is connected", m.relay_connections);
-        to.register("p2p_peer_network_receive_bytes", "Bytes of received messages", m.received_bytes);
-        to.register("p2p_peer_network_sent_bytes", "Bytes of sent messages", m.sent_bytes);
+        to.register("p2p_peer_network_receive_bytes", "Message bytes received", m.received_bytes);
+        to.register("p2p_peer_network_sent_bytes", "Message bytes sent", m.sent_bytes);
         to.register("p2p_peer_streams", "Open streams", m.streams);
         to.register("p2p_ping_error", "Failed pings", m.ping_errors);
-        to.register("p2p_ping_latency_secs", "Round trip of pings in seconds", m.ping_seconds);
-        to.register("p2p_ping_success", "1 when the last ping succeeded, 0 when not", m.ping_success);
-        to.register("p2p_send_duration_seconds", "Time to send a message, with its stream", m.send_seconds);
+        to.register("p2p_ping_latency_secs", "Ping round-trip time in seconds", m.ping_seconds);
+        to.register("p2p_ping_success", "1 if the last ping succeeded, otherwise 0", m.ping_success);
+        to.register(
+            "p2p_send_duration_seconds",
+            "Time to send a message, including opening its stream",
+            m.send_seconds,
+        );
         to.register("p2p_messages_lost", "Messages not sent, by reason", m.lost);
-        to.register("p2p_peer_faults", "Messages of a peer that were refused", m.faults);
+        to.register("p2p_peer_faults", "Messages from a peer that were rejected", m.faults);
     }
 
     /// Creates the metrics of all peers before they connect.
@@ -300,18 +308,26 @@ impl PeerInfoMetrics {
 
     fn register(&self, to: &mut Registry) {
         let m = self.clone();
-        to.register("app_peerinfo_builder_api_enabled", "1 when the peer wants builder blocks", m.builder);
-        to.register("app_peerinfo_clock_offset_seconds", "The peer's clock minus ours", m.clock_offset);
-        to.register("app_peerinfo_dv_client", "The peer's program", m.client);
-        to.register("app_peerinfo_git_commit", "The commit of the peer's program", m.commit);
-        to.register("app_peerinfo_index", "The peer's position in the cluster", m.index);
-        to.register("app_peerinfo_nickname", "The peer's own name", m.nickname);
-        to.register("app_peerinfo_start_time_secs", "When the peer started, unix seconds", m.start_time);
+        to.register(
+            "app_peerinfo_builder_api_enabled",
+            "1 if the peer has the builder API enabled",
+            m.builder,
+        );
+        to.register(
+            "app_peerinfo_clock_offset_seconds",
+            "The peer's clock offset from this node",
+            m.clock_offset,
+        );
+        to.register("app_peerinfo_dv_client", "The peer's client software", m.client);
+        to.register("app_peerinfo_git_commit", "The peer's git commit", m.commit);
+        to.register("app_peerinfo_index", "The peer's index in the cluster", m.index);
+        to.register("app_peerinfo_nickname", "The peer's nickname", m.nickname);
+        to.register("app_peerinfo_start_time_secs", "The peer's start time in Unix seconds", m.start_time);
         to.register("app_peerinfo_version", "The protocol version that the peer announces", m.version);
-        to.register("phalanx_peer_release", "The peer's release of Phalanx", m.release);
+        to.register("phalanx_peer_release", "The peer's Phalanx version", m.release);
         to.register(
             "app_peerinfo_version_support",
-            "1 when the peer's version is supported",
+            "1 if the peer's version is supported",
             m.version_support,
         );
     }

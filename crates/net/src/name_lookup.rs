@@ -19,7 +19,7 @@ use libp2p::{Multiaddr, PeerId, Transport, TransportError, dns};
 use parking_lot::Mutex;
 
 /// What the error of a failed lookup begins with. The layers of libp2p above keep only an error's text.
-pub(crate) const UNRESOLVED: &str = "the name cannot be resolved";
+pub(crate) const UNRESOLVED: &str = "cannot resolve the host name";
 
 /// The most addresses of one name that are dialled.
 const ADDRESSES: usize = 16;
@@ -59,7 +59,7 @@ impl WithNames {
             };
             first_error.get_or_insert(error);
         }
-        Err(first_error.unwrap_or_else(|| unresolved("it has no address of this IP version")))
+        Err(first_error.unwrap_or_else(|| unresolved("no address for this IP version")))
     }
 }
 

@@ -36,12 +36,12 @@ impl Explain for ListenError {
         let error = Explanation::new(format!("cannot listen on {address} for {what}: {cause}"));
         match cause.kind() {
             io::ErrorKind::AddrNotAvailable => error.help(format!(
-                "This machine does not have that address: name one that it has, or 0.0.0.0 for all, with {flag}"
+                "This machine does not have that IP address: set {flag} to one of its addresses, or to 0.0.0.0 for all interfaces"
             )),
             io::ErrorKind::PermissionDenied => {
-                error.help(format!("Only privileged programs may use ports below 1024: choose a higher one with {flag}"))
+                error.help(format!("Ports below 1024 require elevated privileges: choose a higher port with {flag}"))
             }
-            _ => error.help(format!("Stop the program that uses it, or choose another address with {flag}")).about(About::TakenPort),
+            _ => error.help(format!("Stop the program that is using the port, or choose another address with {flag}")).about(About::TakenPort),
         }
     }
 }
@@ -60,7 +60,7 @@ impl std::str::FromStr for PeerAddress {
 
     /// Reads `INDEX=HOST:PORT` or `INDEX=/ip4/…/tcp/…`.
     fn from_str(text: &str) -> Result<PeerAddress, String> {
-        let expected = || format!("{text:?} is not of the form INDEX=HOST:PORT");
+        let expected = || format!("{text:?} is not in the form INDEX=HOST:PORT");
         let (peer, address) = text.split_once('=').ok_or_else(expected)?;
         let peer = peer.trim().parse().map_err(|_| expected())?;
         let address = PeerAddress { peer, address: address.trim().to_owned() };
@@ -120,7 +120,8 @@ pub fn configured<'a>(
         let setting = |why| SettingError { flag: "--p2p-peers", why };
         let address = known.multiaddr().map_err(setting)?;
         let last = peers.last().map_or(0, |peer| peer.index.0);
-        let missing = || setting(format!("there is no operator {}, only 0 to {last}", known.peer));
+        let missing =
+            || setting(format!("operator {} does not exist; operators are numbered 0 to {last}", known.peer));
         let peer = peers.iter_mut().find(|peer| peer.index.0 == known.peer);
         let peer = peer.ok_or_else(missing)?;
         if replaced.insert(peer.index) {
@@ -204,12 +205,12 @@ pub fn name(peers: &mut [crate::PeerConfig], names: &[String]) -> Result<(), Set
         (1..=64).contains(&name.len()) && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
     };
     if let Some(name) = names.iter().find(|name| !is_plain(name)) {
-        return refuse(format!("{name:?} is no name: use 1 to 64 letters, digits, `-`, `_` and `.`"));
+        return refuse(format!("invalid name {name:?}: use 1 to 64 letters, digits, `-`, `_` and `.`"));
     }
     let distinct = names.iter().collect::<BTreeSet<_>>().len();
     if !names.is_empty() && (names.len() != peers.len() || distinct != peers.len()) {
         return refuse(format!(
-            "give {} different names, one for each node in the order of the cluster lock",
+            "expected {} unique names, one for each node in cluster lock order",
             peers.len()
         ));
     }
@@ -261,8 +262,8 @@ mod tests {
         };
         for (kind, part) in [
             (io::ErrorKind::AddrInUse, "Stop the program"),
-            (io::ErrorKind::AddrNotAvailable, "does not have that address"),
-            (io::ErrorKind::PermissionDenied, "choose a higher one"),
+            (io::ErrorKind::AddrNotAvailable, "does not have that IP address"),
+            (io::ErrorKind::PermissionDenied, "choose a higher port"),
         ] {
             assert!(
                 listen(kind).contains(part) && listen(kind).ends_with("--p2p-tcp-address"),

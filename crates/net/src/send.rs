@@ -32,11 +32,11 @@ const STARTING_PEER_PAUSE: Duration = Duration::from_millis(500);
 /// Why a message was not sent.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
-    #[error("no stream: {0}")]
+    #[error("cannot open a stream: {0}")]
     Open(#[from] OpenError),
-    #[error("the stream broke: {0}")]
+    #[error("stream error: {0}")]
     Stream(#[from] io::Error),
-    #[error("not sent in time")]
+    #[error("send timed out")]
     Timeout,
     #[error("sent, but the peer did not confirm it in time")]
     Unconfirmed,

@@ -51,11 +51,11 @@ pub(crate) enum OpenError {
     NotConnected,
     #[error("the connection closed while the stream was opening")]
     ConnectionClosed,
-    #[error("the peer speaks none of the offered protocols")]
+    #[error("the peer supports none of the offered protocols")]
     Unsupported,
-    #[error("the peer did not answer the negotiation in time")]
+    #[error("protocol negotiation timed out")]
     Timeout,
-    #[error("the peer has too many open streams of this lane")]
+    #[error("the peer has too many open streams on this channel")]
     Busy,
 }
 

@@ -36,7 +36,7 @@ impl Subprotocol {
         if (1..=MAX_NAME).contains(&self.name.len()) && self.name.bytes().all(is_allowed) {
             Ok(())
         } else {
-            Err(Error::Subprotocol("its name must have 1 to 80 characters of a-z, 0-9, / and -"))
+            Err(Error::Subprotocol("its name must be 1 to 80 characters from a-z, 0-9, / and -"))
         }
     }
 }
@@ -121,7 +121,7 @@ impl Carrier {
         // If the caller gives up, nobody else could close the subprotocol.
         let guard = subprotocol.shutdown.clone().drop_guard();
         let opened = self.ask(|reply| Request::Open(subprotocol, reply)).await;
-        let inbound = opened.unwrap_or(Err(Error::Subprotocol("the node's network has stopped")))?;
+        let inbound = opened.unwrap_or(Err(Error::Subprotocol("P2P networking has stopped")))?;
         guard.disarm();
         Ok(inbound)
     }

@@ -54,9 +54,9 @@ impl Cause {
             Cause::Refused => {
                 "connection refused; the peer's node is not running or its port is wrong".to_owned()
             }
-            Cause::Timeout => "no answer in time: a firewall or router may be in the way".to_owned(),
+            Cause::Timeout => "timed out; a firewall or router may be blocking the connection".to_owned(),
             Cause::OtherKey => {
-                "another node key answers there; the address is wrong or the operator changed the key"
+                "a node with a different key responded; the address is wrong or the operator changed their key"
                     .to_owned()
             }
             Cause::OwnKey => "this address belongs to this node".to_owned(),
@@ -81,8 +81,7 @@ impl Outage {
 
     fn describe(&self) -> String {
         if self.causes.is_empty() {
-            return "no address is known and the peer has not connected; set its address with --p2p-peers, or a P2P relay \
-                    with --p2p-relays"
+            return "no known address, and the peer has not connected; set its address with --p2p-peers, or a P2P relay with --p2p-relays"
                 .to_owned();
         }
         // A DNS name is dialled for IPv4 and IPv6. One of the two results is enough.
@@ -252,7 +251,8 @@ mod tests {
         };
         assert_eq!(
             why,
-            "/dns/charon1.invalid/tcp/3610: the name cannot be resolved: no such name; check its spelling, /etc/hosts and /etc/resolv.conf"
+            "/dns/charon1.invalid/tcp/3610: cannot resolve the host name: no such name; check its spelling, /etc/hosts and \
+             /etc/resolv.conf"
         );
     }
 
@@ -273,13 +273,13 @@ mod tests {
         };
         let address: Multiaddr = "/ip4/10.0.0.1/tcp/3610".parse().expect("a multiaddr");
         let timeout = failure("/ip4/10.0.0.1/tcp/3610", io::ErrorKind::TimedOut.into());
-        assert!(why(&mut unreachable, timeout).contains("no answer in time"));
+        assert!(why(&mut unreachable, timeout).contains("timed out"));
         let missing = io::Error::other("Relay has no reservation for destination.");
         let both = why(&mut unreachable, failure("/dns/relay.example.org/tcp/3610/p2p-circuit", missing));
-        assert!(both.contains("no answer in time") && both.contains("not connected to this relay"), "{both}");
+        assert!(both.contains("timed out") && both.contains("not connected to this relay"), "{both}");
         let obtained = libp2p::PeerId::random();
         let other = DialError::WrongPeerId { obtained, address: address.clone() };
-        assert!(why(&mut unreachable, other).contains("another node key"));
+        assert!(why(&mut unreachable, other).contains("a node with a different key"));
         let own = DialError::LocalPeerId { address };
         assert!(why(&mut unreachable, own).contains("belongs to this node"));
         unreachable.connected(PEER, now);

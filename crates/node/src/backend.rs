@@ -160,8 +160,8 @@ impl EngineBackend {
                 400,
                 "signed_by_node",
                 format!(
-                    "this node signs for validator {validator} itself: remove its key share from the validator client, or \
-                     start the node without it"
+                    "this node already signs for validator {validator} with its own key share: remove the key share from the validator \
+                     client, or start the node without it"
                 ),
             ));
         }
@@ -469,7 +469,7 @@ fn wrong_answer_error() -> ApiError {
     ApiError::new(
         500,
         "internal",
-        "the engine gave an answer of the wrong kind. This is a bug: please report it",
+        "unexpected response type from the duty engine. This is a bug: please report it",
     )
 }
 

@@ -115,7 +115,7 @@ impl BeaconNodes {
             return NoChain::Refused(Box::new(error));
         }
         NoChain::NotYet(if known.is_none() && has_fallbacks {
-            format!("{cause}. A fallback cannot stand in before the chain's constants are stored")
+            format!("{cause}. Fallback beacon nodes cannot be used until the chain config has been saved")
         } else {
             cause.to_string()
         })

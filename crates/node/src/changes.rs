@@ -63,9 +63,9 @@ const TICK: Duration = Duration::from_millis(500);
 /// The pause before the node retries after a local failure, such as a disk error.
 const RETRY: Duration = Duration::from_secs(10);
 
-const LIFECYCLE_TASK: &str = "the task of the node's life";
+const LIFECYCLE_TASK: &str = "the node lifecycle task";
 
-const PROOF_AND_BACKUP_EXCHANGE_TASK: &str = "the task that exchanges ends and parcels";
+const PROOF_AND_BACKUP_EXCHANGE_TASK: &str = "the recovery task";
 
 /// Returns the background tasks that handle changes, each with its name. A task runs until it is aborted, and its errors do not stop the
 /// node's duties. `brake` reports whether the engine has halted signing after a slashing.
@@ -85,7 +85,7 @@ pub(crate) fn tasks(
             LIFECYCLE_TASK,
             opened_recovery.clone().then(|protocol| lifecycle::run(protocol, brake, engine)).boxed(),
         ),
-        ("the task that follows suggested changes", opened_recovery.clone().then(follow_suggestions).boxed()),
+        ("the suggested changes task", opened_recovery.clone().then(follow_suggestions).boxed()),
         (
             // This task exchanges two things with peers: encrypted backups of key shares, and proofs that a lock was replaced.
             //
@@ -94,7 +94,7 @@ pub(crate) fn tasks(
             PROOF_AND_BACKUP_EXCHANGE_TASK,
             opened_recovery.then(recovery::run).then(|()| std::future::pending()).boxed(),
         ),
-        ("the task that serves invitations", invitations::serve(context).map(|never| match never {}).boxed()),
+        ("the invitation task", invitations::serve(context).map(|never| match never {}).boxed()),
     ]
 }
 

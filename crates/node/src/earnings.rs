@@ -34,9 +34,9 @@ const CATCH_UP_EPOCHS: u64 = 16;
 /// How often an epoch is tried, with each beacon node in turn.
 const TRIES: usize = 3;
 
-const NO_VALIDATOR: &str = "Nothing is earned until a validator is active.";
-const TOO_EARLY: &str = "The first earnings are known shortly after the current epoch has ended.";
-const NO_SOURCE: &str = "Earnings are not collected now, because no beacon node is healthy and synced. Spares are never asked for them.";
+const NO_VALIDATOR: &str = "No earnings until a validator is active.";
+const TOO_EARLY: &str = "The first earnings will appear shortly after the current epoch ends.";
+const NO_SOURCE: &str = "Earnings tracking is paused because no beacon node is healthy and synced. Spare beacon nodes are never used for this.";
 
 /// An epoch that is not complete yet.
 #[derive(Default)]
@@ -145,8 +145,8 @@ impl Collector {
                 continue;
             }
             let note = format!(
-                "Earnings are not collected, because the file of their history cannot be used: {error}. Duties are not affected. Check \
-                 its disk and its permissions."
+                "Earnings tracking is off because the history file is unusable: {error}. Duties are not affected. Check the disk and \
+                 the file's permissions."
             );
             if logged.replace(note.clone()).as_ref() != Some(&note) {
                 tracing::warn!(topic = "tracker", file, %error, "Failed to write earnings history (duties are not affected)");
@@ -280,11 +280,12 @@ impl Collector {
 
     /// Says why an epoch is a gap. The log is told once, until an epoch is complete again.
     fn explain(&mut self, epoch: Epoch, untold: Option<Untold>, is_notable: bool) {
-        let error = untold.map_or("its answer leaves out validators".to_owned(), |untold| untold.to_string());
+        let error =
+            untold.map_or("the response is missing some validators".to_owned(), |untold| untold.to_string());
         tracing::debug!(topic = "tracker", %epoch, error, "Beacon node returned incomplete rewards");
         let note = format!(
-            "The beacon node does not tell all rewards of epoch {epoch}, so it is a gap ({error}). If that lasts, update the beacon \
-             node or add one of another client."
+            "Epoch {epoch} is missing because the beacon node did not return all rewards ({error}). If this persists, update the \
+             beacon node or add one that runs a different client."
         );
         if is_notable && self.note.replace(note).is_none() {
             tracing::info!(topic = "tracker", %epoch, error, "Epoch missing from earnings history (duties are not affected)");
@@ -339,7 +340,7 @@ impl Collector {
         };
         let (progress, summary) = self.on_disk(read).await?;
         let withheld = self.pace.allows(spec.epoch_of(slot), spec.epoch_of(slot)).err();
-        let withheld = withheld.map(|why| format!("Earnings are not collected now, because {why}."));
+        let withheld = withheld.map(|why| format!("Earnings tracking is paused because {why}."));
         let waiting = if summary.since.is_some() {
             None
         } else if progress.first.is_none() {

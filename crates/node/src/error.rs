@@ -72,47 +72,45 @@ impl Explain for Error {
             Error::Setting { flag, why } => why.within(flag),
             Error::OtherChain { cause, path } => Explanation::new(cause.to_string())
                 .help(format!(
-                    "If the beacon nodes are right, because a test network began anew or a false fork \
-                     was stored, delete {}: the next start takes the chain's constants from the \
-                     built-in table, or else from --beacon-node-endpoints. Never do that to accept \
-                     another length of slots on the same chain",
+                    "If the beacon nodes are correct (the testnet was reset, or a wrong fork was saved), delete {}. The next start \
+                     will use the built-in chain config, or fetch it from --beacon-node-endpoints. Never do this to accept a different \
+                     slot duration on the same chain",
                     path.display()
                 ))
                 .about_file(path),
             Error::Beacon(error) => error.explain(),
-            Error::NothingSigns => Explanation::new("with --no-validator-api nothing would sign")
-                .help("add --validator-keys-dir or --web3signer-url, or leave the flag out"),
+            Error::NothingSigns => Explanation::new("--no-validator-api is set, but this node has no keystores or remote signer to sign with")
+                .help("add --validator-keys-dir or --web3signer-url, or remove --no-validator-api"),
             Error::PartEnded { part } => Explanation::new(format!(
-                "{part} has ended, so the node has stopped. This is a bug: please report it, and \
-                 restart the node"
+                "{part} exited unexpectedly, so the node has stopped. This is a bug: please report it and restart the node"
             )),
             Error::RestartNeeded { reason } => Explanation::new(format!("{reason}: the node must restart")),
             Error::Left => store::has_left(),
-            Error::Network(why) => Explanation::new(format!("the network between nodes cannot start: {why}")),
+            Error::Network(why) => Explanation::new(format!("failed to start P2P networking: {why}")),
             Error::Listen(error) => error.explain(),
             Error::Peers(error) => Explanation::new(error.to_string()),
             Error::Signer(error) => error.explain(),
             Error::Store(error) => error.explain(),
             Error::Reported(error) => error.explanation.clone(),
             Error::Confinement(why) => {
-                Explanation::new(format!("cannot start the node's sandboxed process: {why}"))
-                    .help("With --confine=false the node runs in one process")
+                Explanation::new(format!("failed to start the node's sandboxed process: {why}"))
+                    .help("Use --confine=false to run the node without the sandbox")
             }
             Error::MustBeConfined { why, is_required } => Explanation::new(format!(
-                "{}, and cannot use the sandbox now, because {why}",
+                "{}, but the sandbox is unavailable because {why}",
                 if *is_required {
-                    "this node has --require-confinement"
+                    "--require-confinement is set"
                 } else {
-                    "this node has run in the sandbox"
+                    "this node previously ran in the sandbox"
                 }
             ))
             .help(format!(
-                "Mend that. The network code runs beside the key shares only if you set \
-                 --confine=false{}, or during a DKG that you have approved",
-                if *is_required { " in its place" } else { "" }
+                "Fix the cause. The network code runs in the same process as the key shares only if you set --confine=false{}, or \
+                 during a key ceremony that you approved",
+                if *is_required { " instead" } else { "" }
             )),
             Error::ProcessEnded(why) => {
-                Explanation::new(format!("the node's sandboxed process has ended ({why})"))
+                Explanation::new(format!("the node's sandboxed process exited ({why})"))
                     .help("Restart the node")
             }
         }

@@ -47,7 +47,8 @@ fn parts(text: &str) -> impl Iterator<Item = &str> {
 fn bytes(text: &str) -> Result<Graffiti, Error> {
     let mut bytes = [0; 32];
     let Some(place) = bytes.get_mut(..text.len()) else {
-        let why = format!("\"{}\" has {} bytes, but graffiti has at most 32", shown(text), text.len());
+        let why =
+            format!("\"{}\" is {} bytes long, but graffiti is limited to 32 bytes", shown(text), text.len());
         return Err(Error::Setting { flag: "--graffiti", why: why.into() });
     };
     place.copy_from_slice(text.as_bytes());

@@ -51,7 +51,7 @@ use crate::error::Failure;
 use crate::{Config, Error};
 
 const TOO_RECENT_OR_NO_BACKUP: &str =
-    "former key shares stay until they are old, and the present ones are in a backup";
+    "old key shares are kept until their retention period is over and the current ones are backed up";
 
 /// How long the keeper waits for the slashing ledger to close. After a timeout, the ledger's write-ahead log stays on disk, and the next
 /// start reads that log.
@@ -272,7 +272,7 @@ impl Keeper {
             network: lock.definition.fork_version,
             lock: Arc::downgrade(&lock),
         };
-        self.member.set(member).map_err(|_| refused("the node is prepared already"))?;
+        self.member.set(member).map_err(|_| refused("the node is already prepared"))?;
         // This is a real start, and not a test of whether the node could start.
         let is_trial = false;
         let keystores = read_files(&self.config, &public_shares, is_trial)?;
@@ -294,7 +294,7 @@ impl Keeper {
         let data = &self.config.data;
         let chain = self.check_chain(chain_json)?;
         let (lock, keystores) =
-            self.awaiting_open.lock().take().ok_or_else(|| refused("the ledger is opened only once"))?;
+            self.awaiting_open.lock().take().ok_or_else(|| refused("the slashing DB is already open"))?;
         let spec = Arc::new(chain.spec.clone());
         let clock = EpochClock::of(&chain.spec);
         let startup_checks = StartupChecks::select(&self.config, &spec, has_new_shares, are_shares_unused)?;
@@ -361,7 +361,7 @@ impl Keeper {
         if let Some((_custody, ledger_clock)) = self.opened.get()
             && *ledger_clock != EpochClock::of(&chain.spec)
         {
-            return Err(refused("the chain has another clock than the ledger"));
+            return Err(refused("the chain's slot timing differs from the slashing DB's"));
         }
         if let Some(trusted_chain) = ChainFile::of(&self.config.data).known(network)? {
             // Fails if the node's chain spec contradicts the trusted spec.
@@ -403,7 +403,7 @@ impl Keeper {
         // If there are more recipients than allowed keys, some must be duplicates. Duplicates would waste the keeper's time.
         let has_too_many_keys = recipients.len() > allowed.len();
         if has_foreign_key || has_too_many_keys {
-            return Err(refused("a parcel is sealed only for this node's backups"));
+            return Err(refused("share bundles can only be encrypted for this node's own backups"));
         }
         Ok(())
     }
@@ -447,7 +447,7 @@ impl Keeper {
     }
 
     fn opened(&self) -> Result<&(Custody, EpochClock), Error> {
-        self.opened.get().ok_or_else(|| refused("the ledger is not open"))
+        self.opened.get().ok_or_else(|| refused("the slashing DB is not open"))
     }
 
     /// Returns the cluster lock, from memory or else from disk. Fails if the lock has changed since the start.
@@ -460,7 +460,7 @@ impl Keeper {
         if lock.lock_hash == member.lock_hash {
             Ok(lock)
         } else {
-            Err(refused("the cluster lock was replaced while the node runs"))
+            Err(refused("the cluster lock was replaced while the node was running"))
         }
     }
 }
@@ -504,5 +504,5 @@ fn own_public_shares(lock: &Lock, key: &NodeKey) -> Result<Vec<(GroupKey, ShareK
 }
 
 fn refused(why: impl std::fmt::Display) -> Error {
-    Failure::new(format_args!("the keeper refuses a request: {why}")).into()
+    Failure::new(format_args!("the key process rejected a request: {why}")).into()
 }

@@ -123,7 +123,7 @@ impl Delivery {
         }
         match manager.import((directory, self.passphrase.as_ref()), move |key| lacking.contains(key)).await? {
             found if found < wanted => {
-                Err(format!("this node lacks {} too", count(wanted - found, "keystore")).into())
+                Err(format!("{} is also missing on this node", count(wanted - found, "keystore")).into())
             }
             found => Ok(found),
         }

@@ -217,8 +217,8 @@ pub fn check_settings(config: &Config) -> Result<(), Error> {
         let (other, taken) = listeners[earlier];
         let (flag, wanted) = listeners[later];
         if let Some(address) = wanted.iter().find(|one| taken.iter().any(|other| overlap(one, other))) {
-            let why = Explanation::new(format!("{other} has the port {} too", address.port()))
-                .help("Give each its own");
+            let why = Explanation::new(format!("port {} is also used by {other}", address.port()))
+                .help("Use a different port for each");
             return Err(Error::Setting { flag, why });
         }
     }

@@ -31,8 +31,7 @@ pub(super) fn duty_name(duty: Duty) -> DutyName {
 }
 
 fn duty((slot, number): DutyName) -> Result<Duty, String> {
-    let kind =
-        DutyKind::from_number(number.into()).ok_or_else(|| format!("there is no kind of duty {number}"))?;
+    let kind = DutyKind::from_number(number.into()).ok_or_else(|| format!("unknown duty type {number}"))?;
     Ok(Duty::new(slot, kind))
 }
 
@@ -166,7 +165,7 @@ impl Line {
         };
         let source = BeaconNodeId(named.unwrap_or(0));
         let input = match line {
-            Line::From { .. } => return Err("it names two sources".to_owned()),
+            Line::From { .. } => return Err("more than one source given".to_owned()),
             Line::Liveness { epoch, live } => {
                 Input::Liveness { epoch, live: live.map(|live| live.into_iter().map(GroupKey).collect()) }
             }
@@ -294,7 +293,7 @@ impl Line {
                 if marks.len() != set.partials.len() || !rest.is_empty() {
                     return Err(format!("{} marks for {} signatures", marks.len(), set.partials.len()));
                 }
-                let share = from.checked_add(1).and_then(ShareIndex::new).ok_or("there is no such peer")?;
+                let share = from.checked_add(1).and_then(ShareIndex::new).ok_or("unknown peer")?;
                 for (partial, mark) in set.partials.values_mut().zip(marks) {
                     partial.share = share;
                     partial.signature = marked(*mark);
@@ -356,7 +355,7 @@ pub(super) enum Recorded {
 /// Decodes the block that a value has in blinded form.
 fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Arc<Proposal>, String> {
     let Content::Proposer { proposal, .. } = &value.content else {
-        return Err("it has a block beside a value that is none".to_owned());
+        return Err("a block is attached to a value that is not a block".to_owned());
     };
     whole_block::restore(proposal, ssz.0, blob_bytes).map(Arc::new)
 }
@@ -373,7 +372,7 @@ fn refusal(code: &str) -> Refusal {
 fn client(letters: Option<String>) -> Result<Option<ClientCode>, String> {
     let code = |letters: String| letters.as_bytes().try_into().ok().and_then(ClientCode::new);
     letters
-        .map(|letters| code(letters).ok_or_else(|| "a client is named by two capital letters".to_owned()))
+        .map(|letters| code(letters).ok_or_else(|| "a client code must be two capital letters".to_owned()))
         .transpose()
 }
 
@@ -390,7 +389,7 @@ fn one_behind((key, ledger, seen): (PublicKeyBytes, Mark, Mark)) -> Behind {
 }
 
 fn combination((signature, culprits): (Option<SignatureBytes>, Vec<u8>)) -> Result<Combination, String> {
-    let share = |number| ShareIndex::new(number).ok_or_else(|| "there is no share 0".to_owned());
+    let share = |number| ShareIndex::new(number).ok_or_else(|| "invalid key share index 0".to_owned());
     Ok(Combination { signature, culprits: culprits.into_iter().map(share).collect::<Result<_, _>>()? })
 }
 

@@ -112,7 +112,7 @@ impl Text {
         self.searched -= self.begin;
         self.begin = 0;
         if self.bytes.len() + bytes.len() > MAX_LINE + PIECE {
-            let why = format!("a line of more than {} MiB", MAX_LINE >> 20);
+            let why = format!("line longer than {} MiB", MAX_LINE >> 20);
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         self.bytes.extend_from_slice(bytes);

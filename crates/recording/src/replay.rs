@@ -46,7 +46,7 @@ pub enum ReplayError {
         why: String,
     },
     /// The recording is of another version's format.
-    #[error("{} has format {found}, this version reads 2 to {FORMAT}: replay it with the version that wrote it", path.display())]
+    #[error("{} uses format {found}, but this version reads formats 2 to {FORMAT}: replay it with the version that wrote it", path.display())]
     Format {
         /// The file.
         path: PathBuf,
@@ -91,7 +91,7 @@ pub fn files(path: &Path) -> Result<Vec<PathBuf>, ReplayError> {
 pub fn replay(path: &Path, mut show: impl FnMut(&Step<'_>)) -> Result<(), ReplayError> {
     let damaged = |line, why: String| ReplayError::Line { path: path.to_owned(), line, why };
     let failed = |line, cause: io::Error| match cause.kind() {
-        io::ErrorKind::InvalidData => damaged(line, format!("damaged: {cause}")),
+        io::ErrorKind::InvalidData => damaged(line, format!("corrupt: {cause}")),
         _ => ReplayError::Read { path: path.to_owned(), cause },
     };
     let mut lines = Lines::open(path).map_err(|cause| failed(1, cause))?.zip(1..);
@@ -110,7 +110,7 @@ pub fn replay(path: &Path, mut show: impl FnMut(&Step<'_>)) -> Result<(), Replay
 fn header(path: &Path, line: &[u8]) -> Result<Header, ReplayError> {
     let damaged = |why: String| ReplayError::Line { path: path.to_owned(), line: 1, why };
     let value: serde_json::Value =
-        serde_json::from_slice(line).map_err(|error| damaged(format!("no recording of a node: {error}")))?;
+        serde_json::from_slice(line).map_err(|error| damaged(format!("not a Phalanx recording: {error}")))?;
     match value.get("format").and_then(serde_json::Value::as_u64) {
         Some(found) if (2..=u64::from(FORMAT)).contains(&found) => {
             serde_json::from_slice(line).map_err(|error| damaged(error.to_string()))
@@ -119,7 +119,7 @@ fn header(path: &Path, line: &[u8]) -> Result<Header, ReplayError> {
             let found = u32::try_from(found).unwrap_or(u32::MAX);
             Err(ReplayError::Format { path: path.to_owned(), found })
         }
-        None => Err(damaged("no recording of a node".to_owned())),
+        None => Err(damaged("not a Phalanx recording".to_owned())),
     }
 }
 
@@ -145,7 +145,7 @@ impl Members {
             let validators = validators.iter().map(validator).collect();
             return Ok(Members { peers, threshold: *threshold, validators });
         }
-        let lock = header.lock.as_ref().ok_or("it names no cluster")?;
+        let lock = header.lock.as_ref().ok_or("it does not identify a cluster")?;
         let lock = Lock::parse(lock.get().as_bytes()).map_err(|error| text(&error))?;
         let operators = lock.operators().map_err(|error| text(&error))?;
         Ok(Members {
@@ -195,7 +195,7 @@ impl Actor {
         };
         let has_several_beacon_nodes = config.beacon_nodes.roles.len() > 1;
         if config.threshold < qbft::minimum_threshold(config.peers) {
-            return Err("its lock has a threshold below the quorum".to_owned());
+            return Err("its cluster lock has a threshold below the quorum".to_owned());
         }
         let engine = Engine::new(config, Time(header.began_ns)).numbering_jobs_from(JobId(header.next_job));
         let engine = engine.restored(header.is_restored);
@@ -298,45 +298,45 @@ fn source_of(input: &Input) -> Option<BeaconNodeId> {
 /// The input in one line.
 fn shown(input: &Input) -> String {
     match input {
-        Input::Tick => "time passes".to_owned(),
-        Input::Leave => "the node is told to stop".to_owned(),
+        Input::Tick => "timer tick".to_owned(),
+        Input::Leave => "shutdown requested".to_owned(),
         Input::Resolved(duties) => format!(
-            "the beacon node tells the duties of epoch {}: {} attest, {} propose, {} sit in the sync committee{}",
+            "duties for epoch {} received: {} attesting, {} proposing, {} in the sync committee{}",
             duties.epoch,
             duties.attesters.len(),
             duties.proposers.len(),
             duties.sync_members.len(),
-            duties.unknown.iter().map(|kind| format!("; not told: {kind}")).collect::<String>()
+            duties.unknown.iter().map(|kind| format!("; missing: {kind}")).collect::<String>()
         ),
-        Input::ResolveFailed(epoch) => format!("the beacon node does not tell the duties of epoch {epoch}"),
+        Input::ResolveFailed(epoch) => format!("failed to fetch duties for epoch {epoch}"),
         Input::Liveness { epoch, live: Some(live) } => {
-            format!("{} validators have attested in epoch {epoch}", live.len())
+            format!("{} validators attested in epoch {epoch}", live.len())
         }
         Input::Liveness { epoch, live: None } => {
-            format!("the beacon node does not report who has attested in epoch {epoch}")
+            format!("failed to fetch liveness for epoch {epoch}")
         }
         Input::WallTime { ahead_ns } => {
-            format!("wall time is {} ms ahead of the node's clock", ahead_ns / 1_000_000)
+            format!("system time is {} ms ahead of the node's clock", ahead_ns / 1_000_000)
         }
         Input::Priorities { slot, value } => format!(
             "{}: the priorities have {} in common",
             Duty::new(*slot, duty::DutyKind::InfoSync),
             short(&value.hash)
         ),
-        Input::Head { head, .. } => format!("head of slot {}: {}", head.slot, head.root),
+        Input::Head { head, .. } => format!("head for slot {}: {}", head.slot, head.root),
         Input::Fetched { duty, value, info } => {
             // Older recordings lack the second value, and are shown as before.
             let pays = info.payload_gwei.zip(info.consensus_gwei).map(|(payload, consensus)| {
-                format!("; its payload pays {payload} Gwei and the chain {consensus} Gwei")
+                format!("; execution reward {payload} Gwei, consensus reward {consensus} Gwei")
             });
-            format!("{duty}: the beacon node would sign {}{}", short(&value.hash), pays.unwrap_or_default())
+            format!("{duty}: fetched {} from the beacon node{}", short(&value.hash), pays.unwrap_or_default())
         }
-        Input::FetchFailed { duty, .. } => format!("{duty}: the beacon node does not say what to sign"),
+        Input::FetchFailed { duty, .. } => format!("{duty}: failed to fetch duty data from the beacon node"),
         Input::HeadPayload { duty, payload } => {
             let status = match payload.is_present {
                 Some(true) => "has",
-                Some(false) => "lacks",
-                None => "names",
+                Some(false) => "is missing",
+                None => "reported",
             };
             format!("{duty}: the beacon node {status} the payload of its head")
         }
@@ -344,64 +344,66 @@ fn shown(input: &Input) -> String {
             let status = match status {
                 BlockStatus::Unknown => "does not know",
                 BlockStatus::Optimistic => "has not verified",
-                BlockStatus::Known { .. } => "knows",
+                BlockStatus::Known { .. } => "has",
             };
             format!("{duty}: the beacon node {status} the block")
         }
         Input::Published { duty, seats, accepted } => {
-            format!("{duty}: published for {}, taken: {accepted}", seats.len())
+            format!("{duty}: published for {}, accepted: {accepted}", seats.len())
         }
         Input::Consensus { message, .. } => {
             let duty::ConsensusMessage { duty, message, .. } = message;
             let value = message.value.as_ref().map(short).unwrap_or_default();
             format!(
-                "{duty}: {:?} of peer {} in round {} {value}",
+                "{duty}: {:?} from peer {} in round {} {value}",
                 message.kind, message.source.0, message.round
             )
         }
         Input::Message { from, message } => shown_message(message, &format!("from peer {}", from.0)),
         Input::Partials { from, set } => {
-            format!("{}: {} partial signatures of peer {}", set.duty, set.partials.len(), from.0)
+            format!("{}: {} partial signatures from peer {}", set.duty, set.partials.len(), from.0)
         }
-        Input::Connected(peer) => format!("peer {} is connected", peer.0),
-        Input::Disconnected(peer) => format!("peer {} is gone", peer.0),
+        Input::Connected(peer) => format!("peer {} connected", peer.0),
+        Input::Disconnected(peer) => format!("peer {} disconnected", peer.0),
         Input::Brake(stored) => {
-            format!("the disk has {} slashings that are not acknowledged", stored.open().count())
+            format!("loaded {} unacknowledged slashings from disk", stored.open().count())
         }
-        Input::SharesContradicted(true) => "peers show that this node's key shares are replaced".to_owned(),
-        Input::SharesContradicted(false) => "peers no longer contradict this node's key shares".to_owned(),
-        Input::DoubtedPeers(peers) => format!("{} peers cannot end the wait after the restore", peers.len()),
-        Input::Slashed(slashed) => format!("the beacon node shows {} slashed validators", slashed.len()),
-        Input::TakesBuilders(true) => "like its peers, the node takes builders' blocks".to_owned(),
-        Input::TakesBuilders(false) => "like its peers, the node takes no builders' blocks".to_owned(),
+        Input::SharesContradicted(true) => {
+            "peers report that this node's key shares were replaced".to_owned()
+        }
+        Input::SharesContradicted(false) => "peers no longer dispute this node's key shares".to_owned(),
+        Input::DoubtedPeers(peers) => format!("{} peers cannot confirm the restored key shares", peers.len()),
+        Input::Slashed(slashed) => format!("the beacon node reports {} slashed validators", slashed.len()),
+        Input::TakesBuilders(true) => "builder blocks enabled to match peers".to_owned(),
+        Input::TakesBuilders(false) => "builder blocks disabled to match peers".to_owned(),
         Input::Builders(list) => format!("the cluster lists {} builders", list.builders.len()),
         Input::FeeRecipients(changed) => {
-            format!("the fee recipients of {} validators have changed", changed.len())
+            format!("fee recipients changed for {} validators", changed.len())
         }
-        Input::SyncStatus { status: None, .. } => {
-            "the beacon node does not report its sync status".to_owned()
-        }
+        Input::SyncStatus { status: None, .. } => "failed to fetch the beacon node's sync status".to_owned(),
         Input::SyncStatus { status: Some(status), .. } => format!(
-            "the beacon node's head is in slot {}{}{}",
+            "the beacon node's head is at slot {}{}{}",
             status.head_slot,
             if status.is_syncing { "; it is syncing" } else { "" },
             if status.lacks_execution { "; its execution client is offline or behind" } else { "" }
         ),
-        Input::Clients { clients, .. } => format!("the beacon node runs {}", beacon_nodes::clients(*clients)),
+        Input::Clients { clients, .. } => {
+            format!("the beacon node is running {}", beacon_nodes::clients(*clients))
+        }
         Input::Surveyed { slot, data: None, .. } => {
-            format!("the beacon node gives no attestation data for slot {slot}")
+            format!("the beacon node returned no attestation data for slot {slot}")
         }
         Input::Surveyed { slot, data: Some(data), .. } => {
-            format!("in slot {slot} the beacon node has {}", beacon_nodes::checkpoints(data.into()))
+            format!("at slot {slot} the beacon node has {}", beacon_nodes::checkpoints(data.into()))
         }
         Input::PeerClock { peer, sample } => {
             format!("the clock of peer {} is {} ms ahead", peer.0, sample.ahead_ns / 1_000_000)
         }
-        Input::PeerInfo { peer, .. } => format!("peer {} tells about itself", peer.0),
+        Input::PeerInfo { peer, .. } => format!("peer info received from peer {}", peer.0),
         Input::Ask { request, question } => {
             let question = format!("{question:?}");
             format!(
-                "the validator client asks ({}): {}",
+                "validator client request ({}): {}",
                 request.0,
                 question.chars().take(120).collect::<String>()
             )
@@ -409,45 +411,47 @@ fn shown(input: &Input) -> String {
         Input::Submit { request, submission } => {
             let submission = format!("{submission:?}");
             format!(
-                "the validator client hands in ({}): {}",
+                "validator client submission ({}): {}",
                 request.0,
                 submission.chars().take(80).collect::<String>()
             )
         }
         Input::Consulted { duty, refused, .. } => {
-            format!("{duty}: the ledger would refuse {}", refused.len())
+            format!("{duty}: slashing protection would block {}", refused.len())
         }
         Input::Permitted { duty, permit: Ok(permit) } => {
             format!(
-                "{duty}: the ledger permits {} and refuses {}",
+                "{duty}: slashing protection allowed {} and blocked {}",
                 permit.granted().len(),
                 permit.refused().len()
             )
         }
-        Input::Permitted { duty, permit: Err(refusal) } => format!("{duty}: the ledger refuses: {refusal}"),
+        Input::Permitted { duty, permit: Err(refusal) } => {
+            format!("{duty}: blocked by slashing protection: {refusal}")
+        }
         Input::Verified { job, good } => {
             let good_ones = good.iter().filter(|good| **good).count();
-            format!("job {}: {good_ones} of {} signatures are good", job.0, good.len())
+            format!("job {}: {good_ones} of {} signatures are valid", job.0, good.len())
         }
         Input::WatermarkQuery { from, query, .. } => {
-            format!("peer {} starts the rollback check; it asks for its watermarks: {}", from.0, query.asks)
+            format!("peer {} started its rollback check; watermarks requested: {}", from.0, query.asks)
         }
         Input::WatermarkReply { from, reply } => {
             let marks = reply.seen.as_ref().map_or(0, duty::Watermarks::len);
             let twice = reply.duplicate.is_some();
             format!(
-                "peer {} has seen signatures of {marks} validators; this node runs twice: {twice}",
+                "peer {} has seen signatures for {marks} validators; duplicate of this node: {twice}",
                 from.0
             )
         }
-        Input::WatermarksUnsupported(peer) => format!("peer {} cannot tell what it has seen", peer.0),
+        Input::WatermarksUnsupported(peer) => format!("peer {} could not report its watermarks", peer.0),
         Input::FastForwarded(Ok(behind)) => {
             format!(
-                "the ledger was behind for {} validators",
+                "the slashing DB was behind for {} validators",
                 behind.iter().filter(|one| one.is_ledger_behind()).count()
             )
         }
-        Input::FastForwarded(Err(refusal)) => format!("the ledger cannot be moved forward: {refusal}"),
+        Input::FastForwarded(Err(refusal)) => format!("failed to fast-forward the slashing DB: {refusal}"),
         Input::Combined { job, outcomes } => {
             let complete = outcomes.iter().filter(|outcome| outcome.signature.is_some()).count();
             format!("job {}: {complete} of {} signatures are complete", job.0, outcomes.len())
@@ -459,18 +463,17 @@ fn shown(input: &Input) -> String {
 pub fn shown_message(message: &PeerMessage, route: &str) -> String {
     let what = match message {
         PeerMessage::Status(PeerStatus { votes_from, failed, needs_full_blocks, .. }) => {
-            let votes =
-                votes_from.map_or("does not vote".to_owned(), |slot| format!("votes from slot {slot} on"));
+            let votes = votes_from.map_or("not voting".to_owned(), |slot| format!("voting from slot {slot}"));
             let failed: String = failed.iter().map(|duty| format!("; has no value for {duty}")).collect();
             let full = if *needs_full_blocks { "; requires full blocks" } else { "" };
             format!("status {route}: {votes}{failed}{full}")
         }
         PeerMessage::BeaconNodes(report) => {
             let confirmed = report.confirmed.map_or("nothing".to_owned(), beacon_nodes::checkpoints);
-            let head = report.head_slot.map(|slot| format!("; head in slot {slot}")).unwrap_or_default();
+            let head = report.head_slot.map(|slot| format!("; head at slot {slot}")).unwrap_or_default();
             let endpoints = report.endpoints.iter().map(|one| format!("; {}", beacon_nodes::endpoint(one)));
             format!(
-                "report of beacon nodes {route}: they confirm {confirmed}{head}{}",
+                "beacon node report {route}: confirmed {confirmed}{head}{}",
                 endpoints.collect::<String>()
             )
         }

@@ -288,10 +288,9 @@ fn require_reachable_peer(config: &net::ceremony::Config) -> Result<(), Error> {
         return Ok(());
     }
     let why =
-        Explanation::new("this node has no address to listen on and knows no address of another operator")
+        Explanation::new("this node has no listen address, and no address for any other operator")
             .help(
-                "Set this flag, and name the other operators' addresses with --p2p-peers or a P2P relay with \
-                 --p2p-relays",
+                "Set this flag, and give the other operators' addresses with --p2p-peers or a P2P relay with --p2p-relays",
             );
     Err(Error::Setting { flag: "--p2p-tcp-address", why })
 }
@@ -301,11 +300,11 @@ fn require_free_output(options: &Options) -> Result<(), Error> {
     let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
     if absolute(&options.journal_file).starts_with(absolute(&options.output_directory)) {
         let why = Explanation::new(format!(
-            "{} has to be empty for the result, so it cannot hold the journal {}",
+            "the output directory {} must be empty, so it cannot contain the journal {}",
             options.output_directory.display(),
             options.journal_file.display()
         ))
-        .help("Name another directory");
+        .help("Choose a different directory");
         return Err(Error::Setting { flag: "--output-dir", why });
     }
     let written = cluster_files::load_lock(&options.output_directory.join(names::LOCK));

@@ -74,37 +74,34 @@ impl Explain for Error {
             Error::Setting { flag, why } => why.within(flag),
             Error::Beacon(error) => error.explain(),
             Error::KeyManager { address, why } => {
-                Explanation::new(format!("the keymanager at {address} cannot be used: {why}"))
+                Explanation::new(format!("cannot use the keymanager at {address}: {why}"))
             }
-            Error::Ceremony { why } => why.within("this node cannot take part in the DKG"),
+            Error::Ceremony { why } => why.within("this node cannot take part in the key ceremony"),
             Error::CeremonyFailed { why } => {
-                Explanation::new(format!("the DKG failed, and no operator got keys. {why}"))
-                    .help("Solve that, then all operators run the same command again")
+                Explanation::new(format!("the key ceremony failed, and no operator received keys. {why}"))
+                    .help("Fix the problem, then have all operators run the same command again")
             }
             Error::CeremonyUnsettled { why, journal } => Explanation::new(format!(
-                "the DKG failed after the keys were made, so other operators may have a \
-                 cluster lock. {why}"
+                "the key ceremony failed after the keys were generated, so other operators may already have a cluster lock. {why}"
             ))
             .help(
-                "If an operator has one, run the same command with --finished-lock-file and a copy \
-                 of it",
+                "If another operator has the cluster lock, get a copy and run the same command with --finished-lock-file",
             )
             .help(format!(
-                "If no operator has one, all delete their journals (here {}) and start over. \
-                 Before that, operators with old key shares of the cluster stop their nodes and run \
-                 `phalanx slashing resume --no-new-shares`; otherwise these shares expire within \
-                 the hour",
+                "If nobody has it, all operators must delete their journals (yours is {}) and start over. First, operators with old \
+                 key shares of this cluster must stop their nodes and run `phalanx slashing resume --no-new-shares`, or those key \
+                 shares will expire within the hour",
                 journal.display()
             )),
             Error::Joining { why } => why.clone(),
-            Error::CeremonyStopped => Explanation::new("stopped. The DKG is not over")
+            Error::CeremonyStopped => Explanation::new("interrupted before the key ceremony finished")
                 .help("run the same command again to resume it"),
             Error::CeremonyOverdue { missing, waited } => Explanation::new(format!(
-                "waited {} in vain for {missing}. The DKG is not over",
+                "timed out after {} waiting for {missing}. The key ceremony is unfinished",
                 cluster::words::duration(waited.as_secs())
             ))
-            .help("agree on a time with them, and run the same command again"),
-            Error::Network(why) => Explanation::new(format!("the network between nodes cannot start: {why}")),
+            .help("agree on a time with them and run the same command again"),
+            Error::Network(why) => Explanation::new(format!("failed to start P2P networking: {why}")),
             Error::Listen(error) => error.explain(),
             Error::Peers(error) => Explanation::new(error.to_string()),
             Error::Journal(error) => error.explain(),

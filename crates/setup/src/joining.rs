@@ -138,7 +138,7 @@ fn failed(why: impl Into<Explanation>) -> Error {
 fn definition(terms: &Terms, members: &[Member]) -> Result<Definition, Error> {
     let enrs = members.iter().map(|member| member.clone().read().map(|(_, record)| record));
     let enrs = enrs.collect::<Result<Vec<_>, String>>().map_err(failed)?;
-    terms.definition(&enrs).map_err(|why| failed(format!("the nodes cannot form this cluster: {why}")))
+    terms.definition(&enrs).map_err(|why| failed(format!("cannot create a cluster from these nodes: {why}")))
 }
 
 /// Where the others are. The addresses are filtered here too, because the first operator's node may have kept others.

@@ -111,19 +111,19 @@ impl KeyManager {
         let import = Import { keystores, passwords: passwords.iter().map(Passphrase::expose).collect() };
         let answer = web::post_as(self.token(), &self.keystores_url()?, &import, MAX_BYTES).await;
         let answer = answer.map_err(|why| self.error(why))?;
-        let answer: Answer<Verdict> = serde_json::from_slice(&answer)
-            .map_err(|why| self.error(format!("its answer cannot be read: {why}")))?;
+        let answer: Answer<Verdict> =
+            serde_json::from_slice(&answer).map_err(|why| self.error(format!("invalid response: {why}")))?;
         let verdicts = answer.data.unwrap_or_default();
         for verdict in &verdicts {
             if !matches!(verdict.status.to_lowercase().as_str(), "imported" | "duplicate") {
                 let status = shown(&verdict.status);
                 let message = shown(&verdict.message);
-                return Err(self.error(format!("it answered \"{status}\" for a keystore: {message}")));
+                return Err(self.error(format!("it returned \"{status}\" for a keystore: {message}")));
             }
         }
         if verdicts.len() != keystores.len() {
             return Err(self.error(format!(
-                "it accepted {} of {} keystores",
+                "it accepted only {} of {} keystores",
                 verdicts.len(),
                 keystores.len()
             )));
@@ -146,8 +146,7 @@ impl KeyManager {
 
     fn keystores_url(&self) -> Result<Url, Error> {
         let mut url = self.address.clone();
-        let mut segments =
-            url.path_segments_mut().map_err(|()| self.error("it is no HTTP address".to_owned()))?;
+        let mut segments = url.path_segments_mut().map_err(|()| self.error("not an HTTP URL".to_owned()))?;
         segments.pop_if_empty().extend(["eth", "v1", "keystores"]);
         drop(segments);
         Ok(url)

@@ -34,14 +34,14 @@ impl Explain for Error {
     fn explain(&self) -> Explanation {
         match self {
             Error::NoStatus { address, why } => {
-                Explanation::new(format!("cannot get the node's status from {address}: {why}"))
-                    .help("Check that the node runs, and name its address with --monitoring-address")
+                Explanation::new(format!("failed to get the node's status from {address}: {why}"))
+                    .help("Check that the node is running, and pass its address with --monitoring-address")
                     .about(About::MissingStatus)
             }
-            Error::Waiting { address } => {
-                Explanation::new(format!("the node at {address} runs, but still waits for a beacon node"))
-                    .help("see its log, and check --beacon-node-endpoints")
-            }
+            Error::Waiting { address } => Explanation::new(format!(
+                "the node at {address} is running, but is still waiting for a beacon node"
+            ))
+            .help("check its log and --beacon-node-endpoints"),
         }
     }
 }

@@ -44,16 +44,19 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
             warnings.extend(lido::fee_warnings(chain, pairs));
         }
         Content::Exit { epoch, validators } => {
-            lines.push(format!("these validators exit from epoch {epoch} on: {}", exiting(lock, validators)));
+            lines.push(format!(
+                "these validators will exit at epoch {epoch} or later: {}",
+                exiting(lock, validators)
+            ));
             warnings.push("an exit cannot be undone".to_owned());
         }
         Content::ExitFiles { epoch, validators, .. } => {
             lines.push(format!(
-                "its author gets exit files for epoch {epoch} of these validators: {}",
+                "the operator who suggested this will receive exit files (epoch {epoch}) for these validators: {}",
                 exiting(lock, validators)
             ));
             warnings.push(
-                "whoever has such a file can exit its validator at any time, and that cannot be undone"
+                "anyone with an exit file can exit that validator at any time, and this cannot be undone"
                     .to_owned(),
             );
         }
@@ -79,7 +82,7 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
         | Content::ReplaceOperator { .. }
         | Content::AddOperators(_)
         | Content::RemoveOperators { .. } => {
-            lines.push("all nodes get new key shares".to_owned());
+            lines.push("all nodes will get new key shares".to_owned());
             if let Ok(Some(after)) = content.new_definition(lock) {
                 lines.extend(operators(lock, content, &after));
                 warnings.extend(whole_keys(&lock.definition, &after));
@@ -108,7 +111,7 @@ pub fn unknown_withdrawal_addresses(lock: &Lock, groups: &[NewValidators]) -> Ve
 
     let warning = |group: &NewValidators| {
         format!(
-            "no validator of the cluster has the withdrawal address {} yet. It can never be changed: check it with its owner",
+            "no validator in this cluster uses the withdrawal address {} yet. It can never be changed, so confirm it with its owner",
             shown_address(group.withdrawal)
         )
     };
@@ -140,7 +143,7 @@ pub fn builders(present: &BuilderList, new: &BuilderList) -> Vec<String> {
 fn describe(builder: &Builder, present: &BuilderList) -> String {
     let change = match present.builders.iter().find(|former| former.data == builder.data) {
         None => "is new",
-        Some(former) if former == builder => "stays as it is",
+        Some(former) if former == builder => "is unchanged",
         Some(_) => "changes",
     };
     let mut text = format!("{} {change}:\n  address  {}", builder.name(), builder.url);
@@ -148,9 +151,9 @@ fn describe(builder: &Builder, present: &BuilderList) -> String {
         text.push_str(&format!("\n  key      {key}"));
     }
     let trust = match builder.trusted_gwei {
-        0 => "none: only what the chain enforces counts. A builder that pays inside the payload never wins"
+        0 => "none: only payments enforced by the chain count, so a builder that pays inside the payload never wins"
             .to_owned(),
-        gwei => format!("up to {} ETH in each block", eth(gwei)),
+        gwei => format!("up to {} ETH per block", eth(gwei)),
     };
     format!("{text}\n  trust    {trust}")
 }
@@ -161,8 +164,8 @@ pub fn cost_of_trust(builder: &Builder) -> Option<String> {
         return None;
     }
     Some(format!(
-        "whoever holds a key of {} can win every block with a promise, and pay nothing. That can cost up to {} ETH in EACH BLOCK, until \
-         the cluster changes the list. Compare the key with the one that the builder publishes",
+        "anyone with a key of {} can win every block by promising a payment and then paying nothing. This can cost up to {} ETH in \
+         EACH BLOCK until the cluster changes the builder list. Compare the key with the one that the builder publishes",
         builder.name(),
         eth(builder.trusted_gwei)
     ))
@@ -177,7 +180,7 @@ pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<Stri
     for (position, peer_name) in (0..=u8::MAX).zip(&peer_names) {
         let name = OperatorName::at(position).peer_name(peer_name);
         if content.removes(PeerIndex(position)) {
-            lines.push(format!("{name} leaves"));
+            lines.push(format!("{name} leaves the cluster"));
             next += u8::from(matches!(content, Content::ReplaceOperator { .. }));
             continue;
         }
@@ -188,11 +191,11 @@ pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<Stri
     }
     for (position, newcomer) in content.newcomers(lock) {
         let place = if newcomer.addresses.is_empty() {
-            "without an open port".to_owned()
+            "with no open port".to_owned()
         } else {
             format!("at {}", newcomer.addresses.join(", "))
         };
-        lines.push(format!("a newcomer joins as {}, {place}", OperatorName::at(position.0)));
+        lines.push(format!("a new operator joins as {}, {place}", OperatorName::at(position.0)));
     }
     lines.extend(signers(before, after));
     lines
@@ -202,9 +205,9 @@ pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<Stri
 pub fn signers(before: &Definition, after: &Definition) -> Vec<String> {
     let [old, new] = [before, after].map(|terms| format!("{} of {}", terms.threshold, terms.operators.len()));
     let threshold = if old == new {
-        format!("as before, {new} operators make a signature")
+        format!("signing threshold: {new} operators (unchanged)")
     } else {
-        format!("operators that make a signature: {old} → {new}")
+        format!("signing threshold: {old} → {new}")
     };
     [threshold].into_iter().chain(new_tolerance(before, after)).collect()
 }
@@ -221,7 +224,7 @@ pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> 
     let liars = qbft::faults(new);
     if new > old && liars > 0 && liars == qbft::faults(old) {
         text.push_str(&format!(
-            " {old} nodes tolerate as many that lie. It takes {} nodes to tolerate {}.",
+            " That is no more malicious nodes than {old} nodes tolerate. It takes {} nodes to tolerate {}.",
             3 * (liars + 1) + 1,
             liars + 1
         ));
@@ -233,13 +236,16 @@ pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> 
 pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
     let spare = |terms: &Definition| (terms.operators.len() as u64).saturating_sub(terms.threshold);
     let afterwards = match spare(after) {
-        0 => "afterwards any one failure stops it".to_owned(),
-        fewer => format!("afterwards only without {fewer}"),
+        0 => "after this change a single failure will stop it".to_owned(),
+        fewer => format!("after this change only {fewer}"),
     };
     if spare(after) >= spare(before) {
         return None;
     }
-    Some(format!("today the cluster works without {}, and {afterwards}", count(spare(before), "node")))
+    Some(format!(
+        "the cluster currently tolerates {} offline, but {afterwards}",
+        count(spare(before), "node")
+    ))
 }
 
 /// A warning for each party that holds the validators' whole keys after a change of the operators.
@@ -253,7 +259,7 @@ pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     let mut warnings = Vec::new();
     if after.threshold == 1 && before.threshold > 1 {
         warnings.push(format!(
-            "afterwards {} alone holds the WHOLE KEYS of all validators, and can get them slashed or exit them",
+            "after this change, {} alone will hold the FULL KEYS of all validators, and can get them slashed or exit them",
             names(&staying)
         ));
     }
@@ -263,8 +269,8 @@ pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     };
     if keepers.len() as u64 >= before.threshold {
         warnings.push(format!(
-            "the old key shares and backups of {} make up the WHOLE KEYS of all validators, for ever. Nobody can check that they are \
-             destroyed, and only an exit ends that risk",
+            "the old key shares and backups of {} can be combined into the FULL KEYS of all validators, forever. Nobody can verify \
+             that they were destroyed, and only exiting the validators ends this risk",
             names(&keepers)
         ));
     }
@@ -314,7 +320,7 @@ mod tests {
         assert_eq!(
             shown(Content::Exit { epoch: Epoch(7), validators }),
             format!(
-                "these validators exit from epoch 7 on: 5 ({}…)\nwarning: an exit cannot be undone",
+                "these validators will exit at epoch 7 or later: 5 ({}…)\nwarning: an exit cannot be undone",
                 &key[..10]
             )
         );

@@ -42,7 +42,7 @@ impl ShareSources {
     pub fn for_change(&self) -> Result<ShareDirectory<'_>, Error> {
         let is_local =
             |directory: &ShareDirectory<'_>| self.remote_signers.is_empty() || has_keystores(directory.path);
-        self.directory().filter(is_local).ok_or(Error::SharesAreRemote { purpose: "a change of the cluster" })
+        self.directory().filter(is_local).ok_or(Error::SharesAreRemote { purpose: "a cluster change" })
     }
 
     fn directory(&self) -> Option<ShareDirectory<'_>> {

@@ -46,13 +46,13 @@ impl Explain for Error {
             }
             Error::UnsupportedVersion { found } => {
                 Explanation::new(format!("interchange format version {found:?} is not supported"))
-                    .help("export the history in version 5")
+                    .help("export the history in format version 5")
             }
             Error::SeveralNetworks { one, other } => Explanation::new(format!(
-                "the signing histories are of different networks: one has the genesis_validators_root {one}, another {other}"
+                "the signing histories are for different networks: one has genesis_validators_root {one}, another has {other}"
             )),
             Error::WrongNetwork { expected, found } => Explanation::new(format!(
-                "the interchange file is of another network: its genesis_validators_root is {found}, the cluster's is {expected}"
+                "the interchange file is for a different network: its genesis_validators_root is {found}, but the cluster's is {expected}"
             )),
         }
     }

@@ -10,20 +10,22 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Refusal {
     /// The validator was never registered with this ledger.
-    #[error("the validator is not in this node's ledger: check that the ledger belongs to this cluster lock")]
+    #[error(
+        "the validator is not in this node's slashing DB: check that the database belongs to this cluster lock"
+    )]
     UnknownValidator,
     /// An item in a request does not match the request's duty: the kind or the slot differs. This is a bug in the caller.
-    #[error("the item does not belong to the duty it was requested for")]
+    #[error("the message to sign does not match the requested duty")]
     DutyMismatch,
     /// An epoch or slot is 2^63 or more. No chain gets that far, and recording the number would block the validator for good.
-    #[error("epoch or slot {number} is beyond anything a chain can reach")]
+    #[error("epoch or slot {number} is impossibly high")]
     NumberOutOfRange {
         /// The epoch or slot that is too high.
         number: u64,
     },
     /// The block's slot or the attestation's target is in the future (see [`Present`](crate::Present)).
     #[error(
-        "the signature is for slot {slot} or later, but by this machine's clock it is only slot {present}"
+        "the signature is for slot {slot} or later, but the current slot is only {present} according to this machine's clock"
     )]
     BeyondPresent {
         /// The slot of the block, or the first slot of the attestation's target epoch.
@@ -64,7 +66,7 @@ pub enum Refusal {
         earlier_target: Epoch,
     },
     /// The source is lower than the validator's floor (EIP-3076 condition 4).
-    #[error("source epoch {source_epoch} is below the validator's lowest allowed source epoch {floor}")]
+    #[error("source epoch {source_epoch} is below the validator's minimum source epoch {floor}")]
     SourceBelowFloor {
         /// Requested source.
         source_epoch: Epoch,
@@ -72,7 +74,7 @@ pub enum Refusal {
         floor: Epoch,
     },
     /// The target is not above the validator's floor (EIP-3076 condition 5).
-    #[error("target epoch {target_epoch} is not above the validator's floor at target epoch {floor}")]
+    #[error("target epoch {target_epoch} is not above the validator's low watermark, epoch {floor}")]
     TargetBelowFloor {
         /// Requested target.
         target_epoch: Epoch,
@@ -86,7 +88,7 @@ pub enum Refusal {
         slot: Slot,
     },
     /// The slot is not above the validator's floor (EIP-3076 condition 1).
-    #[error("slot {slot} is not above the validator's floor at slot {floor}")]
+    #[error("slot {slot} is not above the validator's low watermark, slot {floor}")]
     SlotBelowFloor {
         /// Requested slot.
         slot: Slot,
@@ -95,8 +97,8 @@ pub enum Refusal {
     },
     /// These key shares have expired, and new shares of the same validators have taken over (see [`Handover`](crate::Handover)).
     #[error(
-        "the cluster was changed: the key shares of this lock sign nothing after epoch {last_epoch}, those of the new lock \
-         do. Run the node of the new lock and stop this one"
+        "the cluster has changed and these key shares expired after epoch {last_epoch}. Run the node with the new cluster lock and \
+         stop this one"
     )]
     SharesExpired {
         /// The last epoch of these shares.
@@ -104,27 +106,27 @@ pub enum Refusal {
     },
     /// The shares were split from existing validator keys, and the doppelganger check for those keys has not ended yet.
     #[error(
-        "this node still watches whether another client signs with the keys that were split. It signs when two epochs were \
-         quiet"
+        "the doppelganger check for the split keys is still running. This node will sign after two epochs with no activity from \
+         another client"
     )]
     DoppelgangerCheck,
     /// Another client signs for the validator.
     #[error(
-        "another client attests for this validator: stop it for good, or the validator is slashed. This node signs when \
-         two epochs were quiet"
+        "another client is attesting for this validator: stop it permanently, or the validator will be slashed. This node will sign \
+         after two epochs with no activity from that client"
     )]
     SignedElsewhere,
     /// The validator is slashed on the chain.
-    #[error("the validator is slashed on the chain, so this node signs nothing for it any more")]
+    #[error("the validator has been slashed, so this node no longer signs for it")]
     ValidatorSlashed,
     /// The store could not make the records durable; nothing is granted and the ledger is closed.
-    #[error("the slashing ledger could not be written, so nothing was signed: {cause}")]
+    #[error("failed to write to the slashing DB, so nothing was signed: {cause}")]
     StoreFailed {
         /// The store's error message.
         cause: String,
     },
     /// An earlier write failed, and the ledger was not reopened since.
-    #[error("the slashing ledger is closed after a failed write: open it again from its file")]
+    #[error("the slashing DB was closed after a failed write and must be reopened")]
     LedgerClosed,
 }
 

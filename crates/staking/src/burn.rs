@@ -27,7 +27,7 @@ pub struct Burned(pub String);
 
 impl Explain for Burned {
     fn explain(&self) -> Explanation {
-        Explanation::new(&self.0).help("Use an address that you or the validators' owner control")
+        Explanation::new(&self.0).help("Use an address controlled by you or by the validators' owner")
     }
 }
 
@@ -125,9 +125,9 @@ fn misplaced_vault(chain: Version, money: Money, address: Address) -> Option<Str
 /// Each pattern fixes eleven bytes or more, so nobody has searched out a key for it.
 fn what_burns(address: Address) -> Option<&'static str> {
     match address.0 {
-        _ if address == DEPOSIT_CONTRACT => Some("the deposit contract, which pays nothing out"),
+        _ if address == DEPOSIT_CONTRACT => Some("the deposit contract, which never pays out"),
         _ if [WITHDRAWAL_CONTRACT, CONSOLIDATION_CONTRACT].contains(&address) => {
-            Some("a contract of the protocol, which pays nothing out")
+            Some("a protocol system contract, which never pays out")
         }
         bytes if bytes[..16] == [0; 16] || (bytes[..2] == [0xde, 0xad] && bytes[2..11] == [0; 9]) => {
             Some("a burn address that no one controls")

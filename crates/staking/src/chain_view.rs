@@ -86,11 +86,11 @@ pub fn exit_obstacle(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait:
         PendingQueued, WithdrawalDone, WithdrawalPossible,
     };
     match validator.status {
-        PendingInitialized | PendingQueued => Some("waits for its activation".to_owned()),
-        ActiveExiting => Some("is exiting already".to_owned()),
-        ActiveSlashed => Some("was slashed, and exits by itself".to_owned()),
+        PendingInitialized | PendingQueued => Some("is awaiting activation".to_owned()),
+        ActiveExiting => Some("is already exiting".to_owned()),
+        ActiveSlashed => Some("was slashed and will exit automatically".to_owned()),
         ExitedUnslashed | ExitedSlashed | WithdrawalPossible | WithdrawalDone => {
-            Some("has exited already".to_owned())
+            Some("has already exited".to_owned())
         }
         ActiveOngoing => {
             let first = validator.activation_epoch?.0.saturating_add(spec.shard_committee_period);
@@ -98,8 +98,8 @@ pub fn exit_obstacle(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait:
                 return None;
             }
             Some(format!(
-                "is too young: the chain accepts its exit from epoch {first} on. Sign then, or now with \
-                 `phalanx exit sign --output-dir`"
+                "has not been active long enough: it can exit from epoch {first}. Sign the exit then, or sign it now with `phalanx \
+                 exit sign --output-dir`"
             ))
         }
     }

@@ -14,6 +14,6 @@ pub(crate) const CONSOLIDATION_CONTRACT: Address = address("0000BBdDc7CE488642fb
 const fn address(hex: &str) -> Address {
     match const_hex::const_decode_to_array(hex.as_bytes()) {
         Ok(bytes) => Address(bytes),
-        Err(_) => panic!("an address has 40 hex digits"),
+        Err(_) => panic!("an address must have 40 hex digits"),
     }
 }

@@ -126,7 +126,7 @@ impl ClusterView {
         };
         if !observed.is_fresh() {
             let why = if observed.is_verified {
-                format!("has its head in slot {}, and the clock is in slot {}", head.slot, observed.present)
+                format!("is at head slot {}, but the current slot is {}", head.slot, observed.present)
             } else {
                 "is syncing, or its execution client has not verified its head".to_owned()
             };
@@ -143,7 +143,7 @@ impl ClusterView {
         }
         // A deposit that has left the queue between the two requests would be in neither answer.
         if client.stakes(&keys).await? != observed.validators {
-            return Ok((None, Some(format!("{name} has credited a deposit while it was asked"))));
+            return Ok((None, Some(format!("{name} processed a deposit during the query"))));
         }
         Ok((Some(observed), None))
     }

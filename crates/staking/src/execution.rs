@@ -32,7 +32,7 @@ impl ExecutionNode {
         let digits = found.trim_start_matches("0x");
         match u64::from_str_radix(digits, 16) {
             Ok(found) if found == chain_id => Ok(ExecutionNode { rpc }),
-            _ => Err(rpc.failed(format!("it follows chain {found}, not {chain_id:#x}")).into()),
+            _ => Err(rpc.failed(format!("it is on chain ID {found}, expected {chain_id:#x}")).into()),
         }
     }
 
@@ -68,7 +68,7 @@ impl ExecutionNode {
             Ok(word) => Ok(u128::from_str_radix(&const_hex::encode(word), 16).unwrap_or(u128::MAX)),
             Err(_) => Err(self
                 .rpc
-                .failed(format!("its chain has no contract at {contract} that tells a fee"))
+                .failed(format!("the contract at {contract} is missing or did not return a fee"))
                 .into()),
         }
     }

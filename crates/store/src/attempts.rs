@@ -51,13 +51,13 @@ pub fn dismiss(data: &DataDirectory, slot: Slot) -> Result<(), Error> {
 }
 
 fn read_list<T: DeserializeOwned>(data: &DataDirectory, name: &'static str) -> Result<Vec<T>, Error> {
-    const WHAT: &str = "list of failures";
+    const WHAT: &str = "failure history";
     let path = data.path(name);
     if !ledger_setup::exists(&path)? {
         return Ok(Vec::new());
     }
 
-    let json = cluster_files::read(WHAT, &path, "Delete the link", MAX_BYTES)?;
+    let json = cluster_files::read(WHAT, &path, "Delete the symlink", MAX_BYTES)?;
     let items: Vec<serde_json::Value> = serde_json::from_slice(&json).map_err(|error| Error::Invalid {
         what: WHAT,
         path,

@@ -45,14 +45,14 @@ fn read_file(path: &Path) -> Result<BTreeSet<ValidatorIndex>, Error> {
         return Ok(BTreeSet::new());
     }
     // The path exists, so "not found" can only mean a broken symbolic link.
-    let advice_if_not_found = "Delete the link";
+    let advice_if_not_found = "Delete the symlink";
     let json = cluster_files::read(WHAT, path, advice_if_not_found, MAX_BYTES)?;
     // The file is only written after a slashing. So even a damaged file shows that a validator was slashed.
     let damaged = |error| Error::Invalid {
         what: WHAT,
         path: path.to_owned(),
-        why: Explanation::new(format!("{error}. A validator of this cluster was slashed"))
-            .help("Make sure that nothing else signs with the keys, then delete the file"),
+        why: Explanation::new(format!("{error}. A validator in this cluster was slashed"))
+            .help("Make sure that nothing else is signing with these keys, then delete the file"),
     };
     serde_json::from_slice(&json).map(|content: Content| content.validators).map_err(damaged)
 }

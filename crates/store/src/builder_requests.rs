@@ -33,7 +33,7 @@ impl BuilderRequestStore {
     /// The signatures are not verified, because a builder treats a forged request like a missing one.
     pub fn load(data: &DataDirectory) -> BuilderRequestStore {
         let file = data.path(names::BUILDER_REQUESTS);
-        let json = cluster_files::read("requests to builders", &file, "", MAX_BYTES).unwrap_or_default();
+        let json = cluster_files::read("builder requests", &file, "", MAX_BYTES).unwrap_or_default();
         let stored: Vec<SignedBuilderRequestAuth> = serde_json::from_slice(&json).unwrap_or_default();
         let store =
             BuilderRequestStore(Arc::new(Shared { file: Mutex::new(Some(file)), ..Shared::default() }));

@@ -46,10 +46,10 @@ pub fn write_learned_setting(data: &DataDirectory, takes_builders: bool) -> Resu
     )
 }
 
-const SPECIAL_CHARACTERS_NEED_HEX: &str = "write this data after #0x in hexadecimal";
+const SPECIAL_CHARACTERS_NEED_HEX: &str = "write this data as hex after #0x";
 
 fn wrong_data_length() -> String {
-    format!("the data to sign for a builder has 1 to {DATA_MAX} bytes")
+    format!("a builder's signing data must be 1 to {DATA_MAX} bytes long")
 }
 
 /// Parses a builder's URL. The resulting builder has no public keys, and `trusted_gwei` is 0.
@@ -60,11 +60,11 @@ fn wrong_data_length() -> String {
 /// # Errors
 /// The URL has no host, or its fragment is invalid. The message does not quote the URL, which may contain a password.
 pub fn from_url(url: &Url) -> Result<Builder, String> {
-    let host = url.host_str().ok_or("a builder's address needs a host")?;
+    let host = url.host_str().ok_or("a builder URL must include a host")?;
     let data = match url.fragment() {
         None | Some("") => host.as_bytes().to_vec(),
         Some(hex) if hex.starts_with("0x") => {
-            const_hex::decode(hex).map_err(|_| "the data after #0x has to be whole bytes in hexadecimal")?
+            const_hex::decode(hex).map_err(|_| "the data after #0x must be an even number of hex digits")?
         }
         // A `%` could be a URL escape or a literal character, so the text is ambiguous.
         Some(text) if text.contains('%') => return Err(SPECIAL_CHARACTERS_NEED_HEX.to_owned()),

@@ -92,21 +92,26 @@ impl ChainFile {
     }
 
     fn read(&self, network: Version) -> Result<Option<KnownChain>, Error> {
-        let what = "the file of the chain's constants";
+        let what = "the saved chain config";
         let path = self.path.clone();
-        let invalid = |why: String| Error::Invalid {
+        let invalid = |why: String| {
+            Error::Invalid {
             what,
             path: path.clone(),
             why: Explanation::new(why.to_string())
-                .help("Delete it: the next start takes the constants from --beacon-node-endpoints"),
+                .help("Delete the file, and the next start will fetch the chain config from --beacon-node-endpoints"),
+        }
         };
         let cannot_read =
-            |cause| Error::Read { what, path: path.clone(), cause, remedy: "Check its permissions" };
+            |cause| Error::Read { what, path: path.clone(), cause, remedy: "Check the file's permissions" };
         match fs::metadata(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(cause) => return Err(cannot_read(cause)),
             Ok(file) if file.len() > MAX_BYTES => {
-                return Err(invalid(format!("it has {} bytes, and the limit is {MAX_BYTES}", file.len())));
+                return Err(invalid(format!(
+                    "its size of {} bytes exceeds the limit of {MAX_BYTES}",
+                    file.len()
+                )));
             }
             Ok(_) => {}
         }
@@ -158,13 +163,13 @@ pub fn to_json(chain: &KnownChain) -> String {
 /// The content is too long, is damaged, or belongs to another network.
 pub fn parse(json: &[u8], network: Version) -> Result<KnownChain, String> {
     if json.len() as u64 > MAX_BYTES {
-        return Err(format!("it has {} bytes, and the limit is {MAX_BYTES}", json.len()));
+        return Err(format!("its size of {} bytes exceeds the limit of {MAX_BYTES}", json.len()));
     }
     let Content { genesis, settled_epoch, spec, announcements } =
         serde_json::from_slice(json).map_err(|error| error.to_string())?;
     if genesis.genesis_fork_version != network {
         let found = genesis.genesis_fork_version;
-        return Err(format!("it has the genesis fork version {found}, the cluster lock {network}"));
+        return Err(format!("its genesis fork version is {found}, but the cluster lock has {network}"));
     }
     let spec = Spec::from_api(&spec, genesis).map_err(|error| error.to_string())?;
     Ok(KnownChain { spec, settled: settled_epoch, announcements })

@@ -313,7 +313,7 @@ impl StoredBoard {
         let entries = match fs::read_dir(&self.directory) {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(|cause| Error::Read {
-                what: "directory of suggestions",
+                what: "suggestions directory",
                 path: self.directory.clone(),
                 cause,
                 remedy: "Check the path",
@@ -324,7 +324,7 @@ impl StoredBoard {
     }
 
     fn read(&self, name: &str) -> Result<Vec<u8>, Error> {
-        let advice_if_not_found = "Approve again";
+        let advice_if_not_found = "Approve the suggestion again";
         cluster_files::read("statement", &self.directory.join(name), advice_if_not_found, STATEMENT_BYTES)
     }
 

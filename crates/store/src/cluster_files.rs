@@ -167,8 +167,9 @@ fn require_safe_threshold(lock: &Lock, path: &Path) -> Result<(), Error> {
     }
     let has_too_many_operators = operators > u8::MAX.into();
     if threshold > operators || has_too_many_operators {
-        let why = Explanation::new(format!("it wants {threshold} of {operators} operators to sign"))
-            .help("Get an intact copy");
+        let why =
+            Explanation::new(format!("it has an invalid threshold of {threshold} for {operators} operators"))
+                .help("Get an intact copy");
         return Err(invalid("cluster lock", path, why));
     }
     Ok(())
@@ -238,7 +239,7 @@ pub fn load_lock(path: &Path) -> Result<Lock, Error> {
 
 /// Reads and parses a cluster lock, and also returns the file's bytes.
 fn read_lock(path: &Path) -> Result<(Lock, Vec<u8>), Error> {
-    let missing = "Name the cluster lock with --lock-file. A node that has lost its files needs its backup: `phalanx restore FILE`";
+    let missing = "Pass the cluster lock with --lock-file. If this node has lost its files, restore its backup with `phalanx restore FILE`";
     let json = read("cluster lock", path, missing, source::MAX_BYTES)?;
     let lock = Lock::parse(&json).map_err(|error| {
         // If the file is recognisable as another kind of file, say so instead of showing the parser's error.
@@ -253,7 +254,7 @@ fn read_lock(path: &Path) -> Result<(Lock, Vec<u8>), Error> {
 /// # Errors
 /// The file cannot be read, or holds no key.
 pub fn load_key(path: &Path) -> Result<NodeKey, Error> {
-    load_secret_key("private key", path, "Name the node's key with --private-key-file")
+    load_secret_key("private key", path, "Pass the node key with --private-key-file")
 }
 
 /// Reads a secp256k1 key from a file with 64 hex digits.
@@ -283,7 +284,7 @@ pub fn read(
     missing: &'static str,
     max_bytes: usize,
 ) -> Result<Vec<u8>, Error> {
-    let too_long = || invalid(what, path, format!("it is longer than {max_bytes} bytes, which is the limit"));
+    let too_long = || invalid(what, path, format!("the file exceeds the limit of {max_bytes} bytes"));
     let failed = |cause| Error::Read { what, path: path.to_owned(), cause, remedy: missing };
     match path.metadata() {
         Ok(file) if file.is_file() && file.len() > max_bytes as u64 => return Err(too_long()),

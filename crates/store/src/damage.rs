@@ -17,7 +17,7 @@ const MAX_BYTES: usize = 16 << 20;
 pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<String> {
     let mut messages = Vec::new();
     if let Err(error) = fees::read(fee_overrides) {
-        messages.push(format!("changed fee recipients do not count: {error}"));
+        messages.push(format!("fee recipient changes are being ignored: {error}"));
     }
     for Row { name, shape, loss, .. } in names::TABLE {
         // `loss` describes what the node loses if the file is damaged. It is empty for files that need no check.
@@ -28,7 +28,7 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
             // A running node may have just deleted the file. So do not report a missing file.
             if !is_intact(&path, *shape) && path.exists() {
                 messages.push(format!(
-                    "{} is damaged or cannot be read, so {loss}. Put a copy back, or delete it",
+                    "{} is corrupt or unreadable, so {loss}. Restore a copy or delete the file",
                     path.display()
                 ));
             }

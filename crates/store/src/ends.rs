@@ -41,13 +41,14 @@ pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
     }
 
     // The path exists, so "not found" can only mean a broken symbolic link.
-    let advice_if_not_found = "Delete the link";
-    let json = cluster_files::read("the ends of cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
+    let advice_if_not_found = "Delete the symlink";
+    let json =
+        cluster_files::read("the list of replaced cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
     Ends::check_form(&json).map_err(|why| Error::Invalid {
-        what: "list of ended cluster locks",
+        what: "list of replaced cluster locks",
         path,
-        why: Explanation::new(why).help("Put a copy back").help(
-            "Without a copy, delete the file, once the other operators confirm that this node has the cluster's newest lock",
+        why: Explanation::new(why).help("Restore a copy").help(
+            "If you have no copy, delete the file, but only after the other operators confirm that this node has the latest cluster lock",
         ),
     })?;
     Ok(json)

@@ -162,8 +162,8 @@ impl Explain for Error {
                     .help(read_remedy(cause, remedy))
                     .about_file(path)
             }
-            Error::Fetch { url, why } => Explanation::new(format!("cannot fetch {url}: {why}"))
-                .help("If that cannot be solved, download the file yourself and name its path"),
+            Error::Fetch { url, why } => Explanation::new(format!("failed to fetch {url}: {why}"))
+                .help("If the problem persists, download the file yourself and pass its path"),
             Error::Write { path, cause } => {
                 Explanation::new(format!("cannot write {}: {cause}", path.display()))
                     .help(custody::remedy(cause).unwrap_or("Check the path and the disk"))
@@ -173,105 +173,99 @@ impl Explain for Error {
                 "{} exists and is not empty: existing keys are never overwritten",
                 path.display()
             ))
-            .help("Name another directory")
+            .help("Choose a different directory")
             .about_file(path),
             Error::Invalid { what, path, why } => {
-                why.within(format!("{what} {} is not valid", path.display())).about_file(path)
+                why.within(format!("{what} {} is invalid", path.display())).about_file(path)
             }
             Error::ForeignKey { key, lock, why } => Explanation::new(format!(
-                "the private key {} belongs to no operator of the cluster lock {} ({why})",
+                "the private key {} does not belong to any operator in the cluster lock {} ({why})",
                 key.display(),
                 lock.display()
             ))
-            .help("use the key and the lock that were made together")
+            .help("use the private key and cluster lock that were created together")
             .about_file(key),
             Error::UnsafeThreshold { threshold, quorum, operators } => Explanation::new(format!(
-                "the lock's threshold {threshold} is below the quorum {quorum} of {operators} \
-                 operators: an equivocating operator could complete two conflicting signatures"
+                "the cluster lock's threshold of {threshold} is below the quorum of {quorum} for {operators} operators, so a malicious \
+                 operator could complete two conflicting signatures"
             ))
             .help(format!("Create the cluster with a threshold of {quorum}")),
             Error::Setting { flag, why } => why.within(flag),
             Error::LedgerElsewhere { path, usual } => Explanation::new(format!(
-                "there is no slashing ledger at {}, but there is one at {}, where `phalanx restore` \
-                 puts it too",
+                "no slashing protection database found at {}, but there is one at {}, which is where `phalanx restore` puts it",
                 path.display(),
                 usual.display()
             ))
-            .help("If that is this node's latest ledger, remove the setting --slashing-ledger-file")
+            .help("If that is this node's latest slashing DB, remove the --slashing-ledger-file setting")
             .about(About::MissingLedger(path.clone())),
             Error::NoLedger { path } => Explanation::new(format!(
-                "there is no slashing ledger at {}, so the node does not start",
+                "no slashing protection database found at {}, so the node will not start",
                 path.display()
             ))
             .help(
-                "If these validators have signed before, restore it with `phalanx restore`, or run \
-                 `phalanx slashing import` with their EIP-3076 history",
+                "If these validators have signed before, restore the database with `phalanx restore`, or import their EIP-3076 history \
+                 with `phalanx slashing import`",
             )
-            .help("If they never signed anything, run `phalanx slashing init --no-signing-history`")
+            .help("If they have never signed anything, run `phalanx slashing init --no-signing-history`")
             .about(About::MissingLedger(path.clone())),
             Error::NoHistory { path, key } => Explanation::new(format!(
-                "the signing history of validator {key} is unknown: it is neither in the slashing \
-                 ledger {} nor declared",
+                "the signing history of validator {key} is unknown: it is not in the slashing DB {} and has not been imported or \
+                 declared empty",
                 path.display()
             ))
             .help(
-                "If it signed under an earlier lock of this cluster, move that lock's \
-                 slashing-ledger.sqlite here",
+                "If it signed under an earlier cluster lock, move that lock's slashing-ledger.sqlite here",
             )
             .help(
-                "If it signed elsewhere, run `phalanx slashing import` with its EIP-3076 history; \
-                 earlier imports are kept",
+                "If it signed elsewhere, import its EIP-3076 history with `phalanx slashing import`; earlier imports are kept",
             )
-            .help("Only if it never signed anything, run `phalanx slashing init --no-signing-history`")
+            .help("Only if it has never signed anything, run `phalanx slashing init --no-signing-history`")
             .about_file(path),
             Error::Unmarkable { path, declaration, cause } => Explanation::new(format!(
-                "the slashing ledger {} cannot begin with {}, which cannot be marked as imported \
-                 ({cause}): if the ledger were lost, the next one would begin with the same history",
+                "will not create the slashing DB {} from {}, because that file cannot be marked as imported ({cause}): if the database \
+                 were lost, a new one would start from the same outdated history",
                 path.display(),
                 declaration.display()
             ))
-            .help("If this node has signed before, restore its ledger")
+            .help("If this node has signed before, restore its slashing DB")
             .help(format!(
-                "Otherwise run `phalanx slashing import {}` once, or, if its validators have never \
-                 signed anything, `phalanx slashing init --no-signing-history`; both with this \
-                 node's --lock-file and --slashing-ledger-file",
+                "Otherwise run `phalanx slashing import {}` once, or `phalanx slashing init --no-signing-history` if its validators \
+                 have never signed anything. Pass this node's --lock-file and --slashing-ledger-file to either command",
                 declaration.display()
             ))
             .about_file(path),
             Error::Marking { path, cause } => Explanation::new(format!(
-                "imported the signing history {} into the slashing ledger, but cannot rename it: \
-                 {cause}",
+                "imported the signing history {} into the slashing DB, but failed to rename the file: {cause}",
                 path.display()
             ))
             .help(custody::remedy(cause).unwrap_or("Make its directory writable"))
             .about_file(path),
             Error::NoPlace { path } => {
-                Explanation::new(format!("{:?} is a broken link or no valid directory name", path.display()))
-                    .help("Name another directory")
+                Explanation::new(format!("{:?} is a broken symlink or an invalid directory name", path.display()))
+                    .help("Choose a different directory")
                     .about_file(path)
             }
             Error::Stopped { path } => Explanation::new(format!(
-                "stopped while writing {}. No files were left behind",
+                "interrupted while writing {}. No files were left behind",
                 path.display()
             ))
             .about_file(path),
             Error::Leftover { path } => Explanation::new(format!(
-                "{} was left by a killed run, unless another run is writing there now. It may \
-                 contain secret keys",
+                "{} was left behind by an interrupted run, or another run is writing to it now. It may contain secret keys",
                 path.display()
             ))
             .help("Delete it, then run this command again")
             .about_file(path),
             Error::Ledger(error) => error.explain(),
             Error::LedgerRules { path, cause } => {
-                Explanation::new(format!("slashing ledger {}: {cause}", path.display())).about_file(path)
+                Explanation::new(format!("slashing DB {}: {cause}", path.display())).about_file(path)
             }
             Error::LedgerRead { ledger, why } => {
-                why.within(format!("cannot read the slashing ledger {}", ledger.display())).about_file(ledger)
+                why.within(format!("cannot read the slashing DB {}", ledger.display())).about_file(ledger)
             }
             Error::LedgerControl { ledger, lock, reason } => reason
                 .within(format!(
-                    "the slashing ledger {} of the cluster lock {lock} cannot be used",
+                    "cannot use the slashing DB {} of cluster lock {lock}",
                     ledger.display()
                 ))
                 .about_file(ledger),

@@ -11,7 +11,7 @@ use crate::{DataDirectory, Error, cluster_files, directory, names};
 /// The maximum size of the record's file. The file needs about 110 bytes per validator for each party that holds exit signatures.
 pub const MAX_BYTES: usize = 16 << 20;
 
-const WHAT: &str = "the record of exits";
+const WHAT: &str = "the exit record";
 
 /// Two tasks of a node write the file, and neither may undo the other's additions. So a task holds this mutex while it reads, extends and
 /// rewrites the file.
@@ -38,7 +38,7 @@ pub fn read_file(path: &Path) -> Result<ExitRecord, Error> {
         cluster_files::invalid(
             WHAT,
             path,
-            Explanation::new("it is damaged").help("Copy it from another operator, or delete it"),
+            Explanation::new("the file is corrupt").help("Copy it from another operator, or delete it"),
         )
     };
     serde_json::from_slice(&json).map_err(damaged)

@@ -238,7 +238,7 @@ impl ExitStore {
             .and_then(|mut entries| entries.try_for_each(|entry| fs::File::open(entry?.path()).map(drop)));
         match opened {
             Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
-                let remedy = "Run the command as the node's user";
+                let remedy = "Run the command as the user that runs the node";
                 Err(Error::Read { what: "the exits in", path: self.directory.clone(), cause, remedy })
             }
             _ => Ok(()),
@@ -298,7 +298,7 @@ fn make_directory(path: &Path) -> Result<(), Error> {
 fn read(path: &Path) -> Result<SignedVoluntaryExit, String> {
     let length = fs::metadata(path).map_err(|error| error.to_string())?.len();
     if length > MAX_BYTES {
-        return Err(format!("it has {length} bytes, and the limit is {MAX_BYTES}"));
+        return Err(format!("its size of {length} bytes exceeds the limit of {MAX_BYTES}"));
     }
     let json = fs::read(path).map_err(|error| error.to_string())?;
     serde_json::from_slice(&json).map_err(|error| error.to_string())

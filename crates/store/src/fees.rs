@@ -68,23 +68,24 @@ pub fn beside(lock_file: &Path) -> PathBuf {
 /// # Errors
 /// The file cannot be read, or is no list of registrations.
 pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
-    const WHAT: &str = "list of registrations";
+    const WHAT: &str = "builder registration list";
     let failed = |cause| Error::Read { what: WHAT, path: path.to_owned(), cause, remedy: "Check the path" };
     let length = match std::fs::metadata(path) {
         Ok(data) => data.len(),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(failed(error)),
     };
-    let invalid = |why: String| Error::Invalid {
+    let invalid = |why: String| {
+        Error::Invalid {
         what: WHAT,
         path: path.to_owned(),
         why: Explanation::new(why.to_string()).help(
-            "Copy that file from another operator, or remove it if no fee recipient or gas \
-             limit was ever changed",
+            "Copy the file from another operator, or delete it if no fee recipient or gas limit was ever changed",
         ),
+    }
     };
     if length > MAX_BYTES {
-        return Err(invalid(format!("it has {length} bytes, and the limit is {MAX_BYTES}")));
+        return Err(invalid(format!("its size of {length} bytes exceeds the limit of {MAX_BYTES}")));
     }
     let json = std::fs::read(path).map_err(failed)?;
     // An empty file is accepted, because operators have to create the file before they can mount it into a container.
@@ -93,7 +94,7 @@ pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     }
     let entries: Vec<Entry> = cluster::text::from_json(&json).map_err(|error| invalid(error.to_string()))?;
     if let Some(entry) = entries.iter().find(|entry| entry.version != "v1") {
-        return Err(invalid(format!("version {:?} of registrations is unknown", entry.version)));
+        return Err(invalid(format!("unknown registration list version {:?}", entry.version)));
     }
     Ok(entries.into_iter().map(|entry| entry.v1).collect())
 }
@@ -221,7 +222,7 @@ pub struct Effective {
 /// lists these registrations.
 pub fn too_early(early: &ValidatorRegistration, now: u64) -> String {
     format!(
-        "the registration of {} with the fee recipient {} is dated {} seconds ahead of this machine's clock",
+        "the registration for {} with fee recipient {} is dated {} seconds ahead of this machine's clock",
         early.pubkey,
         early.fee_recipient,
         early.timestamp.saturating_sub(now)
@@ -242,7 +243,7 @@ pub fn effective(
     for registration in registrations {
         let key = GroupKey(registration.message.pubkey);
         let Some(lock_registration) = lock_registrations.get(&key) else {
-            effective.problems.push(format!("{key} is no validator of this cluster"));
+            effective.problems.push(format!("{key} is not a validator in this cluster"));
             continue;
         };
         let is_superseded_by_lock = registration.message.timestamp <= lock_registration.timestamp;
@@ -269,7 +270,7 @@ pub fn effective(
             valid.push(registration);
         } else {
             effective.problems.push(format!(
-                "the registration of {} with the fee recipient {} is not signed by the validator",
+                "the registration for {} with fee recipient {} is not signed by the validator",
                 registration.message.pubkey, registration.message.fee_recipient
             ));
         }

@@ -40,27 +40,27 @@ impl Format {
     );
     /// What `phalanx deposit sign` writes.
     pub const PARTIAL_DEPOSITS: Format =
-        Format::new("a file of `phalanx deposit sign`", &[&["share_index", "deposits"]]);
+        Format::new("a `phalanx deposit sign` file", &[&["share_index", "deposits"]]);
     /// What `phalanx fee-recipient sign` writes.
     pub const PARTIAL_FEES: Format =
-        Format::new("a file of `phalanx fee-recipient sign`", &[&["share_index", "registrations"]]);
+        Format::new("a `phalanx fee-recipient sign` file", &[&["share_index", "registrations"]]);
     /// What `phalanx exit sign` writes.
     pub const PARTIAL_EXIT: Format =
-        Format::new("a file of `phalanx exit sign`", &[&["public_key", "share_index"]]);
+        Format::new("a `phalanx exit sign` file", &[&["public_key", "share_index"]]);
     /// A signed voluntary exit of the Beacon API.
     pub const COMPLETE_EXIT: Format =
-        Format::new("a complete exit", &[&["validator_index"], &["\"message\"", "\"epoch\""]]);
+        Format::new("a fully signed exit", &[&["validator_index"], &["\"message\"", "\"epoch\""]]);
     /// The transactions that `phalanx validators` prints, to be sent with a wallet.
     pub const TRANSACTIONS: Format =
-        Format::new("a file of `phalanx validators … --json`", &[&["\"transactions\""]]);
+        Format::new("a `phalanx validators … --json` file", &[&["\"transactions\""]]);
     /// The deposit file of the staking launchpad.
-    pub const DEPOSITS: Format = Format::new("a file of complete deposits", &[&["withdrawal_credentials"]]);
+    pub const DEPOSITS: Format = Format::new("a deposit data file", &[&["withdrawal_credentials"]]);
 
     /// All formats, in the order in which they are tried. A file of one format can contain the keywords of another. The more specific
     /// format therefore comes first.
     const ALL: [Format; 13] = [
         Format::new("a backup", &[&["age-encryption.org"]]),
-        Format::new("a database, such as a slashing ledger", &[&["SQLite format 3"]]),
+        Format::new("a database, such as a slashing DB", &[&["SQLite format 3"]]),
         Format::new("a web page", &[&["<html"], &["<HTML"]]),
         Format::new("a keystore", &[&["\"kdf\"", "\"cipher\""]]),
         Format::LOCK,
@@ -94,7 +94,7 @@ impl Format {
     pub fn mistaken(file: &[u8], expected: &[Format]) -> Option<String> {
         let found = Format::of(file).filter(|found| !expected.contains(found))?;
         let names: Vec<&str> = expected.iter().map(|format| format.name).collect();
-        Some(format!("it seems to be {}, and not {}", found.name, names.join(" or ")))
+        Some(format!("it looks like {}, not {}", found.name, names.join(" or ")))
     }
 
     /// Parses a file that holds one or more documents of this format. The file may be a single document, a list, an API's response, a
@@ -210,13 +210,13 @@ impl Format {
         // The file looks like the expected format, so it must be damaged.
         let (cause, position) = parser_error.rsplit_once(" at line ").unwrap_or((parser_error, ""));
         let damage = if cause.contains("EOF while parsing") {
-            "its end is cut off".to_owned()
+            "it is truncated".to_owned()
         } else if let Some(field) = field_at(file, position) {
-            format!("its {field} is damaged: {cause}")
+            format!("its {field} is invalid: {cause}")
         } else {
             parser_error.to_owned()
         };
-        format!("it seems to be {}, but {damage}. Get the whole file again", self.name)
+        format!("it looks like {}, but {damage}. Get a complete copy of the file", self.name)
     }
 }
 
@@ -224,7 +224,7 @@ impl Format {
 fn list_error(file: &[u8]) -> Option<String> {
     let begins_like_list = file.trim_ascii_start().starts_with(b"[");
     match cluster::text::from_json::<Vec<IgnoredAny>>(file) {
-        Ok(_) => Some("its list is empty, or has an entry that is no document".to_owned()),
+        Ok(_) => Some("the list is empty or contains an entry that is not a JSON object".to_owned()),
         Err(error) if begins_like_list => Some(error.to_string()),
         Err(_) => None,
     }
@@ -340,7 +340,7 @@ mod tests {
         }
         assert!((2..list.len() / 2 - 1).all(|begin| histories(&list[begin..]).is_err()));
         let doubled = history().replacen('{', &format!(r#"{{"slashing_protection":{},"#, history()), 1);
-        assert!(histories(&doubled).is_err_and(|why| why.contains("another one inside")));
+        assert!(histories(&doubled).is_err_and(|why| why.contains("nested inside another")));
         let list = format!("[{},{}]", exit(8), exit(9));
         assert!((0..list.len()).all(|end| exits(&list[..end]).is_err()));
         for empty in [
@@ -361,9 +361,9 @@ mod tests {
         assert_eq!(exits(&whole[..whole.len() - 1]), Ok(vec![8]), "only a brace is lost");
         let short = whole.replace(&"a9".repeat(96), "a9");
         for (text, words) in [
-            (&whole[..whole.len() - 9], "it seems to be a complete exit, but its end is cut off"),
-            (&format!("[{whole},"), "but its end is cut off"),
-            (&format!("[{whole},null]"), "an entry that is no document"),
+            (&whole[..whole.len() - 9], "it looks like a fully signed exit, but it is truncated"),
+            (&format!("[{whole},"), "but it is truncated"),
+            (&format!("[{whole},null]"), "an entry that is not a JSON object"),
             (&short, "but its signature is damaged: "),
             (
                 &format!("[{whole},{short}]"),

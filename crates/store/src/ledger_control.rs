@@ -111,8 +111,8 @@ impl LedgerControl {
         let reply = codec::request(&server::socket_path(self.data.ledger()), self.lock_hash, command).await;
         let reply = reply.map_err(|cause| {
             self.error(
-                Explanation::new(format!("its node does not answer ({cause})"))
-                    .help("Stop the node or restart it"),
+                Explanation::new(format!("the node that uses it is not responding ({cause})"))
+                    .help("Stop or restart the node"),
             )
         })?;
         if let Some(reply) = reply {
@@ -134,8 +134,8 @@ impl LedgerControl {
         }
         if store.lock_hash() != self.lock_hash {
             return Err(self.error(
-                Explanation::new(format!("it was last used with the cluster lock {}", store.lock_hash()))
-                    .help("Name the ledger of the cluster that is changed"),
+                Explanation::new(format!("it was last used with cluster lock {}", store.lock_hash()))
+                    .help("Pass the slashing DB of the cluster that you are changing"),
             ));
         }
         let ledger_error = |cause| Error::LedgerRules { path: self.data.ledger().to_owned(), cause };
@@ -157,12 +157,11 @@ impl LedgerControl {
         if is_unsafe_on_copy && !self.is_node_stopped {
             return Err(self.error(
                 Explanation::new(
-                    "no node answers here, and the file could be a copy, whose record would not \
-                     bind the node",
+                    "no running node is using this file, so it could be a copy, and changes to a copy would not protect the real node",
                 )
                 .help(
-                    "Run this command on the machine of the running node, or add --node-is-stopped \
-                     if the node runs nowhere",
+                    "Run this command on the machine where the node is running, or add --node-is-stopped if the node is not running \
+                     anywhere",
                 ),
             ));
         }
@@ -171,8 +170,8 @@ impl LedgerControl {
             // `Command::Unchanged` needs no clock, because it only checks that the key shares have no expiry.
             (None, Command::Unchanged) => Ok(handover::require_no_promise(&ledger)),
             (None, _) => Err(self.error(
-                Explanation::new("only its node knows the epochs of this chain, and the node is not running")
-                    .help("Start it"),
+                Explanation::new("the node must be running, because only it has this chain's epoch timing")
+                    .help("Start the node"),
             )),
         }
     }
@@ -181,9 +180,9 @@ impl LedgerControl {
         self.error(match reply {
             Reply::Refused(reason) => Explanation::new(reason),
             other => Explanation::new(format!(
-                "its node gave an unexpected reply ({other:?}); it may be another release"
+                "unexpected response from the node ({other:?}); it may be running a different release"
             ))
-            .help("Stop it"),
+            .help("Stop the node"),
         })
     }
 

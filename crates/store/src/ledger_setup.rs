@@ -357,7 +357,7 @@ pub fn read_history(path: &Path) -> Result<Interchange, Error> {
 /// # Errors
 /// The file cannot be read, or is too long.
 pub fn history_bytes(path: &Path) -> Result<Vec<u8>, Error> {
-    cluster_files::read("signing history", path, "Name an EIP-3076 file", MAX_HISTORY_BYTES)
+    cluster_files::read("signing history", path, "Pass an EIP-3076 interchange file", MAX_HISTORY_BYTES)
 }
 
 /// Opens or creates the ledger, and imports the pending signing history files (the *declarations*). Also returns the conflicts that the
@@ -472,12 +472,7 @@ pub fn exists(path: &Path) -> Result<bool, Error> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(cause) => {
             let remedy = "Check the permissions of its directory";
-            Err(Error::Read {
-                what: "slashing ledger or signing history",
-                path: path.to_owned(),
-                cause,
-                remedy,
-            })
+            Err(Error::Read { what: "slashing DB or signing history", path: path.to_owned(), cause, remedy })
         }
     }
 }

@@ -89,7 +89,7 @@ impl NodePaths {
         let refuse = |flag, path: &Path, cause: String| Error::Setting {
             flag,
             why: Explanation::new(format!("the node cannot replace {} ({cause})", path.display()))
-                .help("Let it write there, or change the cluster with `phalanx edit`"),
+                .help("Give the node write access there, or change the cluster with `phalanx edit`"),
         };
         let lock = fs::read(self.data.lock())
             .map_err(|cause| refuse("--lock-file", self.data.lock(), cause.to_string()))?;
@@ -114,12 +114,11 @@ impl NodePaths {
         let (keystores, _) = KeystoreDirectory::read(&self.keystores, None)?;
         if !keystores.declared().all(has_phalanx_layout) {
             let why = Explanation::new(format!(
-                "{} is laid out for another program, so the node does not change it",
+                "{} uses another program's directory layout, so the node will not modify it",
                 self.keystores.display()
             ))
             .help(
-                "Name the directory with the keystore-N.json files of the DKG, or change \
-                 the cluster with `phalanx edit`",
+                "Use the directory with the keystore-N.json files from the key ceremony, or change the cluster with `phalanx edit`",
             );
             return Err(Error::Setting { flag: "--validator-keys-dir", why });
         }
@@ -130,11 +129,10 @@ impl NodePaths {
 
     fn ledger_is_symlink_or_mount_point(&self) -> Error {
         let why = Explanation::new(format!(
-            "{} is a link or is mounted by itself, so the node cannot put a new ledger in its \
-             place",
+            "{} is a symlink or a single-file mount, so the node cannot replace it with a new slashing DB",
             self.data.ledger().display()
         ))
-        .help("Name the file in its own directory, or change the cluster with `phalanx edit`");
+        .help("Use the file's real path in a regular directory, or change the cluster with `phalanx edit`");
         Error::Setting { flag: "--slashing-ledger-file", why }
     }
 }
@@ -182,8 +180,8 @@ impl LockRotation {
     /// A ceremony has begun, and the node has not switched to its lock yet.
     pub fn require_no_change_under_way(&self) -> Result<(), Error> {
         let Some(id) = self.suggestion() else { return Ok(()) };
-        let why = Explanation::new(format!("this node is carrying out suggestion {id}"))
-            .help("Wait until that has ended: `phalanx status` shows how far it is");
+        let why = Explanation::new(format!("this node is applying suggestion {id}"))
+            .help("Wait for it to finish: `phalanx status` shows the progress");
         Err(Error::Setting { flag: "--data-dir", why })
     }
 

@@ -73,7 +73,7 @@ table! {
     /// The addresses of the operators that are new to the cluster, or whose position in the lock has changed.
     pub PEER_ADDRESSES = "peer-addresses.json":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 1), switch: Brought, access: Read,
-        damaged: "the node lacks the addresses of operators that have joined";
+        damaged: "the node is missing the addresses of operators who joined later";
     /// The addresses that the node has learned from its connections.
     pub LEARNED_ADDRESSES = "learned-addresses.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
@@ -120,7 +120,7 @@ table! {
     /// The public recovery keys of this node's backups.
     pub RECOVERY_KEYS = "recovery-keys.json":
         place: Ledger, shape: File, writer: Commands, backup: Built(since_format: 3), switch: Stays, access: Read,
-        damaged: "earlier backups do not restore after the next change of the cluster";
+        damaged: "earlier backups cannot be restored after the next cluster change";
     /// Records when the present key shares took over. The file has the hash of these shares, and the last epoch of the previous shares.
     pub SHARES_BEGIN = "shares-begin":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 3), switch: Replaced, access: Read;
@@ -143,15 +143,15 @@ table! {
     /// The directory with this node's partial exits that are not published yet.
     pub EXITS = "exits":
         place: Ledger, shape: Directory, writer: Both, backup: Copied(since_format: 1), switch: Replaced, access: Write,
-        damaged: "this operator's signature of that exit is lost";
+        damaged: "your signature for that exit is lost";
     /// The directory with the exits that enough operators have signed. Each exit is kept until its validator has exited.
     pub COMPLETE_EXITS = "complete-exits":
         place: Ledger, shape: Directory, writer: Node, backup: Copied(since_format: 2), switch: Stays, access: Write,
-        damaged: "this node does not publish that exit";
+        damaged: "this node will not publish that exit";
     /// The record of who has received signatures of exits.
     pub EXIT_RECORD = "exit-record.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 6), switch: Stays, access: Write,
-        damaged: "commands do not tell who has exit files";
+        damaged: "commands cannot show who holds exit files";
     /// The secret key for decrypting files with the other operators' partial exit signatures. The key exists only if this operator has
     /// requested such files. Only the command that combines the signatures reads this key.
     pub EXIT_FILES_KEY = "exit-files-key":
@@ -162,11 +162,11 @@ table! {
     /// For each former fee recipient, the end of its grace period. Until then, the node still accepts blocks that pay that recipient.
     pub FORMER_FEE_RECIPIENTS = "former-fee-recipients.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
-        damaged: "the node may refuse blocks shortly after a change of fee recipients";
+        damaged: "the node may reject blocks shortly after a fee recipient change";
     /// The builders on which the operators have agreed (Gloas).
     pub BUILDERS = "builders.json":
         place: Ledger, shape: File, writer: Node, backup: Copied(since_format: 6), switch: Stays, access: Write,
-        damaged: "the node lacks the cluster's builders until its peers tell them";
+        damaged: "the node has no builder list until its peers send it";
     /// Whether the cluster takes builders' blocks, as a node without a setting of its own has learned from its peers.
     pub LEARNED_BUILDER_API = "learned-builder-api.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;

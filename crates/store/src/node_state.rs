@@ -9,8 +9,8 @@ use crate::{DataDirectory, names};
 
 /// What every command shows once this node has left its cluster.
 pub fn has_left() -> Explanation {
-    Explanation::new("this operator has left the cluster, so its node does not run any more")
-        .help("Disable its service")
+    Explanation::new("you have left this cluster, so the node will no longer run")
+        .help("Disable the node's service")
 }
 
 impl DataDirectory {

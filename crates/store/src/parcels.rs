@@ -30,11 +30,11 @@ pub fn read(path: &Path) -> Result<Parcel, Error> {
     let json = cluster_files::read(
         "parcel",
         path,
-        "Name a file from another operator's directory `parcels`",
+        "Pass a file from another operator's `parcels` directory",
         4 * MAX_BYTES,
     )?;
-    let why = Explanation::new("it is damaged, or is another kind of file")
-        .help("Get the copy of another operator");
+    let why = Explanation::new("it is corrupt, or not an encrypted share bundle")
+        .help("Get a copy from another operator");
     Parcel::parse(&json).ok_or_else(|| cluster_files::invalid("parcel", path, why))
 }
 

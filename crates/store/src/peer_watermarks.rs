@@ -115,7 +115,7 @@ impl WatermarkFile {
             Err(error) => return Err(error.to_string()),
         };
         if length > MAX_BYTES {
-            return Err(format!("it has {length} bytes, and the limit is {MAX_BYTES}"));
+            return Err(format!("its size of {length} bytes exceeds the limit of {MAX_BYTES}"));
         }
         let json = fs::read(&self.path).map_err(|error| error.to_string())?;
         serde_json::from_slice(&json).map_err(|error| error.to_string())

@@ -24,9 +24,9 @@ pub(crate) fn is_set(marker: &Path) -> bool {
 /// # Errors
 /// The marker is there, and is not understood.
 pub fn left_lock(data: &DataDirectory) -> Result<Option<Root>, Error> {
-    const WHAT: &str = "the marker";
+    const WHAT: &str = "the marker file";
     const REMEDY: &str =
-        "If this operator has left the cluster, disable the node's service. Otherwise delete the file";
+        "If you have left the cluster, disable the node's service. Otherwise delete the file";
 
     let path = data.path(names::LEFT);
     if !is_set(&path) {
@@ -37,7 +37,7 @@ pub fn left_lock(data: &DataDirectory) -> Result<Option<Root>, Error> {
     match String::from_utf8_lossy(&bytes).trim().parse() {
         Ok(lock_hash) => Ok(Some(lock_hash)),
         Err(_) => {
-            let why = Explanation::new("line 1 is not the hash of a cluster lock").help(REMEDY);
+            let why = Explanation::new("line 1 is not a cluster lock hash").help(REMEDY);
             Err(Error::Invalid { what: WHAT, path, why })
         }
     }

@@ -117,14 +117,14 @@ pub fn read(path: &Path) -> Existing {
 
     // Opening a pipe would block.
     if !path.is_file() {
-        return Existing::Unreadable("it is neither a regular file nor a link to one".to_owned());
+        return Existing::Unreadable("it is not a regular file or a symlink to one".to_owned());
     }
 
     match cluster_files::read("proposer config", path, "", MAX_BYTES) {
         Ok(bytes) if !is_link && has_valid_checksum(&bytes) => Existing::Ours(bytes),
         Ok(bytes) => Existing::Foreign(bytes),
         Err(Error::Read { cause, .. }) => Existing::Unreadable(cause.to_string()),
-        Err(_) => Existing::Unreadable(format!("it is larger than the limit of {} MiB", MAX_BYTES >> 20)),
+        Err(_) => Existing::Unreadable(format!("it exceeds the limit of {} MiB", MAX_BYTES >> 20)),
     }
 }
 

@@ -110,11 +110,7 @@ impl Counters {
     pub fn register(&self, registry: &mut Registry) {
         registry.register("app_log_warn", "Warnings logged", self.warnings.clone());
         registry.register("app_log_error", "Errors logged", self.errors.clone());
-        registry.register(
-            "phalanx_log_lines_dropped",
-            "Log lines that were not written",
-            self.dropped.clone(),
-        );
+        registry.register("phalanx_log_lines_dropped", "Log lines dropped", self.dropped.clone());
     }
 }
 
@@ -173,7 +169,7 @@ fn output(
         );
     };
     Output::start(destination, counters.dropped.clone(), report)
-        .map_err(|error| format!("cannot start the thread that writes the log: {error}").into())
+        .map_err(|error| format!("failed to start the log writer thread: {error}").into())
 }
 
 /// Waits until the log's lines are written, unless their reader has stalled.
@@ -277,8 +273,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
     };
     if let Some(word) = level.split(',').filter(is_word).find(|word| !is_known(word)) {
         return Err(format!(
-            "--log-level {level:?}: {word:?} is no level. Choose debug, info, warn or error, or a filter like \
-             net=debug,info"
+            "--log-level {level:?}: unknown level {word:?}. Use debug, info, warn or error, or a filter such as net=debug,info"
         ));
     }
     let directives = if is_plain {
@@ -318,7 +313,7 @@ fn open(path: &Path) -> Result<LogFile, Explanation> {
 }
 
 fn cannot_write(path: &Path, error: &std::io::Error) -> Explanation {
-    let remedy = store::remedy(error).unwrap_or("Name a file in a directory that exists");
+    let remedy = store::remedy(error).unwrap_or("Choose a file in an existing directory");
     Explanation::new(format!("--log-output-path: cannot write {}: {error}", path.display()))
         .help(remedy)
         .about_file(path)

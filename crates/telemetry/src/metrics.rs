@@ -217,53 +217,61 @@ impl Metrics {
     fn register_chain(&self, registry: &mut Registry) {
         registry.register("core_scheduler_current_slot", "The current slot", self.slot.clone());
         registry.register("core_scheduler_current_epoch", "The current epoch", self.epoch.clone());
-        let active = "Validators of the cluster that the beacon node knows as active";
+        let active = "Active validators in the cluster, according to the beacon node";
         registry.register("core_scheduler_validators_active", active, self.active.clone());
-        registry.register("app_monitoring_readyz", "1 if ready, otherwise the reason", self.readyz.clone());
-        let drift = "Wall clock minus the node's clock, in seconds";
+        registry.register(
+            "app_monitoring_readyz",
+            "1 if ready, otherwise a code for the reason",
+            self.readyz.clone(),
+        );
+        let drift = "System time minus the node's clock, in seconds";
         registry.register("phalanx_clock_drift_seconds", drift, self.clock_drift.clone());
     }
 
     fn register_duties(&self, registry: &mut Registry) {
-        registry.register("core_scheduler_duty", "Duties started, for each validator", self.duties.clone());
-        registry.register("phalanx_peer_faults", "Faults of peers", self.faults.clone());
+        registry.register(
+            "core_scheduler_duty",
+            "Duties started, counted per validator",
+            self.duties.clone(),
+        );
+        registry.register("phalanx_peer_faults", "Protocol faults by peers", self.faults.clone());
         let heads = "Slots in which validator clients signed different head blocks";
         registry.register("phalanx_sync_heads_differed", heads, self.heads_differed.clone());
         let fees = "Beacon nodes that have not acknowledged the fee recipients";
         registry.register("phalanx_fee_recipients_unacknowledged", fees, self.unacknowledged_fees.clone());
-        let unsigned = "Validators for which nothing signs, by what should sign";
+        let unsigned = "Validators without a working signer, by expected signer";
         registry.register("phalanx_validators_unsigned", unsigned, self.unsigned.clone());
         registry.register(
             "phalanx_losing",
-            "1 while a kind of duty or of fees is being lost",
+            "1 while duties or fees of this kind are being lost",
             self.losing.clone(),
         );
-        let slashed = "Validators of the cluster that are slashed on the chain";
+        let slashed = "Slashed validators in the cluster";
         registry.register("phalanx_validators_slashed", slashed, self.slashed.clone());
-        let sent = "Times a beacon node accepted the builder registrations";
+        let sent = "Builder registration submissions accepted by a beacon node";
         registry.register("phalanx_builder_registrations", sent, self.registrations.clone());
-        let requests = "Times the builder registrations were sent";
+        let requests = "Builder registration submissions";
         registry.register("core_scheduler_submit_registration", requests, self.registration_requests.clone());
-        let errors = "Times no beacon node accepted the builder registrations";
+        let errors = "Builder registration submissions that no beacon node accepted";
         registry.register(
             "core_scheduler_submit_registration_errors",
             errors,
             self.registration_errors.clone(),
         );
-        let exits = "Partial signatures of exits, by validator";
+        let exits = "Partial exit signatures, by validator";
         registry.register("core_parsigdb_exit", exits, self.exits.clone());
-        let refusals = "Signatures that the slashing ledger refused";
+        let refusals = "Signatures blocked by slashing protection";
         registry.register("phalanx_ledger_refusals", refusals, self.refusals.clone());
-        let stored = "Seconds from the due time to a partial signature";
+        let stored = "Seconds from a duty's due time until its partial signature";
         registry.register("core_parsigdb_store", stored, self.stored.clone());
-        let aggregated = "Seconds to combine partial signatures";
+        let aggregated = "Seconds spent combining partial signatures";
         registry.register("core_sigagg_slot_aggregation_seconds", aggregated, self.aggregated.clone());
         registry.register(
             "core_bcast_broadcast",
-            "Publications that a beacon node accepted",
+            "Published messages accepted by a beacon node",
             self.broadcasts.clone(),
         );
-        let delay = "Seconds from the due time to the publication";
+        let delay = "Seconds from a duty's due time until it was published";
         registry.register("core_bcast_broadcast_delay_seconds", delay, self.broadcast_delay.clone());
     }
 
@@ -415,15 +423,20 @@ fn register_identity(registry: &mut Registry, identity: &Identity, started_unix_
         gauge.set(value);
         registry.register(name, help, gauge);
     };
-    constant(registry, "cluster_operators", "Operators of the cluster", identity.operators as i64);
-    constant(registry, "cluster_threshold", "Partial signatures that make one", identity.threshold as i64);
-    constant(registry, "cluster_validators", "Validators of the cluster", identity.validators as i64);
-    constant(registry, "app_start_time_secs", "Unix time of the start", started_unix_s as i64);
+    constant(registry, "cluster_operators", "Number of operators in the cluster", identity.operators as i64);
+    constant(registry, "cluster_threshold", "Signing threshold of the cluster", identity.threshold as i64);
+    constant(
+        registry,
+        "cluster_validators",
+        "Number of validators in the cluster",
+        identity.validators as i64,
+    );
+    constant(registry, "app_start_time_secs", "Start time in Unix seconds", started_unix_s as i64);
     for (name, help, label, value) in [
-        ("app_version", "The version", "version", &identity.version),
-        ("app_git_commit", "The commit this program was built from", "git_hash", &identity.git_hash),
-        ("app_peer_name", "This node's name among its peers", "peer_name", &identity.peer_name),
-        ("cluster_network", "The network", "network", &identity.network),
+        ("app_version", "Phalanx version", "version", &identity.version),
+        ("app_git_commit", "Git commit that this binary was built from", "git_hash", &identity.git_hash),
+        ("app_peer_name", "This node's peer name", "peer_name", &identity.peer_name),
+        ("cluster_network", "Ethereum network", "network", &identity.network),
     ] {
         let family = Family::<Vec<(String, String)>, Gauge>::default();
         family.get_or_create(&vec![(label.to_owned(), value.clone())]).set(1);
@@ -443,7 +456,7 @@ struct PriorityMetrics(Family<OfPriority, Gauge>);
 
 impl PriorityMetrics {
     fn register(&self, registry: &mut Registry) {
-        let help = "The place of a preference that enough nodes share";
+        let help = "Rank of a preference shared by enough nodes";
         registry.register("phalanx_cluster_preferences", help, self.0.clone());
     }
 

@@ -29,7 +29,7 @@ pub fn end_the_process() {
             );
         } else {
             let mut words =
-                format!("{}. This is a bug: please report it, and restart Phalanx", describe(panic));
+                format!("{}. This is a bug: please report it and restart Phalanx", describe(panic));
             let backtrace = Backtrace::capture();
             if backtrace.status() == BacktraceStatus::Captured {
                 words = format!("{words}\n{backtrace}");
@@ -42,7 +42,7 @@ pub fn end_the_process() {
 
 fn describe(panic: &PanicHookInfo<'_>) -> String {
     let thread = std::thread::current();
-    let place = panic.location().map_or_else(|| "an unknown place".to_owned(), ToString::to_string);
+    let place = panic.location().map_or_else(|| "an unknown location".to_owned(), ToString::to_string);
     let message = panic.payload_as_str().unwrap_or_default();
     format!("the thread {:?} panicked at {place}: {message:?}", thread.name().unwrap_or_default())
 }

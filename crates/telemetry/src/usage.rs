@@ -29,12 +29,12 @@ impl Collector for ProcessMetrics {
             metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
         };
         let keeper = KEEPER.get().map(|time| Duration::from_millis(time.load(Ordering::Relaxed)));
-        let confined = "1 if the network code is in a sandbox, and a keeper has the key shares.";
+        let confined = "1 if the network code is sandboxed and a separate process holds the key shares.";
         encode("phalanx_confined", confined, &ConstGauge::new(i64::from(keeper.is_some())))?;
         if let Some(usage) = Usage::alone(std::process::id()) {
             encode(
                 "process_cpu_seconds",
-                "Processor time used.",
+                "CPU time used.",
                 &ConstCounter::new((usage.processor + keeper.unwrap_or_default()).as_secs_f64()),
             )?;
         }

@@ -76,7 +76,7 @@ async fn sign_attestations<N: Node>(
 ) -> Result<(AttestationData, Vec<AttesterDuty>, Batches<'_, PublicKeyBytes>), Failure> {
     let data = client.parts.node.attestation_data(slot, CommitteeIndex(0)).await?;
     if data.slot != slot {
-        return Err(Failure::OtherDuty(format!("attestation data of slot {}", data.slot)));
+        return Err(Failure::OtherDuty(format!("attestation data for slot {}", data.slot)));
     }
     // The node may have waited for new duties before it decided.
     let duties = own_attesters(client, slot);
@@ -186,7 +186,7 @@ async fn aggregate_committee<N: Node>(
 ) -> Result<(), Failure> {
     let aggregate = client.parts.node.aggregate(data.slot, data.root(), committee).await?;
     if *aggregate.data() != data || aggregate.committees() != [committee] {
-        return Err(Failure::OtherDuty("an aggregate of another attestation or committee".to_owned()));
+        return Err(Failure::OtherDuty("an aggregate for a different attestation or committee".to_owned()));
     }
     let message = |(duty, proof): &Aggregator| {
         Arc::new(AggregateAndProof::new(duty.validator_index, aggregate.clone(), *proof))

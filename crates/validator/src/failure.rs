@@ -11,31 +11,30 @@ const STOPPING: &str = "stopping";
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
     /// The node has nothing to sign, or refuses what was signed.
-    #[error("the node refuses: {0}")]
+    #[error("the node rejected the request: {0}")]
     Node(ApiError),
     /// The node finds that a signature is not by its key share.
     #[error(
-        "the signer answers with a signature that is not by this node's key share: check which keystores it has loaded, and its \
-         network"
+        "the signer returned a signature that does not match this node's key share: check its keystores and network setting"
     )]
     WrongSignature,
     /// A message was not signed.
     #[error(transparent)]
     Signer(#[from] SignerError),
     /// The slashing ledger does not permit the signature.
-    #[error("the slashing ledger does not permit the signature: {0}")]
+    #[error("slashing protection blocked the signature: {0}")]
     Ledger(Refusal),
     /// The head is not verified, so nothing of the sync committee is signed.
     #[error("{}", Reason::HeadOptimistic.text())]
     HeadOptimistic,
     /// No beacon node has told the head in time.
-    #[error("no beacon node has told the head of the chain in time: check that they run")]
+    #[error("no beacon node reported the chain head in time: check that your beacon nodes are running")]
     NoHead,
     /// The signer was asked when the time was over already.
-    #[error("the steps before signing took until the end of the slot, so the signer had no time")]
+    #[error("the slot ended before the signer could be asked to sign")]
     NoTimeLeft,
     /// The node's answer does not belong to the duty.
-    #[error("the node answers with {0}")]
+    #[error("unexpected response from the node: {0}")]
     OtherDuty(String),
 }
 
@@ -46,7 +45,7 @@ pub fn optimistic_head() -> ApiError {
 
 /// What a node answers once it has begun to stop.
 pub fn node_stopping() -> ApiError {
-    ApiError::new(503, STOPPING, "the node is stopping")
+    ApiError::new(503, STOPPING, "the node is shutting down")
 }
 
 impl From<ApiError> for Failure {

@@ -35,7 +35,7 @@ async fn attest_with<N: Node>(client: &Client<N>, slot: Slot, duties: &[PtcDuty]
     // Without a block there is nothing to vote on.
     let Some(data) = client.parts.node.payload_attestation_data(slot).await? else { return Ok(()) };
     if data.slot != slot {
-        return Err(Failure::OtherDuty(format!("payload attestation data of slot {}", data.slot)));
+        return Err(Failure::OtherDuty(format!("payload attestation data for slot {}", data.slot)));
     }
     let message =
         |duty: &PtcDuty| (duty.pubkey, Signed::PayloadAttestation { data, validator: duty.validator_index });

@@ -85,7 +85,7 @@ async fn propose_block<N: Node>(
     let ProposerDuty { pubkey, slot, .. } = duty;
     let proposal = client.parts.node.propose(ProposalRequest { slot, randao_reveal }).await?;
     if proposal.slot() != slot || proposal.proposer_index() != duty.validator_index {
-        return Err(Failure::OtherDuty(format!("a block of another duty: {proposal:?}")));
+        return Err(Failure::OtherDuty(format!("a block for a different duty: {proposal:?}")));
     }
     let is_self_built = proposal.is_self_built();
     let block = proposal.block_root();
@@ -103,7 +103,7 @@ async fn sign_payload<N: Node>(client: &Client<N>, duty: ProposerDuty, block: Ro
     let slot = duty.slot;
     let payload = client.parts.node.payload(slot, block).await?;
     if payload.slot() != slot || payload.block_root() != block {
-        return Err(Failure::OtherDuty(format!("the payload of another block: {payload:?}")));
+        return Err(Failure::OtherDuty(format!("the payload of a different block: {payload:?}")));
     }
     let root = payload.root();
     let Some(signature) = client.sign_one(slot, duty.pubkey, payload).await else { return Ok(()) };

@@ -161,7 +161,9 @@ async fn contribute_for<N: Node>(
     let asked = (slot, subcommittee, head);
     let found = (contribution.slot(), contribution.subcommittee_index(), contribution.beacon_block_root());
     if found != asked {
-        return Err(Failure::OtherDuty("a contribution of another slot, subcommittee or head".to_owned()));
+        return Err(Failure::OtherDuty(
+            "a contribution for a different slot, subcommittee or head".to_owned(),
+        ));
     }
     let message =
         |by: &Contributor| Arc::new(ContributionAndProof::new(by.validator, contribution.clone(), by.proof));

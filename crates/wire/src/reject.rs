@@ -12,7 +12,7 @@ use crate::share_map::BindFault;
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Reject {
     /// The bytes are no protobuf of the expected message.
-    #[error("not the expected protobuf: {0}")]
+    #[error("invalid protobuf: {0}")]
     Protobuf(String),
     /// A message field is missing. It is required even when it is empty.
     #[error("field {0} is missing")]
@@ -47,28 +47,28 @@ pub enum Reject {
         prepared_round: i64,
     },
     /// The signer's position lies outside the cluster.
-    #[error("there is no peer {0}")]
+    #[error("unknown peer {0}")]
     Signer(i64),
     /// The signature is not that of the peer it claims.
-    #[error("the signature is not peer {0}'s")]
+    #[error("the signature is not from peer {0}")]
     Signature(PeerIndex),
     /// A justification belongs to another instance.
-    #[error("a justification is for another duty")]
+    #[error("a justification is for a different duty")]
     ForeignJustification,
     /// A value of a type we do not know.
     #[error("unknown value type {0:?}")]
     ValueType(String),
     /// The message names a hash, but does not contain its value.
-    #[error("the value of hash {0:?} is missing")]
+    #[error("the value for hash {0:?} is missing")]
     MissingValue(Hash),
     /// A value is not the one that its message names.
-    #[error("the value does not have the hash that was claimed for it")]
+    #[error("the value does not match its claimed hash")]
     ValueHash,
     /// A message of the fast protocol has a type that only a later version can know.
-    #[error("unknown type {0} of a message of the fast protocol")]
+    #[error("unknown fast protocol message type {0}")]
     FrameType(u8),
     /// A bundle names a validator by bytes with which no key of this node's lock begins, or more than one.
-    #[error("it does not name a validator of this node's cluster lock")]
+    #[error("the validator is not in this node's cluster lock")]
     UnknownValidator,
     /// A set without entries.
     #[error("the set is empty")]
@@ -101,7 +101,7 @@ pub enum Reject {
     #[error("unknown announcement {0:?}")]
     Announcement(String),
     /// The message belongs to another ceremony.
-    #[error("it belongs to the DKG of another cluster definition")]
+    #[error("it belongs to the key ceremony of a different cluster definition")]
     OtherCeremony,
     /// A message of a key ceremony that is for another share, or claims another sender.
     #[error("it is for share or peer {found}, not {expected}")]
@@ -118,7 +118,7 @@ pub enum Reject {
     #[error("{0}")]
     Sender(#[from] BindFault),
     /// Priorities that name another node than the one that sends them, or none of the cluster.
-    #[error("the preferences name another node")]
+    #[error("the preferences are for a different node")]
     PeerIdentity,
     /// Priorities that cannot be scored.
     #[error("{0}")]

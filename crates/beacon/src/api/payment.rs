@@ -96,7 +96,7 @@ impl TryFrom<Signed> for BlockPayment {
         Signed { message: Message { proposer_index, body } }: Signed,
     ) -> Result<BlockPayment, &'static str> {
         let terms = match (body.signed_execution_payload_bid, body.execution_payload) {
-            (Some(signed), _) => Terms::Bid(read_bid(&signed).ok_or("the block's bid cannot be read")?),
+            (Some(signed), _) => Terms::Bid(read_bid(&signed).ok_or("the block's bid is malformed")?),
             (None, Some(payload)) => Terms::Payload(payload),
             (None, None) => return Err("the block has neither a payload nor a bid"),
         };

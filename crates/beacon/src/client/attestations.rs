@@ -34,7 +34,7 @@ impl Client {
         };
         let read = |answer: &Answer| match read::data::<AttestationData>(answer)? {
             data if data.slot == slot => Ok(data),
-            data => Err(Problem::Malformed(format!("asked for slot {slot}, answered slot {}", data.slot))),
+            data => Err(Problem::Malformed(format!("requested slot {slot}, got slot {}", data.slot))),
         };
         let call = self.get("attestation_data", path, Limits::SMALL);
         self.first_answer(
@@ -94,16 +94,14 @@ impl Client {
             let data = aggregate.data();
             if data.slot != slot || data.root() != data_root {
                 let found = format!(
-                    "asked for an aggregate of slot {slot}, answered another attestation, of slot {}",
+                    "requested an aggregate for slot {slot}, got a different attestation for slot {}",
                     data.slot
                 );
                 return Err(Problem::Malformed(found));
             }
             if aggregate.committees() != [committee] {
                 let found = aggregate.committees();
-                return Err(Problem::Malformed(format!(
-                    "asked for committee {committee}, answered {found:?}"
-                )));
+                return Err(Problem::Malformed(format!("requested committee {committee}, got {found:?}")));
             }
             Ok(aggregate)
         };

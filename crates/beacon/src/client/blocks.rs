@@ -110,7 +110,7 @@ impl Client {
             match produced.proposal.slot() {
                 found if found == slot => Ok((produced, builder_url(answer))),
                 found => {
-                    Err(Problem::Malformed(format!("asked for a block of slot {slot}, got one of {found}")))
+                    Err(Problem::Malformed(format!("requested a block for slot {slot}, got slot {found}")))
                 }
             }
         };

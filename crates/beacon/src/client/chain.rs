@@ -109,7 +109,7 @@ impl Client {
         let call = self.get("block_header", format!("/eth/v1/beacon/headers/{root}"), Limits::HEADER);
         let named = move |answer: &Answer| match summary(answer)? {
             summary if summary.root == root => Ok(summary),
-            summary => Err(Problem::Malformed(format!("asked for block {root}, answered {}", summary.root))),
+            summary => Err(Problem::Malformed(format!("requested block {root}, got {}", summary.root))),
         };
         let has_choice = self.only.is_none() && self.has_several();
         let preferred = |answer: &Answer| match named(answer)? {

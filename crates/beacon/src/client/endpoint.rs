@@ -69,10 +69,12 @@ impl Endpoint {
         let name = redacted(url);
         let refuse = |why: &str| Error::BadEndpoint { endpoint: name.clone(), why: why.to_owned() };
         if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() {
-            return Err(refuse("it must begin with http:// or https:// and name a host"));
+            return Err(refuse("the URL must start with http:// or https:// and include a host"));
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(refuse("it must not have a query or a fragment; send keys with a configured header"));
+            return Err(refuse(
+                "the URL must not have a query or fragment; send API keys in a header instead",
+            ));
         }
         Ok(Endpoint {
             position,
@@ -252,8 +254,8 @@ mod tests {
         for (url, shown) in
             [("localhost:5052", "localhost:5052"), ("me:hunter2@host:5052", "without http://")]
         {
-            let why = "it must begin with http:// or https:// and name a host";
-            assert_eq!(names(&[url]), Err(format!("beacon node endpoint {shown} cannot be used: {why}")));
+            let why = "the URL must start with http:// or https:// and include a host";
+            assert_eq!(names(&[url]), Err(format!("invalid beacon node endpoint {shown}: {why}")));
         }
     }
 }

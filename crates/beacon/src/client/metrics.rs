@@ -37,16 +37,12 @@ impl ClientMetrics {
             totals: Mutex::default(),
         };
         let ClientMetrics { latency, errors, requests, using_fallback, .. } = &metrics;
-        let help = "Latency in seconds of requests to beacon nodes, by kind of request";
+        let help = "Beacon node request latency in seconds, by request type";
         registry.register("app_eth2_latency_seconds", help, latency.clone());
-        let help = "Requests to beacon nodes that failed at every endpoint, by kind of request";
+        let help = "Beacon node requests that failed on every endpoint, by request type";
         registry.register("app_eth2_errors", help, errors.clone());
-        registry.register(
-            "app_eth2_requests",
-            "Requests to beacon nodes, by kind of request",
-            requests.clone(),
-        );
-        let help = "Whether the first configured beacon node is out of use";
+        registry.register("app_eth2_requests", "Beacon node requests, by request type", requests.clone());
+        let help = "Whether the first configured beacon node is currently not in use";
         registry.register("app_eth2_using_fallback", help, using_fallback.clone());
         metrics
     }

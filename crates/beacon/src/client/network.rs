@@ -161,9 +161,9 @@ impl Inner {
         let found = if known.genesis_fork_version != found.genesis_fork_version {
             found.genesis_fork_version.to_string()
         } else if known.genesis_validators_root != found.genesis_validators_root {
-            format!("it with genesis validators root {}", found.genesis_validators_root)
+            format!("that version with genesis validators root {}", found.genesis_validators_root)
         } else if known.genesis_time != found.genesis_time {
-            format!("it with genesis time {}", found.genesis_time)
+            format!("that version with genesis time {}", found.genesis_time)
         } else {
             return Ok(());
         };

@@ -50,7 +50,7 @@ impl Client {
             }
             let data: PayloadAttestationData = read::data(answer)?;
             if data.slot != slot {
-                let why = format!("asked for slot {slot}, answered slot {}", data.slot);
+                let why = format!("requested slot {slot}, got slot {}", data.slot);
                 return Err(Problem::Malformed(why));
             }
             Ok(data)

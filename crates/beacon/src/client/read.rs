@@ -11,7 +11,7 @@ use crate::error::Problem;
 /// A JSON answer of any shape.
 pub(crate) fn json<T: DeserializeOwned>(answer: &Answer) -> Result<T, Problem> {
     if media_type(answer) == Some(MediaType::Ssz) {
-        return Err(Problem::Malformed("SSZ where JSON was asked".to_owned()));
+        return Err(Problem::Malformed("expected JSON, got SSZ".to_owned()));
     }
     serde_json::from_slice(&answer.body).map_err(|error| not_json(answer, &error))
 }

@@ -49,7 +49,7 @@ impl Client {
         match is_skipped {
             Ok(true) => AtSlot::Empty,
             Ok(false) => AtSlot::CannotTell(
-                "the beacon node shows neither the block nor a chain that skips it".to_owned(),
+                "the beacon node has neither the block nor a later block that skips its slot".to_owned(),
             ),
             Err(error) => AtSlot::CannotTell(error.to_string()),
         }

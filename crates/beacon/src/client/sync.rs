@@ -36,7 +36,7 @@ impl Client {
                 return Ok(found);
             }
             Err(Problem::Malformed(format!(
-                "asked for subcommittee {subcommittee} in slot {slot} and block {block}, answered {} in {} and {}",
+                "requested subcommittee {subcommittee} for slot {slot} and block {block}, got subcommittee {} for slot {} and block {}",
                 found.subcommittee_index(),
                 found.slot(),
                 found.beacon_block_root()

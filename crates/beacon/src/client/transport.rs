@@ -50,7 +50,7 @@ pub(crate) fn configured_headers(config: &ClientConfig) -> Result<HeaderMap, Err
 
 pub(crate) fn transport_problem(error: reqwest::Error) -> Problem {
     if error.is_decode() {
-        return Problem::Malformed(format!("its body cannot be decoded ({})", innermost(&error)));
+        return Problem::Malformed(format!("the response body cannot be decoded ({})", innermost(&error)));
     }
     if let Some(why) = https::certificate_refusal(&error) {
         return Problem::Certificate(why);

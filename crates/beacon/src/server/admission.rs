@@ -15,20 +15,19 @@ use super::ApiError;
 /// Passes a request on, or refuses it.
 pub(crate) async fn admit(request: Request) -> Result<Request, ApiError> {
     if is_from_web_page(request.headers()) {
-        let message = "the validator API answers no web page; send the request from a validator client, or from \
-                       another program that sets no Origin header";
+        let message = "the validator API does not accept browser requests; use a validator client, or another program that does not set the \
+             Origin header";
         return Err(ApiError::new(403, "web_page", message));
     }
     let method = request.method();
     let path = request.uri().path();
     if ![Method::GET, Method::HEAD, Method::POST].contains(method) {
-        let message = format!("the Beacon API has no method {:.16}; use GET or POST", method.as_str());
+        let message = format!("unsupported method {:.16}; use GET or POST", method.as_str());
         return Err(ApiError::new(405, "bad_method", message));
     }
     if !is_normal(path) {
         return Err(ApiError::bad_request(format!(
-            "the path {path:.128} is not in normal form; write it as the Beacon API does, with single slashes between \
-             segments of letters, digits and -._~"
+            "the path {path:.128} is not normalised; use single slashes between segments of letters, digits and -._~"
         )));
     }
     Ok(request)

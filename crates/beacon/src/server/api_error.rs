@@ -83,7 +83,7 @@ fn refusal_of_the_request(failure: &EndpointFailure) -> Option<ApiError> {
         // These concern the connection between this node and the beacon node, not the request.
         Problem::Status { code: 401 | 403 | 429, .. } => None,
         Problem::Status { code: code @ 400..=499, message, .. } => {
-            let message = if message.is_empty() { "refused without a reason" } else { message };
+            let message = if message.is_empty() { "rejected without a reason" } else { message };
             Some(ApiError::new(*code, "beacon_node_refused", format!("{}: {message}", failure.endpoint)))
         }
         _ => None,

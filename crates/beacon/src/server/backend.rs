@@ -214,7 +214,7 @@ pub enum ClientSettings {
 
 /// The answer of a node that knows no duty of Gloas.
 fn before_gloas() -> ApiError {
-    ApiError::new(503, "before_gloas", "the node does no duties of Gloas")
+    ApiError::new(503, "before_gloas", "this node does not perform Gloas duties")
 }
 
 /// A validator client asks for a block to sign.

@@ -94,7 +94,8 @@ impl<T> Kind<T> {
     ) -> Result<Batch<T>, ApiError> {
         let submitted = items.len();
         if submitted > LIST_ITEMS_MAX {
-            let message = format!("{submitted} {} are more than the {LIST_ITEMS_MAX} of a list", self.name);
+            let message =
+                format!("{submitted} {} exceed the limit of {LIST_ITEMS_MAX} per request", self.name);
             return Err(ApiError::new(413, "too_large", message));
         }
         let mut batch = Batch { name: self.name, submitted, readable: Vec::new(), failures: Vec::new() };
@@ -135,7 +136,7 @@ impl<T> Batch<T> {
         if let Some(first) = self.failures.first() {
             let unread = self.failures.len();
             let message = &first.message;
-            let message = format!("{unread} of {} {} cannot be read: {message}", self.submitted, self.name);
+            let message = format!("{unread} of {} {} are malformed: {message}", self.submitted, self.name);
             if self.readable.is_empty() {
                 return Err(ApiError::bad_request(message));
             }
@@ -155,7 +156,7 @@ impl<T> Batch<T> {
         self.failures.sort_by_key(|failure| failure.index);
         let refused = self.failures.len();
         let submitted = self.submitted;
-        let message = format!("{refused} of {submitted} {} were refused, the others accepted", self.name);
+        let message = format!("{refused} of {submitted} {} were rejected, the rest were accepted", self.name);
         ApiError::new(400, "items_refused", message).with_failures(self.failures)
     }
 }

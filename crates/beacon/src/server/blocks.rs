@@ -123,7 +123,7 @@ impl<B: Backend> App<B> {
         let fork = self.spec.fork_at(self.spec.epoch_of(slot));
         if (fork >= Fork::Gloas) != since_gloas {
             let version = if since_gloas { "v3" } else { "v4" };
-            let message = format!("blocks of {fork} are requested at /eth/{version}/validator/blocks");
+            let message = format!("{fork} blocks must be requested from /eth/{version}/validator/blocks");
             return Err(ApiError::bad_request(message));
         }
         let randao_reveal = query.required("randao_reveal")?;

@@ -29,7 +29,7 @@ pub(crate) struct CountedBody {
 
 /// The budget is used up.
 #[derive(Debug, thiserror::Error)]
-#[error("too many large requests at once; try again")]
+#[error("too many concurrent large requests; try again")]
 pub(crate) struct BudgetExceeded;
 
 impl BodyBudget {

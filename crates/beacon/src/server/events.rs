@@ -127,7 +127,9 @@ fn topics(uri: &Uri) -> Result<Vec<String>, ApiError> {
         topic.len() <= 64 && topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
     };
     if topics.is_empty() || topics.len() > TOPICS_MAX || !topics.iter().all(is_name) {
-        return Err(ApiError::bad_request("query parameter topics must name events, as in topics=head"));
+        return Err(ApiError::bad_request(
+            "query parameter topics must list event types, for example topics=head",
+        ));
     }
     Ok(topics)
 }

@@ -198,10 +198,10 @@ const PLAIN_MAX: u64 = 64 << 10;
 #[derive(Debug, thiserror::Error)]
 enum HandshakeError {
     /// The client closed the connection, or it broke.
-    #[error("the connection broke ({0})")]
+    #[error("connection lost ({0})")]
     Broke(#[from] std::io::Error),
     /// The client does not speak TLS.
-    #[error("it does not use TLS; use https:// in the validator client's address of this node")]
+    #[error("the client is not using TLS; use https:// in the validator client's URL for this node")]
     Plain,
     /// The handshake failed.
     #[error("{0}; check the certificates on both sides")]
@@ -226,7 +226,7 @@ async fn handshake(tls: &Tls, mut stream: TcpStream) -> Result<TlsStream<TcpStre
 
 async fn answer_plain_http(stream: &mut TcpStream) -> std::io::Result<()> {
     let message =
-        "this port requires TLS: use https:// in the validator client's address of this node".to_owned();
+        "this port requires TLS: use https:// in the validator client's URL for this node".to_owned();
     let body = json_body(&ErrorBody { code: 400, message, failures: Vec::new() });
     let head = format!(
         "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",

@@ -71,19 +71,19 @@ impl ServerMetrics {
             user_agents: BoundedLabels::new(USER_AGENTS_MAX),
             paths: BoundedLabels::new(PATHS_MAX),
         };
-        let help = "Requests of the validator client by endpoint and encoding of their body";
+        let help = "Validator client requests, by endpoint and body encoding";
         registry.register("core_validatorapi_request", help, metrics.requests.clone());
-        let help = "Latency in seconds of the validator client's requests by endpoint";
+        let help = "Validator client request latency in seconds, by endpoint";
         registry.register("core_validatorapi_request_latency_seconds", help, metrics.latency.clone());
-        let help = "Requests of the validator client answered with an error, by endpoint and status";
+        let help = "Validator client requests that returned an error, by endpoint and status";
         registry.register("core_validatorapi_request_error", help, metrics.errors.clone());
-        let help = "Constant 1 for each software that asked";
+        let help = "Constant 1 for each validator client user agent seen";
         registry.register("core_validatorapi_vc_user_agent", help, metrics.user_agent.clone());
-        let help = "Latency in seconds of proxied requests by path, up to the head of the answer";
+        let help = "Time to response headers for proxied requests in seconds, by path";
         registry.register("core_validatorapi_proxy_request_latency_seconds", help, metrics.proxied.clone());
-        let help = "Requests of the validator client that a cached answer of the beacon node served";
+        let help = "Validator client requests served from the beacon node response cache";
         registry.register("app_cache_hits", help, metrics.cache_hits.clone());
-        let help = "Requests of the validator client for which the beacon node had to be asked";
+        let help = "Validator client requests that missed the cache and went to the beacon node";
         registry.register("app_cache_misses", help, metrics.cache_misses.clone());
         metrics
     }

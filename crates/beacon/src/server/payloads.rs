@@ -50,7 +50,7 @@ pub(crate) async fn submit_builder_preferences<B: Backend>(
     Ok(batch.submit(submit).await)
 }
 
-const BLINDED: &str = "blinded payloads are not supported: let the client take each block with its payload";
+const BLINDED: &str = "blinded payloads are not supported: configure the validator client to request each block with its payload";
 
 /// `GET /eth/v1/validator/execution_payload_envelopes/{slot}/{beacon_block_root}`: for clients that take the block without
 /// its payload.

@@ -50,7 +50,7 @@ pub(crate) async fn proxy<B: Backend>(
     if head.method == Method::POST && !is_forwarded_post(head.uri.path()) {
         // Validator clients take 404 for a route that the beacon node lacks, and do without it.
         return Err(ApiError::not_found(format!(
-            "a POST to {:.128} is not forwarded; send it to the beacon node itself",
+            "POST requests to {:.128} are not forwarded; send them directly to the beacon node",
             head.uri.path()
         )));
     }

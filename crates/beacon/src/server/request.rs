@@ -44,7 +44,7 @@ pub(crate) async fn whole(body: Body, limit: usize, wait: Duration) -> Result<By
 pub(crate) fn broke_off(error: axum::Error) -> ApiError {
     let overload = error.source().is_some_and(|cause| cause.is::<BudgetExceeded>());
     let (status, reason) = if overload { (503, "overload") } else { (400, "bad_request") };
-    ApiError::new(status, reason, format!("the body broke off: {error}"))
+    ApiError::new(status, reason, format!("the request body was truncated: {error}"))
 }
 
 /// The encoding of the body; JSON if the request does not name one. 415 if it is not one of `allowed`.
@@ -77,7 +77,9 @@ pub(crate) fn accepted(headers: &HeaderMap) -> Result<MediaType, ApiError> {
 /// The fork of a submitted body. An unsupported one is refused.
 pub(crate) fn fork(headers: &HeaderMap) -> Result<Fork, ApiError> {
     named_fork(headers)?.ok_or_else(|| {
-        ApiError::bad_request("header Eth-Consensus-Version is missing: it must name the fork of the body")
+        ApiError::bad_request(
+            "missing Eth-Consensus-Version header: it must specify the fork of the request body",
+        )
     })
 }
 

@@ -64,8 +64,7 @@ impl Shares {
             return Ok(());
         };
         let message = format!(
-            "{key} belongs to share {owner}, which is another node's: the validator client has \
-                               keystores of the wrong node"
+            "{key} is key share {owner}, which belongs to another node: the validator client has the wrong node's keystores"
         );
         if asked.iter().any(|key| self.groups.contains_key(key)) {
             tracing::warn!("{message}");

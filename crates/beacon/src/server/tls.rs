@@ -16,7 +16,7 @@ use rustls::server::danger::ClientCertVerifier;
 
 const CERTIFICATE: &str = "the TLS certificate";
 const KEY: &str = "the TLS key";
-const AUTHORITY: &str = "the TLS client authority";
+const AUTHORITY: &str = "the TLS client CA";
 
 /// The PEM files for TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,11 +76,11 @@ impl Explain for TlsError {
         match self {
             TlsError::Read { what, path, cause } => {
                 Explanation::new(format!("cannot read {what} {}: {cause}", path.display()))
-                    .help("Check that it exists and that the node may read it")
+                    .help("Check that the file exists and that the node can read it")
                     .about_file(path)
             }
             TlsError::Unusable { what, path, why, remedy } => {
-                Explanation::new(format!("{what} {} cannot be used: {why}", path.display()))
+                Explanation::new(format!("cannot use {what} {}: {why}", path.display()))
                     .help(*remedy)
                     .about_file(path)
             }
@@ -148,8 +148,8 @@ fn config(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
         what: KEY,
         path: files.key.clone(),
         why: format!("{error}, with the certificate {}", files.certificate.display()),
-        remedy: "Use the key of the certificate (RSA, ECDSA P-256 or P-384, or Ed25519), and put the \
-                 node's own certificate first",
+        remedy: "Use the key that matches the certificate (RSA, ECDSA P-256 or P-384, or Ed25519), and put the node's own certificate \
+             first in the file",
     })?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(config)
@@ -161,7 +161,7 @@ fn build_client_verifier(authority: Option<&Path>) -> Result<Arc<dyn ClientCertV
         what: AUTHORITY,
         path: path.to_owned(),
         why,
-        remedy: "Give the clients' certificates, or that of the authority that signed them",
+        remedy: "Provide the client certificates, or the certificate of the CA that signed them",
     };
     https::client_verifier(read_certificates(AUTHORITY, path)?).map_err(unusable)
 }
@@ -172,11 +172,11 @@ fn read_certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateD
         what,
         path: path.to_owned(),
         why,
-        remedy: "It must hold one or more blocks that begin with -----BEGIN CERTIFICATE-----",
+        remedy: "The file must contain at least one -----BEGIN CERTIFICATE----- block",
     };
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     let all = all.map_err(|error| unusable(error.to_string()))?;
-    if all.is_empty() { Err(unusable("it holds no certificate".to_owned())) } else { Ok(all) }
+    if all.is_empty() { Err(unusable("it contains no certificate".to_owned())) } else { Ok(all) }
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
@@ -186,9 +186,9 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         path: path.to_owned(),
         why: error.to_string(),
         remedy: if pem.windows(9).any(|word| word == b"ENCRYPTED") {
-            "Decrypt it (openssl pkey -in KEY -out NEW); the node cannot ask for a password"
+            "Decrypt it (openssl pkey -in KEY -out NEW); the node cannot prompt for a password"
         } else {
-            "It must hold a block that begins with -----BEGIN PRIVATE KEY-----"
+            "The file must contain a -----BEGIN PRIVATE KEY----- block"
         },
     })
 }

@@ -90,7 +90,9 @@ fn explain_size(error: Error) -> ApiError {
     let too_large = |problem: &Problem| matches!(problem, Problem::TooLarge { limit: Limits::VALIDATORS });
     match &error {
         Error::Failed { failures, .. } if failures.iter().any(|failure| too_large(&failure.problem)) => {
-            ApiError::bad_request("the answer would be too large: ask for validators by id, fewer at a time")
+            ApiError::bad_request(
+                "the response would be too large: request fewer validators at a time, by id",
+            )
         }
         _ => error.into(),
     }

@@ -96,7 +96,7 @@ fn lock(directory: &Path) -> Result<File, Error> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => {
-            Err(refusal(directory, "another process converts them", "wait for it"))
+            Err(refusal(directory, "another process is converting them", "wait for it to finish"))
         }
         Err(TryLockError::Error(error)) => Err(Error::io(directory, "lock", error)),
     }
@@ -130,11 +130,11 @@ fn require_convertible(
     } else if !keystores.iter().all(is_in_phalanx_layout) {
         Err(refusal(
             directory,
-            "they are links, or in the layout of a validator client, which would not find them any more",
-            "Write new ones into another directory with --output-dir",
+            "they are symlinks or use a validator client's directory layout, and the client would no longer find them",
+            "Write the new keystores to a different directory with --output-dir",
         ))
     } else if is_passphrase_inside {
-        Err(refusal(directory, "the file of the new passphrase is among them", "keep it in another place"))
+        Err(refusal(directory, "the new passphrase file is in the same directory", "move it somewhere else"))
     } else {
         Ok(())
     }
@@ -176,7 +176,7 @@ fn write_draft(
     if !has_same_secrets {
         return Err(refusal(
             draft,
-            "they were not read back as they were written. Nothing is changed",
+            "the new keystores failed verification after writing. Nothing was changed",
             "check the disk",
         ));
     }

@@ -62,11 +62,11 @@ impl Definitions {
     pub(super) fn read(&mut self, path: &Path) -> Result<(), Error> {
         let unusable = |why: String| Error::Definitions { path: path.to_owned(), why };
         if !path.is_file() {
-            return Err(unusable("it is neither a file nor a link to one".to_owned()));
+            return Err(unusable("it is not a regular file or a symlink to one".to_owned()));
         }
         let bytes = read_limited(path, MAX_BYTES)?;
         if bytes.len() > MAX_BYTES {
-            return Err(unusable(format!("it has more than {MAX_BYTES} bytes")));
+            return Err(unusable(format!("the file is larger than {MAX_BYTES} bytes")));
         }
         let text = cluster::text::decode(&bytes).map_err(|why| unusable(why.to_string()))?;
 
@@ -93,7 +93,7 @@ impl Entry {
             self.fields.insert(name, Zeroizing::new(item));
         } else if self.fields.contains_key(&item) {
             return Err(format!(
-                "line {line} repeats a field of the entry that begins in line {}",
+                "line {line} repeats a field of the entry that starts on line {}",
                 self.line
             ));
         } else {
@@ -111,10 +111,10 @@ impl Entry {
             (Some(true), _) => Ok(None),
             (Some(false), Some(key)) => Ok(Some(key)),
             (Some(false), None) => {
-                Err(format!("the disabled entry in line {line} has no valid voting_public_key"))
+                Err(format!("the disabled entry on line {line} has no valid voting_public_key"))
             }
             (None, _) => {
-                Err(format!("the entry in line {line} has neither `enabled: true` nor `enabled: false`"))
+                Err(format!("the entry on line {line} needs either `enabled: true` or `enabled: false`"))
             }
         }
     }
@@ -141,7 +141,7 @@ fn entries(text: &str) -> Result<Vec<Entry>, String> {
             (IN_DOCUMENT, Event::SequenceStart(..)) => has_list = true,
             (IN_LIST, Event::MappingStart(..)) => entry.line = line,
             (IN_DOCUMENT | IN_LIST, _) if is_item => {
-                return Err(format!("line {line} is no entry in a list of validators"));
+                return Err(format!("line {line} is not a validator list entry"));
             }
             (IN_ENTRY, Event::Scalar(value, ..)) => entry.take(value.into_owned(), line)?,
             (IN_ENTRY, Event::MappingEnd) => entries.push(std::mem::take(&mut entry)),
@@ -155,7 +155,7 @@ fn entries(text: &str) -> Result<Vec<Entry>, String> {
             depth -= 1;
         }
     }
-    if has_list { Ok(entries) } else { Err("line 1 begins no list of validators".to_owned()) }
+    if has_list { Ok(entries) } else { Err("line 1 is not the start of a validator list".to_owned()) }
 }
 
 /// The parser takes a line that begins with a tab for the rest of the value before it, and names the line of that value.
@@ -163,7 +163,7 @@ fn not_yaml(text: &str, line: usize) -> String {
     if text.lines().nth(line).is_some_and(|next| next.starts_with('\t')) {
         return format!("line {} begins with a tab, which YAML does not allow", line + 1);
     }
-    format!("line {line} is not YAML")
+    format!("line {line} is not valid YAML")
 }
 
 /// Returns the public key and the password of a validator's entry. An existing password file takes precedence over an inline password.

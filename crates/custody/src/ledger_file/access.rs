@@ -85,15 +85,15 @@ pub(super) fn copy(path: &Path) -> Result<(Vec<u8>, bool), Error> {
         }
         return Ok((database, has_log));
     }
-    Err(Error::io(path, "copy", std::io::Error::other("it changes all the time")))
+    Err(Error::io(path, "copy", std::io::Error::other("the file keeps changing")))
 }
 
 fn examine_header(path: &Path, database: &[u8]) -> Result<(), Error> {
     let what = match database.get(..SQLITE_HEADER_BYTES) {
-        None => "it is shorter than any database",
+        None => "the file is too short to be a database",
         Some(header) if !header.starts_with(SQLITE_MAGIC) => "it is not an SQLite database",
         Some(header) if !header[APPLICATION_ID_AT..].starts_with(&APPLICATION_ID.to_be_bytes()) => {
-            "it is an SQLite database of another program"
+            "it is another program's SQLite database"
         }
         Some(_) => return Ok(()),
     };

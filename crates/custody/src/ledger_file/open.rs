@@ -285,7 +285,7 @@ impl SqliteStore {
         self.checkpoint("TRUNCATE")?;
         // Let SQLite checkpoint and delete the log when the connection closes.
         let result = self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false);
-        result.map(|_| ()).map_err(|error| StoreError::caused("cannot close the log", error))
+        result.map(|_| ()).map_err(|error| StoreError::caused("cannot close the write-ahead log", error))
     }
 
     fn mark_in_use(&mut self, is_in_use: bool) -> Result<(), StoreError> {

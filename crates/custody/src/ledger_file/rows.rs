@@ -35,7 +35,7 @@ impl SqliteStore {
         let (contents, validators, digest) =
             self.read_rows().map_err(|error| super::open::ledger_error(&self.path, error))?;
         if digest != self.digest {
-            return Err(self.corrupt("its records do not match its own checksum".to_owned()));
+            return Err(self.corrupt("its records do not match its checksum".to_owned()));
         }
         self.validators = validators;
         self.handover = contents.handover;

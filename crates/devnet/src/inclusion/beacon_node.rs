@@ -163,7 +163,7 @@ fn join(url: &Url, path: &str) -> Url {
 /// The `data` of an answer.
 async fn data<T: DeserializeOwned>(url: &Url, request: RequestBuilder) -> Result<T, Error> {
     let data = optional_data(url, request).await?;
-    data.ok_or_else(|| Error::BeaconNode { url: url.clone(), why: "it answers 404 Not Found".to_owned() })
+    data.ok_or_else(|| Error::BeaconNode { url: url.clone(), why: "it returned 404 Not Found".to_owned() })
 }
 
 /// The `data` of an answer, unless that is 404.

@@ -81,5 +81,8 @@ pub(super) async fn finish(node: usize, program: &Path, mut command: Command) ->
     }
     let said = String::from_utf8_lossy(&ended.stderr);
     let last = crate::child_log::last_message(&said);
-    Err(Error::NotReady(format!("node {node} took no part in the DKG ({}): {last}", ended.status)))
+    Err(Error::NotReady(format!(
+        "node {node} did not take part in the key ceremony ({}): {last}",
+        ended.status
+    )))
 }

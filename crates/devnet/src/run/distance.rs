@@ -133,17 +133,21 @@ impl Distance {
     pub(super) fn check(&self, slot_ms: u64) -> Result<(), Error> {
         let refuse = |why: String| Err(Error::Options(why));
         if let Some(count) = self.beacon_nodes.filter(|count| !(1..=ENDPOINTS_AT_MOST).contains(count)) {
-            return refuse(format!("{count} beacon nodes; a node takes 1 to {ENDPOINTS_AT_MOST}"));
+            return refuse(format!(
+                "{count} beacon nodes requested, but each node supports 1 to {ENDPOINTS_AT_MOST}"
+            ));
         }
         let longest = self.longest_round_trip_ms();
         if longest > ROUND_TRIP_MS_AT_MOST {
             return refuse(format!(
-                "a round trip of {longest} ms; a line takes 0 to {ROUND_TRIP_MS_AT_MOST}"
+                "a round trip of {longest} ms is outside the range 0 to {ROUND_TRIP_MS_AT_MOST}"
             ));
         }
         let mut uplinks = self.uplink_mbit.into_iter().chain(self.slow_node.map(|slow| slow.uplink_mbit));
         if let Some(mbit) = uplinks.find(|mbit| !(1..=UPLINK_MBIT_AT_MOST).contains(mbit)) {
-            return refuse(format!("an uplink of {mbit} Mbit/s; a line takes 1 to {UPLINK_MBIT_AT_MOST}"));
+            return refuse(format!(
+                "an uplink of {mbit} Mbit/s is outside the range 1 to {UPLINK_MBIT_AT_MOST}"
+            ));
         }
         if self.slow_node.is_some_and(|slow| slow.round_trip_ms < longest) {
             return refuse(format!(
@@ -154,7 +158,7 @@ impl Distance {
         let seen_ms = u64::from(block_at_ms.max(build_ms)) + u64::from(head_spread_ms);
         if seen_ms >= slot_ms {
             return refuse(format!(
-                "beacon nodes would see a block {seen_ms} ms into a slot of {slot_ms} ms: lower --block-at-ms, --build-ms or \
+                "beacon nodes would see a block {seen_ms} ms into a {slot_ms} ms slot: lower --block-at-ms, --build-ms or \
                  --head-spread-ms"
             ));
         }
@@ -182,7 +186,7 @@ impl FromStr for SlowNode {
             })
         };
         read().ok_or_else(|| {
-            format!("{text:?} is not of the form NODE=MS,MBIT in whole numbers, such as 3=200,5")
+            format!("{text:?} is not in the form NODE=MS,MBIT with whole numbers, such as 3=200,5")
         })
     }
 }
@@ -192,7 +196,7 @@ impl FromStr for BadBlocks {
     type Err = String;
 
     fn from_str(text: &str) -> Result<BadBlocks, String> {
-        let form = || format!("{text:?} is not of the form NODE=FAULT, such as 1=silent");
+        let form = || format!("{text:?} is not in the form NODE=FAULT, such as 1=silent");
         let (node, fault) = text.split_once('=').ok_or_else(form)?;
         Ok(BadBlocks { node: node.parse().map_err(|_| form())?, fault: fault.parse()? })
     }

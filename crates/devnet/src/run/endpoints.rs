@@ -65,7 +65,7 @@ impl FromStr for BeaconFault {
     fn from_str(text: &str) -> Result<BeaconFault, String> {
         let form = || {
             format!(
-                "{text:?} is not of the form NODES[/ENDPOINTS]=FAULT[@FROM[-UNTIL]], such as all/0=hung or 1,2/0=stale@8-15"
+                "{text:?} is not in the form NODES[/ENDPOINTS]=FAULT[@FROM[-UNTIL]], such as all/0=hung or 1,2/0=stale@8-15"
             )
         };
         let (at, rest) = Selection::read(text).ok_or_else(form)?;
@@ -88,7 +88,7 @@ impl FromStr for NamedClients {
     fn from_str(text: &str) -> Result<NamedClients, String> {
         let (at, clients) = Selection::read(text).ok_or_else(|| {
             format!(
-                "{text:?} is not of the form NODES[/ENDPOINTS]=CONSENSUS[+EXECUTION], such as 0,1/0=teku+besu"
+                "{text:?} is not in the form NODES[/ENDPOINTS]=CONSENSUS[+EXECUTION], such as 0,1/0=teku+besu"
             )
         })?;
         Ok(NamedClients { at, clients: clients.parse()? })

@@ -51,7 +51,7 @@ impl FromStr for Foreign {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Foreign, String> {
-        let form = || format!("{text:?} is not of the form NODES=COMMAND, such as 2,3=/path/to/program run");
+        let form = || format!("{text:?} is not in the form NODES=COMMAND, such as 2,3=/path/to/program run");
         let (nodes, command) = text.split_once('=').ok_or_else(form)?;
         let nodes = nodes.split(',').map(|node| node.trim().parse()).collect::<Result<Vec<usize>, _>>();
         let command: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
@@ -63,7 +63,7 @@ impl FromStr for Foreign {
         {
             let known = PLACEHOLDERS.map(|name| format!("{{{name}}}")).join(", ");
             return Err(format!(
-                "nothing stands for {{{unknown}}} in a command; known are {known}, and {RUN} as a whole argument"
+                "unknown placeholder {{{unknown}}} in command; use {known}, or {RUN} as a whole argument"
             ));
         }
         Ok(Foreign { nodes: nodes.map_err(|_| form())?, command })

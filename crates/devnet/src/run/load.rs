@@ -54,10 +54,10 @@ impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let requests =
             self.list(|endpoint| format!("{:.1}", self.per_slot(endpoint.requests.values().sum())));
-        writeln!(f, "requests           {requests} in a slot, by node and beacon node")?;
+        writeln!(f, "requests           {requests} per slot, by node and beacon node")?;
         if self.endpoints.iter().any(|of_node| of_node.len() > 1) {
             let blocks = self.list(|endpoint| endpoint.blocks.to_string());
-            writeln!(f, "built              {blocks} of the blocks, by node and beacon node")?;
+            writeln!(f, "blocks built       {blocks}, by node and beacon node")?;
         }
         Ok(())
     }

@@ -278,7 +278,7 @@ impl Nodes {
             let Some(status) = node.exited() else { continue };
             let log_end = node.last_log_line();
             self.problems
-                .push(format!("node {index} ended by itself ({status}). Its log ends with: {log_end}"));
+                .push(format!("node {index} exited unexpectedly ({status}). Last log output: {log_end}"));
             progress(Progress::Exited { node: index, status, log_end });
         }
     }

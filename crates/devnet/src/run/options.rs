@@ -163,20 +163,22 @@ impl Options {
     pub fn check(&self) -> Result<(), Error> {
         let refuse = |why: String| Err(Error::Options(why));
         if !matches!(self.nodes, 4 | 7 | 10 | 13) {
-            return refuse(format!("{} nodes; a devnet has 4, 7, 10 or 13", self.nodes));
+            return refuse(format!("{} nodes requested, but a devnet must have 4, 7, 10 or 13", self.nodes));
         }
         if self.slots == 0 {
             return refuse("no slots to run".to_owned());
         }
         if self.ceremony && self.beacon_node.is_some() {
-            return refuse("a real chain does not know validators that are made in a DKG now".to_owned());
+            return refuse(
+                "validators created in a new key ceremony do not exist on a real chain".to_owned(),
+            );
         }
         self.check_foreign()?;
         self.check_kills()?;
         self.check_distance()?;
         self.check_endpoints()?;
         if let Some(first) = self.node_flags.first().filter(|first| !first.starts_with("--")) {
-            return refuse(format!("--node-flags begins with {first:?}, which is no flag"));
+            return refuse(format!("--node-flags starts with {first:?}, which is not a flag"));
         }
         self.check_exits()?;
         self.check_reorg()?;
@@ -187,7 +189,7 @@ impl Options {
             let least = slot.0 + 12 * self.slots_per_epoch.unwrap_or(self.preset.slots_per_epoch());
             if self.slots < least {
                 return refuse(format!(
-                    "{} slots are too few to replace an operator at {slot}: run {least}",
+                    "{} slots are too few to replace an operator at slot {slot}: run at least {least}",
                     self.slots
                 ));
             }
@@ -196,8 +198,8 @@ impl Options {
         if self.beacon_node.is_none() && self.slot_ms < shortest {
             let (slot_ms, dead) = (self.slot_ms, self.most_dead());
             return refuse(format!(
-                "slots of {slot_ms} ms are too short: with {dead} dead nodes, leaders that do not answer cost up to \
-                 {dead} s before each deadline in a slot, so it needs {shortest} ms (better {})",
+                "{slot_ms} ms slots are too short: with {dead} dead nodes, unresponsive leaders cost up to {dead} s before each \
+                 deadline, so a slot needs at least {shortest} ms ({} recommended)",
                 self.good_slot_ms()
             ));
         }
@@ -232,21 +234,24 @@ impl Options {
             for node in &foreign.nodes {
                 self.check_node(*node)?;
                 if !seen.insert(*node) {
-                    return refuse(format!("two other programs are to run node {node}"));
+                    return refuse(format!("two different programs are assigned to node {node}"));
                 }
             }
             if self.relay_only && (foreign.uses("p2p") || foreign.uses("peers")) {
-                return refuse("behind a relay only, nodes have no {p2p} and no {peers}".to_owned());
+                return refuse(
+                    "{p2p} and {peers} are not available when nodes connect only through a relay".to_owned(),
+                );
             }
         }
         if let Some((node, _)) = self.switches.iter().find(|(node, _)| !seen.contains(node)) {
             return refuse(format!(
-                "node {node} is to switch programs, but --foreign names no other program for it"
+                "node {node} is set to switch programs, but --foreign gives no other program for it"
             ));
         }
         if self.replace.is_some() && (self.relay_only || self.relay.is_some() || !self.foreign.is_empty()) {
             return refuse(
-                "an operator is only replaced among nodes of this program, without a relay".to_owned(),
+                "an operator can only be replaced if all nodes run this program and no relay is used"
+                    .to_owned(),
             );
         }
         Ok(())
@@ -257,14 +262,14 @@ impl Options {
         let distance = &self.distance;
         distance.named_nodes().try_for_each(|node| self.check_node(node))?;
         if self.beacon_node.is_some() && distance.changes_beacon_nodes() {
-            return refuse("only the beacon nodes of the embedded chain take time or fail on request");
+            return refuse("delays and faults can only be injected into the embedded chain's beacon nodes");
         }
         if distance.has_lines() && self.relay.is_some() {
-            return refuse("lines lead only to the devnet's own relay: leave --relay out");
+            return refuse("simulated network links only work with the devnet's own relay: remove --relay");
         }
         if distance.has_lines() && self.needs_relay() && !self.relay_only {
             return refuse(
-                "nodes that meet through {relay} would connect directly, around the lines: add --relay-only",
+                "nodes that meet through {relay} would connect directly and bypass the simulated network links: add --relay-only",
             );
         }
         if distance.is_given() { distance.check(self.slot_ms) } else { Ok(()) }
@@ -272,14 +277,16 @@ impl Options {
 
     fn check_endpoints(&self) -> Result<(), Error> {
         if self.beacon_node.is_some() && !self.clients.is_empty() {
-            return Err(Error::Options("a real beacon node names its own clients".to_owned()));
+            return Err(Error::Options(
+                "client names cannot be overridden for a real beacon node".to_owned(),
+            ));
         }
         let (faults, count) = (&self.distance.beacon_faults, self.distance.endpoints());
         for at in faults.iter().map(|fault| &fault.at).chain(self.clients.iter().map(|named| &named.at)) {
             at.nodes.iter().flatten().try_for_each(|node| self.check_node(*node))?;
             if let Some(endpoint) = at.endpoints.iter().flatten().find(|endpoint| **endpoint >= count) {
                 return Err(Error::Options(format!(
-                    "there is no beacon node {endpoint}; the last at each node is {}, and --beacon-nodes adds more",
+                    "beacon node {endpoint} does not exist; the highest is {}, and --beacon-nodes adds more",
                     count - 1
                 )));
             }
@@ -293,7 +300,10 @@ impl Options {
 
     fn check_node(&self, node: usize) -> Result<(), Error> {
         if node >= usize::from(self.nodes) {
-            return Err(Error::Options(format!("there is no node {node}; the last is {}", self.nodes - 1)));
+            return Err(Error::Options(format!(
+                "node {node} does not exist; the highest is {}",
+                self.nodes - 1
+            )));
         }
         Ok(())
     }
@@ -309,7 +319,7 @@ impl Options {
             let killed_before = kills.range((*node, Slot(0))..(*node, *slot)).next().is_some();
             if !killed_before {
                 return Err(Error::Options(format!(
-                    "node {node} is to start again at {slot}, but is not dead then"
+                    "node {node} is set to restart at slot {slot}, but is not stopped then"
                 )));
             }
         }
@@ -320,7 +330,9 @@ impl Options {
         for (validator, slot) in &self.exits {
             if self.beacon_node.is_none() && validator.0 >= self.validators {
                 let last = self.validators.saturating_sub(1);
-                return Err(Error::Options(format!("there is no validator {validator}; the last is {last}")));
+                return Err(Error::Options(format!(
+                    "validator {validator} does not exist; the highest is {last}"
+                )));
             }
             self.check_slot(*slot)?;
         }
@@ -330,7 +342,7 @@ impl Options {
     fn check_reorg(&self) -> Result<(), Error> {
         let Some(slot) = self.reorg else { return Ok(()) };
         if self.beacon_node.is_some() {
-            return Err(Error::Options("only the embedded chain can have a reorg on request".to_owned()));
+            return Err(Error::Options("a reorg can only be triggered on the embedded chain".to_owned()));
         }
         if slot < Slot(2) {
             return Err(Error::Options(format!("there is no block before slot {slot} to drop")));
@@ -341,14 +353,14 @@ impl Options {
     fn check_fork(&self) -> Result<(), Error> {
         let Some(later) = self.fork else { return Ok(()) };
         if self.beacon_node.is_some() {
-            return Err(Error::Options("only the embedded chain forks on request".to_owned()));
+            return Err(Error::Options("a fork can only be scheduled on the embedded chain".to_owned()));
         }
         let slots = self.slots_per_epoch.unwrap_or(self.preset.slots_per_epoch());
         let first = later.epoch.0.saturating_mul(slots);
         if first >= self.slots {
             let (last, fork) = (self.slots, later.fork);
             return Err(Error::Options(format!(
-                "{fork} begins in slot {first}, after the run's last, {last}"
+                "{fork} starts at slot {first}, after the run ends at slot {last}"
             )));
         }
         Ok(())
@@ -357,7 +369,9 @@ impl Options {
     fn check_slot(&self, slot: Slot) -> Result<(), Error> {
         if slot == Slot(0) || slot.0 > self.slots {
             let last = self.slots;
-            return Err(Error::Options(format!("slot {slot} is not one of the run's, 1 to {last}")));
+            return Err(Error::Options(format!(
+                "slot {slot} is outside the run, which covers slots 1 to {last}"
+            )));
         }
         Ok(())
     }
@@ -421,10 +435,10 @@ mod tests {
         assert!(refused(Options { reorg: Some(Slot(35)), ..options() }).contains("slot 35"));
         let beacon_node = Some("http://127.0.0.1:1".parse().expect("a URL"));
         let elsewhere = Options { reorg: Some(Slot(8)), beacon_node, ..options() };
-        assert!(refused(elsewhere).contains("only the embedded chain"));
-        assert!(refused(Options { restarts: vec![(0, Slot(2))], ..options() }).contains("not dead"));
+        assert!(refused(elsewhere).contains("on the embedded chain"));
+        assert!(refused(Options { restarts: vec![(0, Slot(2))], ..options() }).contains("not stopped"));
         let late = Some("gloas@5".parse().expect("a fork"));
-        assert!(refused(Options { fork: late, ..options() }).contains("after the run's last"));
+        assert!(refused(Options { fork: late, ..options() }).contains("after the run ends"));
     }
 
     #[test]
@@ -450,9 +464,9 @@ mod tests {
             [SignedBy::Own, SignedBy::Own, SignedBy::Client]
         );
         let behind = Options { relay_only: true, ..with(&["2=other {p2p}"]) };
-        assert!(refused(behind).contains("no {p2p}"));
+        assert!(refused(behind).contains("{p2p} and {peers} are not available"));
         let replaced = Options { replace: Some(Slot(2)), slots: 200, ..with(&["2=other"]) };
-        assert!(refused(replaced).contains("only replaced"));
+        assert!(refused(replaced).contains("can only be replaced"));
     }
 
     #[test]

@@ -127,9 +127,9 @@ impl fmt::Display for Overload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Setting { slot_ms, is_embedded, is_optimised } = self.setting;
         let seconds = self.worst.longest().as_secs_f64();
-        write!(f, "this machine is too busy for slots of {slot_ms} ms: ")?;
+        write!(f, "this machine is too busy for {slot_ms} ms slots: ")?;
         if self.worst.waited >= self.worst.late {
-            write!(f, "a node waited {seconds:.1} s for a processor in one slot")?;
+            write!(f, "a node waited {seconds:.1} s for CPU time in one slot")?;
         } else {
             write!(f, "the devnet woke up {seconds:.1} s late")?;
         }
@@ -190,14 +190,14 @@ mod tests {
         let line = |setting, delay| find(setting, delay, &[(5, 57)]).expect("an overload").to_string();
         assert_eq!(
             line(SETTING, waited(1300)),
-            "this machine is too busy for slots of 2000 ms: a node waited 1.3 s for a processor in one slot, and 57 \
-             duties were missed. Use --slot-ms 6000 or fewer --validators, or stop other programs"
+            "this machine is too busy for 2000 ms slots: a node waited 1.3 s for CPU time in one slot, and 57 duties were missed. Use \
+             --slot-ms 6000 or fewer --validators, or stop other programs"
         );
         let late = Delay { late: Duration::from_millis(700), ..Delay::default() };
         assert_eq!(
             line(Setting { is_embedded: false, is_optimised: false, ..SETTING }, late),
-            "this machine is too busy for slots of 2000 ms: the devnet woke up 0.7 s late, and 57 duties were missed. Use \
-             fewer --validators, build with --release, or stop other programs"
+            "this machine is too busy for 2000 ms slots: the devnet woke up 0.7 s late, and 57 duties were missed. Use fewer \
+             --validators, build with --release, or stop other programs"
         );
     }
 

@@ -119,35 +119,42 @@ impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Progress::Preparing { nodes, validators } => {
-                write!(f, "creating a cluster of {nodes} nodes with {validators} validators")
+                write!(f, "Creating a cluster of {nodes} nodes with {validators} validators")
             }
             Progress::Starting { beacon_node, directory } => {
-                write!(f, "starting on {}, files in {}", https::web::shown(beacon_node), directory.display())
+                write!(
+                    f,
+                    "Starting on {}, with files in {}",
+                    https::web::shown(beacon_node),
+                    directory.display()
+                )
             }
             Progress::Ready { first, until, dashboard } => {
                 let until = until.as_secs_f64();
                 write!(
                     f,
-                    "all nodes are ready; slot {first} in {until:.1} s; node 0 shows itself at {dashboard}"
+                    "All nodes are ready. Slot {first} starts in {until:.1} s. Dashboard of node 0: {dashboard}"
                 )
             }
             Progress::Slot(line) => line.fmt(f),
-            Progress::Killed { node } => write!(f, "killed node {node}"),
+            Progress::Killed { node } => write!(f, "Killed node {node}"),
             Progress::Replacing => {
-                write!(f, "replacing the last operator: the nodes run the DKG for new key shares")
+                write!(f, "Replacing the last operator: running a key ceremony to reshare the keys")
             }
-            Progress::Waiting { first } => write!(f, "the new shares are there and begin with epoch {first}"),
-            Progress::TakenOver => write!(f, "the new shares sign from now on; the old nodes are stopped"),
-            Progress::Restarted { node } => write!(f, "started node {node} again"),
-            Progress::Switched { node, program } => write!(f, "switched node {node} to {program}"),
+            Progress::Waiting { first } => {
+                write!(f, "New key shares are ready and become active in epoch {first}")
+            }
+            Progress::TakenOver => write!(f, "Key rotation complete, old nodes stopped"),
+            Progress::Restarted { node } => write!(f, "Restarted node {node}"),
+            Progress::Switched { node, program } => write!(f, "Switched node {node} to {program}"),
             Progress::Exiting { validator, taken } => {
-                write!(f, "validator {validator} exits; {taken} nodes took its signature")
+                write!(f, "Exiting validator {validator}: {taken} nodes accepted its exit signature")
             }
             Progress::Stalled { slot, late } => {
-                write!(f, "the machine was late by {:.1} s in slot {slot}", late.as_secs_f64())
+                write!(f, "The machine ran {:.1} s late in slot {slot}", late.as_secs_f64())
             }
             Progress::Exited { node, status, log_end } => {
-                write!(f, "node {node} ended by itself ({status}). Its log ends with: {log_end}")
+                write!(f, "Node {node} exited unexpectedly ({status}). Last log output: {log_end}")
             }
         }
     }

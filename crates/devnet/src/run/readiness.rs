@@ -39,9 +39,7 @@ pub async fn wait(
         let waited = Duration::from_nanos(now_ns.saturating_sub(begun_ns).max(0).unsigned_abs());
         if if until_genesis { now_ns >= 0 } else { waited > TIMEOUT } {
             let last = nodes.last_log_line(node);
-            return Err(Error::NotReady(format!(
-                "node {node} is not ready: {why}. The last line of its log: {last}"
-            )));
+            return Err(Error::NotReady(format!("node {node} is not ready: {why}. Last log output: {last}")));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

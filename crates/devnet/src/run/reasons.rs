@@ -21,10 +21,10 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The log messages for a missed duty. Releases up to 0.7.0 have only the last, a warning whose repeats are suppressed.
 const MESSAGES: [&str; 3] = ["Missed duty", "Duty missed", "duty missed"];
 
-const NO_REASON: &str = "no Phalanx node was running and expected this duty";
+const NO_REASON: &str = "no running Phalanx node expected this duty";
 
 /// Exits do not expire, so no node reports one as missed.
-const OPEN_EXIT: &str = "it was not published in time, and the nodes keep it open";
+const OPEN_EXIT: &str = "it was not published in time, and the nodes are still trying";
 
 /// No node logs a reason for such a block, since it was published.
 const LATE_BLOCK: &str = "it arrived after attestations were due, so a real chain would orphan it";

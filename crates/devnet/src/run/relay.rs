@@ -64,7 +64,7 @@ impl Relay {
             }
         };
         let log = directory.join("relay.log");
-        let silent = |_| Error::NotReady(format!("the relay does not answer, see {}", log.display()));
+        let silent = |_| Error::NotReady(format!("the relay is not responding, see {}", log.display()));
         let identity = tokio::time::timeout(TIMEOUT, answered).await.map_err(silent)?;
         Ok(Relay { url, address: addresses[0], identity, _process: process })
     }

@@ -17,8 +17,7 @@ use crate::inclusion::{BeaconNode, ExpectedDuty, Inclusion};
 /// Slots an attestation may wait for its block before it counts as missed.
 pub(super) const LAG: u64 = 4;
 /// What the blocks do not show.
-pub(super) const NOT_OBSERVED: &str = "who aggregated and contributed, who registered with builders, which blocks were \
-                                       builders', and when anything arrived: blocks do not show it";
+pub(super) const NOT_OBSERVED: &str = "aggregates, contributions, builder registrations, which blocks came from builders, and arrival times (not visible in blocks)";
 /// Longest wait for an answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Slots whose duties and blocks are kept.
@@ -51,8 +50,7 @@ impl Remote {
         if found.len() < keys.len() {
             let (found, wanted) = (found.len(), keys.len());
             let why = format!(
-                "it knows {found} of the {wanted} validators with interop keys; start its chain with them, or ask for \
-                 fewer"
+                "it has only {found} of the {wanted} validators with interop keys; start its chain with all of them, or request fewer"
             );
             return Err(Error::BeaconNode { url: self.url(), why });
         }

@@ -84,7 +84,7 @@ fn first_epoch(node: &Path) -> Result<Epoch, Error> {
     let votes = history.data.iter().flat_map(|validator| &validator.signed_attestations);
     let last = votes.map(|vote| vote.target_epoch).max();
     last.map(|last| Epoch(last.0 + 1))
-        .ok_or_else(|| Error::NotReady("new shares without a beginning".to_owned()))
+        .ok_or_else(|| Error::NotReady("the new key shares have no start epoch".to_owned()))
 }
 
 /// Runs the ceremony: all old nodes but the last, and the new node, run the same command.

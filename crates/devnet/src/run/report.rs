@@ -75,7 +75,7 @@ const ROWS: [(DutyKind, &str); 11] = [
     (DutyKind::SyncMessage, "sync messages"),
     (DutyKind::SyncContribution, "contributions"),
     (DutyKind::Payload, "payloads"),
-    (DutyKind::PayloadAttestation, "payload votes"),
+    (DutyKind::PayloadAttestation, "PTC votes"),
     (DutyKind::ProposerPreferences, "preferences"),
     (DutyKind::BuilderRequests, "builder requests"),
     (DutyKind::BuilderRegistration, "registrations"),
@@ -129,11 +129,11 @@ impl fmt::Display for Report {
         if let Some(overload) = &self.overload {
             writeln!(f, "! {overload}\n")?;
         }
-        let cut = if self.interrupted { ", cut short" } else { "" };
+        let cut = if self.interrupted { ", interrupted" } else { "" };
         let last = self.first.0 + tally.slots.saturating_sub(1);
         writeln!(
             f,
-            "{nodes} nodes, {validators} validators, slots {} to {last} of {slot_ms} ms{cut}",
+            "{nodes} nodes, {validators} validators, slots {} to {last} ({slot_ms} ms each){cut}",
             self.first
         )?;
         writeln!(f)?;
@@ -147,7 +147,7 @@ impl fmt::Display for Report {
             }
         }
         if let Some(not_observed) = self.not_observed {
-            writeln!(f, "not seen: {not_observed}")?;
+            writeln!(f, "not measured: {not_observed}")?;
         }
         writeln!(f)?;
         self.chain_lines(f)?;
@@ -158,7 +158,7 @@ impl fmt::Display for Report {
         if let Some(directory) = &self.directory {
             writeln!(f, "files              {}", directory.display())?;
         }
-        write!(f, "{}", if self.is_clean() { "clean: nothing missed, nothing wrong" } else { "NOT CLEAN" })
+        write!(f, "{}", if self.is_clean() { "CLEAN: no missed duties, no errors" } else { "NOT CLEAN" })
     }
 }
 
@@ -176,21 +176,21 @@ impl Report {
         } else {
             write!(f, "blocks             {}; ", blocks.full)?;
         }
-        writeln!(f, "{} blobs; {} pay the cluster's fee recipient", blocks.blobs, blocks.fees_right)?;
+        writeln!(f, "{} blobs; {} paid the cluster's fee recipient", blocks.blobs, blocks.fees_right)?;
         if let Some(right) = tally.right_heads {
-            writeln!(f, "heads              {right} attestations for the right one")?;
+            writeln!(f, "correct head       {right} attestations")?;
         }
         if let Some(WrongVotes { head, target, source }) = tally.wrong_votes {
             writeln!(
                 f,
-                "wrong votes        {head} with a wrong head, {target} with a wrong target, {source} with a wrong source"
+                "incorrect votes    {head} wrong head, {target} wrong target, {source} wrong source"
             )?;
         }
         if tally.sync_bits != Fraction::default() {
             let differ = self.heads_that_differ.len();
             writeln!(
                 f,
-                "sync aggregates    {} signatures in blocks; clients' heads differed in {differ} slots",
+                "sync aggregates    {} signatures included; heads differed in {differ} slots",
                 tally.sync_bits
             )?;
         }
@@ -203,10 +203,10 @@ impl Report {
         let Some(ChainChecks { counts, .. }) = &self.checks else { return Ok(()) };
         writeln!(
             f,
-            "signatures         {} checked, {} wrong; {} duplicates",
+            "signatures         {} checked, {} invalid; {} duplicates",
             counts.signatures_checked, counts.signatures_wrong, counts.duplicates
         )?;
-        writeln!(f, "refused            {} messages", counts.rejected)?;
+        writeln!(f, "rejected           {} messages", counts.rejected)?;
         writeln!(f, "slashable          {}", counts.slashable)
     }
 
@@ -232,7 +232,10 @@ impl Report {
         missed.extend(self.unnamed_misses(self.missed.len() as u64));
         let gaps: Vec<String> = self.unexplained_sync_gaps().map(|(slot, _)| slot.to_string()).collect();
         if !gaps.is_empty() {
-            missed.push(format!("blocks lack sync committee signatures of these slots: {}", gaps.join(", ")));
+            missed.push(format!(
+                "sync committee signatures were not included for these slots: {}",
+                gaps.join(", ")
+            ));
         }
         self.problem_lines_around(missed)
     }
@@ -262,12 +265,12 @@ impl Report {
     fn problem_lines_around(&self, missed: Vec<String>) -> Vec<String> {
         let mut problem_lines = self.problems.clone();
         if let votes @ 1.. = self.other_fork_votes() {
-            problem_lines.push(format!("{votes} attestations have the source or the target of another fork"));
+            problem_lines.push(format!("{votes} attestations have a source or target from a different fork"));
         }
         problem_lines.extend(missed);
         problem_lines.extend(self.timing.iter().flat_map(Timing::problems));
         let stall = |(slot, late): &(Slot, Duration)| {
-            format!("slot {slot}: the machine was late by {:.1} s", late.as_secs_f64())
+            format!("slot {slot}: the machine ran {:.1} s late", late.as_secs_f64())
         };
         problem_lines.extend(self.stalls.iter().filter(|(slot, _)| !self.is_explained(*slot)).map(stall));
         let disagreement =
@@ -275,7 +278,7 @@ impl Report {
         problem_lines.extend(self.disagreements.iter().map(disagreement));
         let rejections = self.checks.iter().flat_map(|checks| checks.rejections.iter());
         problem_lines
-            .extend(rejections.take(REJECTIONS_SHOWN).map(|rejection| format!("refused: {rejection}")));
+            .extend(rejections.take(REJECTIONS_SHOWN).map(|rejection| format!("rejected: {rejection}")));
         problem_lines
     }
 }
@@ -295,7 +298,7 @@ fn program_lines(f: &mut fmt::Formatter<'_>, name: &str, program: &ProgramRecord
     let ProgramRecord { nodes, processor, memory, sent, decisions } = program;
     for duty in decisions.duties() {
         let bound = |percent| at_most(decisions.percentile_ms(duty, percent));
-        writeln!(f, "decision           {duty} at {name}: p50 {}, p99 {}", bound(50), bound(99))?;
+        writeln!(f, "consensus          {duty} on {name}: p50 {}, p99 {}", bound(50), bound(99))?;
     }
     if *nodes == 0 || processor.is_zero() {
         return Ok(());
@@ -304,8 +307,7 @@ fn program_lines(f: &mut fmt::Formatter<'_>, name: &str, program: &ProgramRecord
     let (seconds, memory, sent) = ((*processor / *nodes).as_secs_f64(), mebibytes(*memory), mebibytes(*sent));
     writeln!(
         f,
-        "used               {seconds:.2} s of a processor, {memory:.0} MiB and {sent:.1} MiB sent by a node of {name} ({nodes} \
-         run)"
+        "resources per node {seconds:.2} s CPU, {memory:.0} MiB memory, {sent:.1} MiB sent ({name}, {nodes} running)"
     )
 }
 
@@ -313,7 +315,7 @@ fn program_lines(f: &mut fmt::Formatter<'_>, name: &str, program: &ProgramRecord
 fn at_most(bound_ms: Option<u64>) -> String {
     match bound_ms {
         None => "-".to_owned(),
-        Some(u64::MAX) => "over all buckets".to_owned(),
+        Some(u64::MAX) => "above the highest bucket".to_owned(),
         Some(ms) => format!("≤ {ms} ms"),
     }
 }

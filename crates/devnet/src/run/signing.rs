@@ -65,7 +65,9 @@ impl Signing {
     pub(super) fn problems(&self) -> Vec<String> {
         let tallies = self.signers.iter().flat_map(|signer| signer.tallies());
         let refused = tallies.filter(|(_, tally)| tally.refused > 0);
-        refused.map(|(kind, tally)| format!("a remote signer refused {} of {kind}", tally.refused)).collect()
+        refused
+            .map(|(kind, tally)| format!("a remote signer rejected {} {kind} requests", tally.refused))
+            .collect()
     }
 
     /// Stops the clients.

@@ -83,23 +83,23 @@ impl fmt::Display for Timing {
         if let Some((p50, p99)) = self.attestations.median_and_p99_ms() {
             writeln!(
                 f,
-                "after the head     attestations p50 {p50} ms, p99 {p99} ms, from when a quorum of running nodes had it"
+                "after the head     attestations p50 {p50} ms, p99 {p99} ms, measured from when a quorum of running nodes had the head"
             )?;
         }
         if let Some((p50, p99)) = self.blocks.median_and_p99_ms() {
             writeln!(
                 f,
-                "after the build    blocks p50 {p50} ms, p99 {p99} ms, from when the first beacon node had built one"
+                "after the build    blocks p50 {p50} ms, p99 {p99} ms, measured from when the first beacon node built one"
             )?;
             let late = self.late.len();
             writeln!(
                 f,
-                "late blocks        {late} had less than a twelfth of a slot to spread before attestations were due"
+                "late blocks        {late} had less than 1/12 of a slot to propagate before attestations were due"
             )?;
         }
         if !self.sent_per_slot.is_empty() {
             let sent: Vec<String> = self.sent_per_slot.iter().map(u64::to_string).collect();
-            writeln!(f, "lines              {} bytes sent in a slot, by node", sent.join(", "))?;
+            writeln!(f, "network traffic    {} bytes sent per slot, by node", sent.join(", "))?;
         }
         Ok(())
     }

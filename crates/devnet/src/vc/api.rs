@@ -34,10 +34,10 @@ pub enum Failure {
         message: String,
     },
     /// The node's answer is invalid.
-    #[error("the answer is of no use: {0}")]
+    #[error("unusable response: {0}")]
     Answer(String),
     /// The client itself refuses, or cannot do it.
-    #[error("the client declines: {0}")]
+    #[error("the validator client declined: {0}")]
     Own(String),
 }
 

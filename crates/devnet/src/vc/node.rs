@@ -82,7 +82,10 @@ impl HttpNode {
         let wrong = |why: String| Failure::Answer(why);
         let preset = self.spec.preset;
         if form.is_ssz {
-            let fork = form.fork.as_deref().ok_or_else(|| wrong("it does not name its fork".to_owned()))?;
+            let fork = form
+                .fork
+                .as_deref()
+                .ok_or_else(|| wrong("the response does not specify its fork".to_owned()))?;
             let fork: Fork = fork.parse().map_err(|why: eth::UnknownFork| wrong(why.to_string()))?;
             let proposal = Proposal::from_ssz(preset, fork, form.is_blinded, body);
             return proposal.map_err(|why| wrong(why.to_string()));

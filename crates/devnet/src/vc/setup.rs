@@ -87,7 +87,7 @@ async fn find_validators(session: &Session) -> Result<(), Failure> {
     let own: BTreeMap<ValidatorIndex, PublicKeyBytes> =
         own.map(|known| (known.index, known.validator.pubkey)).collect();
     if own.is_empty() {
-        return Err(Failure::Answer("none of the keys is known".to_owned()));
+        return Err(Failure::Answer("none of the validator keys were found".to_owned()));
     }
     session.client.duties().set_validators(own);
     Ok(())

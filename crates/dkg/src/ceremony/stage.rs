@@ -84,13 +84,13 @@ impl fmt::Display for Stage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Stage::Gathering => "waiting for all operators",
-            Stage::Keys => "making keys",
+            Stage::Keys => "generating keys",
             Stage::Deposits => "signing deposits",
-            Stage::Registrations => "signing registrations with builders",
-            Stage::Lock => "signing the lock",
-            Stage::NodeSignatures => "signing the lock with the nodes' keys",
-            Stage::Storing => "writing the result",
-            Stage::Done => "waiting until all operators have the result",
+            Stage::Registrations => "signing builder registrations",
+            Stage::Lock => "signing the cluster lock",
+            Stage::NodeSignatures => "signing the cluster lock with the node keys",
+            Stage::Storing => "saving the result",
+            Stage::Done => "waiting for all operators to save the result",
             Stage::Leaving => "waiting for the other operators to finish",
         })
     }

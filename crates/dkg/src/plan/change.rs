@@ -122,45 +122,46 @@ impl Explain for ChangeError {
         match self {
             ChangeError::Cluster(error) => error.explain(),
             ChangeError::NoSuchOperator(operator) => {
-                Explanation::new(format!("the cluster has no operator {}; the first is 0", operator.0))
+                Explanation::new(format!("the cluster has no operator {}; operators are numbered from 0", operator.0))
             }
             ChangeError::Shares(validators) => {
-                Explanation::new(format!("the keystores do not contain this node's shares of the lock's {validators} validators"))
-                    .help("restore them")
+                Explanation::new(format!("the keystores do not contain this node's key shares for the {validators} validators in the cluster lock"))
+                    .help("restore the keystores")
             }
             ChangeError::HasShares => {
-                Explanation::new("this node is to join the cluster, but has key shares of it already")
+                Explanation::new("this node is joining the cluster, but already has key shares for it")
             }
             ChangeError::Nothing => {
                 Explanation::new("nothing would change")
-                    .help("name at least one operator or validator")
+                    .help("specify at least one operator or validator")
             }
             ChangeError::TooFewShares { present, needed } => {
-                Explanation::new(format!("{present} operators with old shares take part, but {needed} are needed"))
-                    .help("let leaving operators help")
+                Explanation::new(format!("only {present} operators with old key shares are taking part, but {needed} are needed"))
+                    .help("have departing operators take part too")
             }
             ChangeError::Threshold { threshold, operators, minimum } => {
-                Explanation::new(format!("a threshold of {threshold} does not fit {operators} operators"))
-                    .help(format!("choose at least {minimum} and fewer than all"))
+                Explanation::new(format!("invalid threshold {threshold} for {operators} operators"))
+                    .help(format!("choose at least {minimum}, and fewer than the number of operators"))
             }
             ChangeError::KeptThreshold { operators, minimum } => {
                 Explanation::new(format!(
-                    "{operators} operators need a threshold of {minimum}, which Charon nodes do not raise when operators are added"
+                    "{operators} operators need a threshold of {minimum}, but Charon nodes do not raise the threshold when adding \
+                     operators"
                 ))
-                    .help("run the change among Phalanx nodes")
+                    .help("make this change with Phalanx nodes only")
             }
             ChangeError::NoOperator => {
                 Explanation::new("no operator would remain")
-                    .help("To end the cluster, exit its validators or use `phalanx combine`")
+                    .help("To shut down the cluster, exit its validators or use `phalanx combine`")
             }
             ChangeError::SingleOperator => {
                 Explanation::new(
-                    "this cluster has a single operator, whose key shares are the validators' whole keys and cannot be renewed",
+                    "this cluster has a single operator, whose key shares are the full validator keys and cannot be reshared",
                 )
                     .help("Add a second operator first")
             }
             ChangeError::Version => {
-                Explanation::new("clusters of version 1.4 and older cannot get more validators")
+                Explanation::new("validators cannot be added to clusters of version 1.4 or older")
             }
         }
     }

@@ -32,10 +32,10 @@ impl Reason {
                 DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution,
             ) => entry!(
                 "validator_client_silent",
-                "This node's validator client did not ask for this selection, so it will not aggregate",
-                "Unless it is down, switch its distributed mode on: --distributed for Lighthouse, Lodestar, Nimbus and Prysm, \
-                 --Xobol-dvt-integration-enabled=true for Teku. Vouch and Vero have none. Lighthouse 8.1 asks for no selections in \
-                 epochs in whose first slot none of its validators attests."
+                "This node's validator client did not request this selection proof, so it will not aggregate",
+                "If it is running, enable its distributed mode: --distributed for Lighthouse, Lodestar, Nimbus and Prysm, or \
+                 --Xobol-dvt-integration-enabled=true for Teku. Vouch and Vero have no such mode. Lighthouse 8.1 requests no selection \
+                 proofs for an epoch if none of its validators attests in the first slot."
             ),
             _ => self.entry(),
         }
@@ -45,332 +45,333 @@ impl Reason {
         match self {
             Reason::NotOurDuty => entry!(
                 "not_our_duty",
-                "No validator of this cluster has this duty in this slot",
-                "Nothing to do, unless the validator client holds keys of another cluster."
+                "No validator in this cluster has this duty in this slot",
+                "No action needed, unless the validator client has keys from another cluster."
             ),
             Reason::TooEarly => entry!(
                 "too_early",
-                "The slot is further ahead than this duty may be",
-                "Check the clocks of this machine and of the validator client."
+                "The slot is too far in the future for this duty",
+                "Check the clocks on this machine and on the validator client."
             ),
             Reason::Expired => {
-                entry!("expired", "The deadline of the duty has passed", "Check clocks and load.")
+                entry!("expired", "The duty's deadline has passed", "Check the clocks and the system load.")
             }
             Reason::BeaconNodeSilent => entry!(
                 "beacon_node_silent",
-                "The beacon node did not deliver the data to agree on",
-                "Check that it is up, synced and fast enough."
+                "The beacon node did not provide the duty data",
+                "Check that it is running, synced and responsive."
             ),
             Reason::Undecided => entry!(
                 "undecided",
-                "The cluster did not agree in time: too few peers were reachable, or their beacon nodes disagree",
-                "Check the peers' connections and this node's beacon node."
+                "The cluster did not reach consensus in time: too few peers were reachable, or their beacon nodes disagree",
+                "Check the peer connections and this node's beacon node."
             ),
             Reason::RandaoIncomplete => entry!(
                 "randao_incomplete",
-                "Fewer partial RANDAO reveals than the threshold arrived, so no block could be asked for",
-                "Check that enough peers run and sign."
+                "Too few partial RANDAO reveals arrived, so no block could be requested",
+                "Check that enough peers are online and signing."
             ),
             Reason::LedgerRefused => entry!(
                 "ledger_refused",
-                "The slashing ledger refused to have the decided value signed",
-                "Its own code and message, beside this one, name the rule."
+                "Slashing protection blocked signing the agreed value",
+                "The accompanying code and message show which rule applied."
             ),
             Reason::LedgerUnavailable => entry!(
                 "ledger_unavailable",
-                "The slashing ledger could not be written, or not in time",
-                "Check free space, load and health of the disk; nothing is signed until it works again. The node tries by itself."
+                "Writing to the slashing protection database failed or took too long",
+                "Check the disk's free space, load and health; nothing will be signed until it recovers. The node retries automatically."
             ),
             Reason::ValidatorClientSilent => entry!(
                 "validator_client_silent",
-                "The cluster decided, but nothing signed with this node's key share",
-                "The log and /readyz name the signer and the cause. Check that it runs, that it reaches this node, and that it holds \
+                "The cluster reached consensus, but this node's key share did not sign",
+                "The log and /readyz show the signer and the cause. Check that the signer is running, can reach this node, and has \
                  this node's key shares."
             ),
             Reason::PartialsMissing => entry!(
                 "partials_missing",
-                "Fewer partial signatures than the threshold arrived",
-                "Check the peers named as missing."
+                "Too few partial signatures arrived to reach the threshold",
+                "Check the peers listed as missing."
             ),
             Reason::PublicationFailed => entry!(
                 "publication_failed",
-                "This node's beacon nodes refused the complete signature or did not answer: see the log",
-                "The peers publish it too, unless only this node has the block, so it may be on the chain all the same."
+                "This node's beacon nodes rejected the signed message or did not respond (see the log)",
+                "Peers also publish it, unless only this node has the block, so it may still be on chain."
             ),
             Reason::WrongSignature => entry!(
                 "wrong_signature",
-                "The signature is not by this node's share of the validator's key",
-                "Check that the signer holds the shares of this node and no others, and that it is on the right network."
+                "The signature does not match this node's key share for the validator",
+                "Check that the signer has only this node's key shares and is set to the right network."
             ),
             Reason::NotTheDecidedValue => entry!(
                 "not_the_decided_value",
-                "What was signed is not what the cluster decided",
-                "Unless it is a sync committee contribution, make sure that the validator client uses no other beacon node."
+                "The signed data differs from what the cluster agreed on",
+                "Unless it is a sync committee contribution, make sure that the validator client is not using any other beacon node."
             ),
             Reason::TooManyRequests => entry!(
                 "too_many_requests",
-                "More requests are waiting than this node holds",
-                "Make the validator client poll less."
+                "Too many requests are pending on this node",
+                "Reduce how often the validator client polls."
             ),
             Reason::WrongKindOfValue => entry!(
                 "wrong_kind_of_value",
-                "The leader proposed an empty value, or one of another kind than the duty."
+                "The leader proposed an empty value, or a value for a different duty type."
             ),
             Reason::ForeignValidator => entry!(
                 "foreign_validator",
-                "The leader's value names a validator that is not on duty in this slot."
+                "The leader's value includes a validator that has no duty in this slot."
             ),
             Reason::OmitsValidators => entry!(
                 "omits_validators",
-                "The leader's value leaves out validators that are on duty in this slot."
+                "The leader's value omits validators that have a duty in this slot."
             ),
             Reason::WrongCommittee => entry!(
                 "wrong_committee",
-                "The leader's value gives a validator another committee or position than this node's beacon node."
+                "The leader's value assigns a validator to a different committee or position than this node's beacon node does."
             ),
-            Reason::WrongSlot => entry!("wrong_slot", "The leader's value is for another slot."),
+            Reason::WrongSlot => entry!("wrong_slot", "The leader's value is for a different slot."),
             Reason::WrongEpoch => {
-                entry!("wrong_epoch", "Source or target epoch of the leader's value are not the slot's.")
+                entry!(
+                    "wrong_epoch",
+                    "The source or target epoch in the leader's value does not match the slot."
+                )
             }
             Reason::CheckpointsUnconfirmed => entry!(
                 "checkpoints_unconfirmed",
-                "This node's beacon nodes have not confirmed a source and target: one that counts is slow, too few agree for \
+                "This node's beacon nodes have not confirmed the source and target: a required one is slow, too few agree for \
                  --beacon-node-quorum, or no second client agrees for --two-client-rule",
-                "`phalanx status` shows each beacon node."
+                "Run `phalanx status` to see each beacon node."
             ),
             Reason::SourceContradicted => entry!(
                 "source_contradicted",
-                "The cluster decided on a source that this node's beacon nodes contradict, and with a threshold above the quorum the \
-                 node does not sign it",
-                "`phalanx status` shows who is on which side."
+                "The cluster agreed on a source that this node's beacon nodes contradict, and the node will not sign it because the \
+                 threshold is above the quorum",
+                "Run `phalanx status` to see which nodes are on which fork."
             ),
             Reason::CheckpointsDiffer => entry!(
                 "checkpoints_differ",
-                "Source or target of the leader's value are not what this node's beacon node says",
-                "If it happens often, one of the beacon nodes follows another fork."
+                "The source or target in the leader's value differs from this node's beacon node",
+                "If this happens often, one of the beacon nodes is on a different fork."
             ),
             Reason::DutiesUnknown => entry!(
                 "duties_unknown",
-                "The beacon node has not told the duties of this slot yet, or has told wrong ones, so the validator may not have had \
-                 this duty",
+                "The beacon node has not returned the duties for this slot yet, or returned wrong ones, so the validator may not have \
+                 had this duty",
                 "Check that the beacon node is synced."
             ),
             Reason::OwnViewMissing => entry!(
                 "own_view_missing",
-                "This node's beacon node has not said what it would sign, so the leader's value cannot be checked."
+                "This node's beacon node did not provide its own duty data, so the leader's value cannot be checked."
             ),
             Reason::WrongProposer => {
-                entry!("wrong_proposer", "The block is by another proposer than the slot's.")
+                entry!("wrong_proposer", "The block is from the wrong proposer for this slot.")
             }
             Reason::ParentUnknown => entry!(
                 "parent_unknown",
-                "The parent of the leader's block is unknown to this node's beacon node."
+                "This node's beacon node does not know the parent of the leader's block."
             ),
             Reason::WrongRandao => {
-                entry!("wrong_randao", "The RANDAO reveal in the leader's block is not the validator's.")
+                entry!("wrong_randao", "The RANDAO reveal in the leader's block is not from the validator.")
             }
             Reason::WrongFeeRecipient => entry!(
                 "wrong_fee_recipient",
-                "A block or a proposer's preferences name another fee recipient than `phalanx fee-recipient list` shows",
-                "Check the one set at the leader's beacon node, or for preferences in the program that signs them."
+                "A block or the proposer preferences have a different fee recipient than `phalanx fee-recipient list` shows",
+                "Check the fee recipient on the leader's beacon node or, for proposer preferences, in the client that signs them."
             ),
             Reason::NoPreferences => entry!(
                 "no_preferences",
-                "Too few nodes had signed the proposer preferences, so the beacon nodes built no usable block",
-                "Each operator checks with `phalanx check` that its signer or client is ready for Gloas."
+                "Too few nodes signed the proposer preferences, so the beacon nodes did not build a usable block",
+                "Each operator should run `phalanx check` to confirm that their signer or client is ready for Gloas."
             ),
             Reason::LedgerRefusesValue => entry!(
                 "would_be_slashable",
-                "The slashing ledger refuses the leader's value for every validator in it",
-                "Its own code and message, beside this one, name the rule."
+                "Slashing protection blocked the leader's value for every validator in it",
+                "The accompanying code and message show which rule applied."
             ),
             Reason::StartedLate => entry!(
                 "started_late",
-                "This node started while the duty may have been under way, so it does not vote in it; it only learns the decision."
+                "This node started while the duty may already have been in progress, so it only follows the result and does not vote."
             ),
             Reason::Switch => entry!(
                 "switch",
-                "The duty fell into the first slot of the cluster's new key shares, and too few nodes were back from their restart",
-                "If later slots succeed, there is nothing to do."
+                "The duty was in the first slot after a key rotation, and too few nodes had finished restarting",
+                "No action needed if later slots succeed."
             ),
             Reason::SelectionsMissing => entry!(
                 "selections_missing",
-                "Fewer partial selection proofs than the threshold arrived, so nobody can tell who aggregates",
-                "Check that enough peers sign them: where another program signs for a peer, it needs its switch for distributed \
-                 validators."
+                "Too few partial selection proofs arrived, so the aggregators could not be determined",
+                "Check that enough peers sign them: a peer that uses an external client must enable its distributed validator mode."
             ),
             Reason::NotAnAggregator => {
-                entry!("not_an_aggregator", "The validator is not selected to aggregate in this slot.")
+                entry!("not_an_aggregator", "The validator was not selected to aggregate in this slot.")
             }
             Reason::AttestationUndecided => entry!(
                 "attestation_undecided",
-                "The cluster did not decide in time what to attest to, so there was nothing to aggregate."
+                "The cluster did not agree on the attestation in time, so there was nothing to aggregate."
             ),
             Reason::HeadsDiffer => entry!(
                 "heads_differ",
-                "Enough nodes signed a sync committee message, but not for the same head block",
-                "It happens when a block is late; if it happens often, one of the beacon nodes lags."
+                "Enough nodes signed a sync committee message, but for different head blocks",
+                "This happens when a block is late. If it happens often, one of the beacon nodes is lagging."
             ),
             Reason::SyncMessageIncomplete => entry!(
                 "sync_message_incomplete",
-                "The validator's sync committee message was not complete when contributions were due, so it is not known for which \
-                 block to contribute."
+                "The validator's sync committee message was not fully signed when contributions were due, so the block to contribute \
+                 for was unknown."
             ),
             Reason::OtherBlock => entry!(
                 "other_block",
-                "The leader's contribution is for another block than the cluster's own sync committee message."
+                "The leader's contribution is for a different block than the cluster's sync committee message."
             ),
             Reason::AggregatesDiffer => entry!(
                 "aggregates_differ",
-                "The leader's value gives validators of one committee different aggregates, or none with an attestation."
+                "The leader's value has different aggregates for validators in the same committee, or an aggregate with no attestations."
             ),
             Reason::ThinAggregate => entry!(
                 "thin_aggregate",
-                "The leader's aggregate has less than half of the attestations that this node's beacon node knows."
+                "The leader's aggregate has fewer than half of the attestations that this node's beacon node has seen."
             ),
             Reason::SignedOtherwise => entry!(
                 "signed_otherwise",
-                "This node's share has signed something else for the same duty before",
-                "Let only one program sign with its keys."
+                "This node's key share already signed something else for the same duty",
+                "Make sure that only one program signs with these keys."
             ),
             Reason::BuilderNotWanted => entry!(
                 "builder_not_wanted",
-                "The leader's block comes from a builder, but this node is configured to take none",
-                "Set the builder API alike on all nodes."
+                "The leader's block is from a builder, but this node has builder blocks disabled",
+                "Use the same builder API setting on all nodes."
             ),
             Reason::TooManyExits => entry!(
                 "too_many_exits",
-                "More exits of this validator wait for signatures than this node holds",
-                "Let all operators sign for the same epoch."
+                "Too many exits for this validator are waiting for signatures",
+                "Have all operators sign the exit for the same epoch."
             ),
             Reason::LedgerUnwitnessed => entry!(
                 "ledger_unwitnessed",
-                "This node has started, and too few peers have told yet what they have seen of its signatures, so an old slashing \
-                 ledger could not be noticed",
-                "/readyz says from when on it signs: mostly from the next epoch on. Check the connections to the peers, and the clock."
+                "This node has just started, and too few peers have reported its past signatures to rule out an outdated slashing \
+                 protection database",
+                "/readyz shows when it will start signing, usually in the next epoch. Check the peer connections and the clock."
             ),
             Reason::RunTwice => entry!(
                 "run_twice",
-                "Peers hear two nodes with this node's key, and this one was started later",
-                "Stop one of the two; this one signs again three slots after the other has gone."
+                "Peers see two nodes with this node's key, and this one was started later",
+                "Stop one of them. This node resumes signing three slots after the other one stops."
             ),
             Reason::Brake => entry!(
                 "brake",
-                "A validator of the cluster is slashed, so this node does no duty for the others",
-                "Find and stop whatever else signs with the keys. `phalanx status` then says how to go on."
+                "A validator in this cluster was slashed, so this node has paused duties for all the others",
+                "Find and stop whatever else is signing with the keys, then run `phalanx status` to see how to resume."
             ),
             Reason::SharesExpired => entry!(
                 "turn_over",
-                "The key shares of this node have ended with a change of the cluster, or its peers have other shares",
-                "`phalanx status` says what to do."
+                "This node's key shares expired in a cluster change, or its peers are using different key shares",
+                "Run `phalanx status` for the next step."
             ),
             Reason::HeadUnknown => entry!(
                 "head_unknown",
-                "The head block that the leader's value attests to is unknown to this node's beacon node, or too old",
-                "If it happens often, the beacon node gets blocks late; if only with one leader, talk to its operator."
+                "The head block in the leader's attestation is too old, or unknown to this node's beacon node",
+                "If this happens often, the beacon node is receiving blocks late. If it happens with only one leader, contact that \
+                 operator."
             ),
             Reason::SelectionIncomplete => entry!(
                 "selection_incomplete",
-                "The validator client did not ask the cluster for the complete selection proof and put the one of its own key share in \
-                 its place, so what it aggregated is of no use",
-                "Its keys are right. Switch its distributed mode on; Vouch and Vero have none."
+                "The validator client used its own partial selection proof instead of requesting the full one from the cluster, so its \
+                 aggregate is unusable",
+                "Its keys are fine. Enable its distributed mode; Vouch and Vero have no such mode."
             ),
             Reason::BlockOptimistic => entry!(
                 "block_optimistic",
-                "This node's execution client has not verified the block that is attested to or built on, so the node waits and asks \
-                 again",
-                "If it lasts, check that the execution client runs and is synced."
+                "This node's execution client has not yet verified the block being attested to or built on, so the node is waiting and \
+                 retrying",
+                "If this persists, check that the execution client is running and synced."
             ),
             Reason::PayloadDiffers => entry!(
                 "payload_differs",
-                "The leader's beacon node and this node's disagree on whether the payload of the block that is attested to was there",
-                "Nodes see payloads at different moments; if it happens often, one of the beacon nodes gets them late."
+                "The leader's beacon node and this node's disagree on whether the attested block's payload was available",
+                "Nodes receive payloads at different times. If this happens often, one of the beacon nodes is receiving them late."
             ),
             Reason::PayloadTooEarly => entry!(
                 "payload_too_early",
-                "The attestation says that the payload of a block of its own slot was there, which the network rejects",
-                "The leader's beacon node is wrong: tell its operator to update it."
+                "The attestation marks the payload of a block in its own slot as available, which the network rejects",
+                "The leader's beacon node is faulty: ask its operator to update it."
             ),
             Reason::WrongPriorities => entry!(
                 "wrong_preferences",
-                "What the leader says that the nodes' preferences have in common does not follow from them",
-                "No duty depends on it; tell the leader's operator to update its node."
+                "The common preferences proposed by the leader do not match what the nodes reported",
+                "No duties are affected. Ask the leader's operator to update their node."
             ),
             Reason::BlobsMissing => entry!(
                 "blobs_missing",
-                "The leader's block does not come with as many blobs and proofs as it has commitments, so nobody could import it",
-                "The leader's beacon node is wrong: tell its operator."
+                "The blobs and proofs in the leader's block do not match its number of commitments, so nobody could import it",
+                "The leader's beacon node is faulty: tell its operator."
             ),
             Reason::StaleParent => entry!(
                 "stale_parent",
-                "The leader's block leaves out a block that this node's beacon node got in time, or two blocks, so the chain would \
-                 probably orphan it",
-                "A node also refuses its own block while its peers' heads are two slots ahead. The leader's beacon node may be behind \
-                 or without peers: tell its operator."
+                "The leader's block skips a block that this node's beacon node received on time, or skips two blocks, so it would \
+                 probably be orphaned",
+                "A node also rejects its own block while its peers' heads are two slots ahead. The leader's beacon node may be behind \
+                 or have no peers: tell its operator."
             ),
             Reason::ParentPayloadDropped => entry!(
                 "parent_payload_dropped",
-                "The leader's block leaves out the payload of the block before it, which this node's beacon node has",
-                "The chain would probably orphan the block. Have the leader's operator check its beacon node's peers and execution \
-                 client."
+                "The leader's block skips the previous block's payload, which this node's beacon node has",
+                "The block would probably be orphaned. Ask the leader's operator to check their beacon node's peers and execution client."
             ),
             Reason::PaysTooLittle => entry!(
                 "pays_too_little",
-                "The leader's block has a bid below --builder-min-bid, or a bid or an empty payload that this node's own block clearly \
-                 beats",
-                "Set the flags for builders alike on all nodes, and have the leader's operator check its execution client."
+                "The leader's block has a bid below --builder-min-bid, or a bid or empty payload worth clearly less than this node's \
+                 own block",
+                "Use the same builder flags on all nodes, and ask the leader's operator to check their execution client."
             ),
             Reason::HeadOffTarget => entry!(
                 "head_off_target",
-                "The head of the leader's attestation does not descend from its target, so the network would reject it",
+                "The head in the leader's attestation does not descend from its target, so the network would reject it",
                 "If this happens again with the same leader, tell its operator."
             ),
             Reason::PayloadMissing => entry!(
                 "payload_missing",
-                "The leader's block announces a payload that does not come with it and that no builder has, so nobody could publish it",
-                "The leader's beacon node is wrong: tell its operator."
+                "The leader's block commits to a payload that was not included and that no builder has, so nobody could publish it",
+                "The leader's beacon node is faulty: tell its operator."
             ),
             Reason::NoBlock => entry!(
                 "no_block",
-                "This node's beacon node has seen no block of the slot, so its validators do not attest to a payload",
-                "Nothing is wrong, unless it happens in slots that have a block."
+                "This node's beacon node has not seen a block for this slot, so no payload attestation was made",
+                "This is normal, unless it happens in slots that have a block."
             ),
             Reason::BlockLate => entry!(
                 "block_late",
-                "This node's beacon node took so long to build the block that too little time was left to agree on it and sign it",
-                "Check the load of the beacon node and its execution client, and how long its builders take."
+                "This node's beacon node built the block too slowly to leave time for consensus and signing",
+                "Check the load on the beacon node and its execution client, and the builders' response times."
             ),
             Reason::DecidedLate => entry!(
                 "decided_late",
-                "The cluster agreed so close to the deadline that the nodes could not sign in time",
-                "The log names the rounds that timed out and their leaders: check those nodes and their beacon nodes."
+                "The cluster reached consensus too close to the deadline to sign in time",
+                "The log shows which rounds timed out and who led them: check those nodes and their beacon nodes."
             ),
             Reason::PartialsLate => entry!(
                 "partials_late",
                 "Enough peers signed, but some partial signatures arrived after the deadline",
-                "Check this machine's clock and load, and the delays between the nodes."
+                "Check this machine's clock and load, and the latency between the nodes."
             ),
             Reason::HeadOptimistic => entry!(
                 "head_optimistic",
-                "This node's execution client has not verified the head block, and nothing of the sync committee may be signed until it \
-                 has",
-                "Check that the execution client runs and is synced."
+                "This node's execution client has not verified the head block, and sync committee duties cannot be signed until it has",
+                "Check that the execution client is running and synced."
             ),
             Reason::LeaderDidNotPublish => entry!(
                 "leader_did_not_publish",
-                "The cluster agreed on a block whose payload stays with the node that built it, and that node did not deliver it",
+                "The cluster agreed on a block, but the node that built it and holds its payload did not publish it",
                 "Ask the operator who led the round to check their node and its beacon nodes."
             ),
             Reason::PublicationUnseen => entry!(
                 "publication_unseen",
-                "The cluster signed a block that another node publishes, and this node's beacon nodes are down or behind, so it has not \
-                 seen the block",
-                "It is probably on the chain. Check this node's beacon nodes."
+                "The cluster signed a block for another node to publish, but this node has not seen it because its beacon nodes are \
+                 down or behind",
+                "The block is probably on chain. Check this node's beacon nodes."
             ),
             Reason::ValidatorSlashed => entry!(
                 "validator_slashed",
-                "The validator is slashed, so no duty is done for it any more",
-                "The chain makes it exit by itself."
+                "The validator has been slashed, so it no longer performs duties",
+                "It will be exited automatically."
             ),
         }
     }

@@ -170,6 +170,6 @@ impl serde::de::Visitor<'_> for HexVisitor {
         if digits.len().div_ceil(2) > self.limit {
             return Err(E::invalid_length(digits.len(), &self));
         }
-        const_hex::decode(text).map_err(|_| E::invalid_value(Unexpected::Other("no hex string"), &self))
+        const_hex::decode(text).map_err(|_| E::invalid_value(Unexpected::Other("not a hex string"), &self))
     }
 }

@@ -179,7 +179,7 @@ impl Host {
 
     /// Aborts the ceremony for all operators: from now on this node answers every report with the reason.
     pub fn give_up(&self, why: &str) {
-        let why = if why.is_empty() { "the DKG was ended" } else { why };
+        let why = if why.is_empty() { "the key ceremony was aborted" } else { why };
         self.0.status.send_modify(|status| status.abort_reason = Some(why.to_owned()));
     }
 

@@ -81,7 +81,7 @@ impl CeremonyReceiver {
             let _ = timeout(TIMEOUT, self.registrations.answer(&mut stream)).await;
         } else if let Some(channel) = channel {
             let receiving = timeout(TIMEOUT, self.receive(from, channel, &mut stream));
-            if let Err(why) = receiving.await.unwrap_or_else(|_| Err("it took too long".into())) {
+            if let Err(why) = receiving.await.unwrap_or_else(|_| Err("timed out".into())) {
                 tracing::debug!(peer = self.roster.name(from), ?channel, %why, "Dropped message");
             }
         } else {

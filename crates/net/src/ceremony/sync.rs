@@ -29,7 +29,7 @@ const ERROR: usize = 512;
 const NICKNAME: usize = 32;
 
 /// Shown for a peer whose address leads to its running node.
-pub(super) const NO_CEREMONY: &str = "its node runs, but takes part in no DKG";
+pub(super) const NO_CEREMONY: &str = "its node is running but has not joined a key ceremony";
 
 /// This node's state in the ceremony, as reported to all peers.
 #[derive(Clone, Debug, Default)]

@@ -62,14 +62,14 @@ impl Lease {
 /// Why a port is not mapped. No text of the router gets into it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Failure {
-    #[error("it gives no usable answer")]
+    #[error("it sent no usable response")]
     Silent,
-    #[error("it knows no public address of its own")]
+    #[error("it does not know its public IP address")]
     NoAddress,
-    #[error("the ports that were tried are taken")]
+    #[error("the requested ports are already in use")]
     Taken,
-    #[error("it answers with UPnP's error {0}")]
+    #[error("it returned UPnP error {0}")]
     Upnp(u16),
-    #[error("it refuses the request over {0}")]
+    #[error("it rejected the {0} request")]
     Refused(&'static str),
 }

@@ -53,7 +53,7 @@ impl Driver {
         let refusals = [
             (
                 self.subprotocols.iter().any(|open| open.name == subprotocol.name),
-                "one of this name is open already",
+                "one with this name is already open",
             ),
             (self.subprotocols.len() >= MAX_SUBPROTOCOLS, "too many are open"),
             (new.len() > free.len(), "too many peers from outside the cluster are invited"),

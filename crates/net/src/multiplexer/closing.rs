@@ -27,9 +27,6 @@ impl ClosingWatch {
             return polled;
         }
         ready!(self.0.as_mut().poll(cx));
-        Poll::Ready(Err(io::Error::new(
-            io::ErrorKind::ConnectionAborted,
-            "this node has closed the connection",
-        )))
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "connection closed by this node")))
     }
 }

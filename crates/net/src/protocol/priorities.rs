@@ -161,7 +161,7 @@ impl Exchange {
         if received.preferences.duty == own.preferences.duty {
             Ok(received)
         } else {
-            Err(refused(wire::Reject::Malformed("answer: it is for another slot")))
+            Err(refused(wire::Reject::Malformed("response: wrong slot")))
         }
     }
 }

@@ -27,10 +27,10 @@ const MAX_PENDING: usize = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatermarkQueryError {
     /// The peer does not speak the protocol.
-    #[error("the peer does not speak {}", Class::Watermarks.id())]
+    #[error("the peer does not support {}", Class::Watermarks.id())]
     Unsupported,
     /// The peer is not connected, too slow, or sent an invalid answer, which is reported as its fault.
-    #[error("the peer did not answer")]
+    #[error("the peer did not respond")]
     Failed,
 }
 

@@ -75,7 +75,7 @@ async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Se
     let mut logged = None::<Instant>;
     loop {
         let answer = timeout(TIMEOUT, query_relay(&client, &url)).await;
-        match answer.unwrap_or_else(|_| Err("it did not answer in time".to_owned())) {
+        match answer.unwrap_or_else(|_| Err("request timed out".to_owned())) {
             Ok(info) => {
                 if logged.take().is_some() {
                     tracing::info!(topic = "p2p", %relay, "Relay address lookup recovered");
@@ -102,10 +102,10 @@ async fn query_relay(client: &Client, url: &Url) -> Result<RelayInfo, String> {
     let response =
         client.get(url.clone()).send().await.map_err(|error| https::proxy::connection_failure(&error))?;
     if !response.status().is_success() {
-        return Err(format!("it answers with status {}", response.status().as_u16()));
+        return Err(format!("the relay returned HTTP {}", response.status().as_u16()));
     }
     let answer = https::read_body(response, ANSWER).await.map_err(|error| match error {
-        BodyError::TooLarge => format!("its answer has more than {ANSWER} bytes"),
+        BodyError::TooLarge => format!("the response is larger than {ANSWER} bytes"),
         BodyError::Broken(error) => innermost(&error),
     })?;
     from_answer(&answer).map_err(str::to_owned)

@@ -28,11 +28,11 @@ pub enum RelaySource {
 #[derive(Debug, thiserror::Error)]
 pub enum RelaySourceError {
     /// Neither of the two forms.
-    #[error("a relay is a URL (https://…) or a multiaddr that ends with /p2p/ and the relay's identity")]
+    #[error("a relay must be a URL (https://…) or a multiaddr that ends with /p2p/ and the relay's peer ID")]
     Form,
     /// Its transport is unknown.
     #[error(
-        "a relay's address must be of TCP or QUIC: /dns/HOST/tcp/PORT/p2p/ID or /dns/HOST/udp/PORT/quic-v1/p2p/ID"
+        "a relay address must use TCP or QUIC: /dns/HOST/tcp/PORT/p2p/ID or /dns/HOST/udp/PORT/quic-v1/p2p/ID"
     )]
     Transport,
 }
@@ -88,17 +88,17 @@ pub(super) fn from_address(address: &Multiaddr) -> Option<RelayInfo> {
 ///
 /// Of a list the first relay counts, as one server is one relay, with the addresses that this node can dial.
 pub(super) fn from_answer(answer: &[u8]) -> Result<RelayInfo, &'static str> {
-    let text = std::str::from_utf8(answer).map_err(|_| "its answer is not text")?.trim();
+    let text = std::str::from_utf8(answer).map_err(|_| "the response is not text")?.trim();
     if text.starts_with("enr:") {
-        let enr: Enr = text.parse().map_err(|_| "its node record is invalid")?;
-        let socket = enr.ip.zip(enr.tcp).ok_or("its node record has no address")?;
+        let enr: Enr = text.parse().map_err(|_| "the relay's node record (ENR) is invalid")?;
+        let socket = enr.ip.zip(enr.tcp).ok_or("the relay's node record (ENR) has no address")?;
         return Ok(RelayInfo { id: peer_id(&enr.public_key), addresses: vec![tcp_address(socket.into())] });
     }
     let list: Vec<String> = serde_json::from_str(text)
-        .map_err(|_| "its answer is neither a list of addresses nor a node record")?;
+        .map_err(|_| "the response is neither an address list nor a node record (ENR)")?;
     let known = list.iter().filter_map(|address| split(&address.parse().ok()?));
     let mut known = known.filter(|(_, address)| is_dialable(address)).peekable();
-    let id = known.peek().ok_or("it names no address that this node can dial")?.0;
+    let id = known.peek().ok_or("the relay listed no address that this node can dial")?.0;
     let addresses = known.filter(|(other, _)| *other == id).map(|(_, address)| address);
     Ok(RelayInfo { id, addresses: addresses.take(ADDRESSES).collect() })
 }
@@ -177,7 +177,7 @@ mod tests {
         let relay = from_answer(format!("{}\n", record(Some(Ipv4Addr::new(10, 0, 0, 1)))).as_bytes());
         let expected = "/ip4/10.0.0.1/tcp/3610".parse().expect("an address");
         assert_eq!(relay, Ok(RelayInfo { id: peer_id(&key.public_key()), addresses: vec![expected] }));
-        assert_eq!(from_answer(record(None).as_bytes()), Err("its node record has no address"));
+        assert_eq!(from_answer(record(None).as_bytes()), Err("the relay's node record (ENR) has no address"));
     }
 
     #[test]

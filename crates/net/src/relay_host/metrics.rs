@@ -29,15 +29,11 @@ impl Metrics {
     pub(super) fn register(to: &mut Registry) -> Metrics {
         let m = Metrics::default();
         to.register("relay_p2p_active_connections", "Open connections", m.connections.clone());
-        to.register("relay_p2p_connection", "Connections made", m.connections_made.clone());
-        to.register(
-            "relay_reservations",
-            "Nodes that can be reached through this relay",
-            m.reservations.clone(),
-        );
+        to.register("relay_p2p_connection", "Connections established", m.connections_made.clone());
+        to.register("relay_reservations", "Nodes reachable through this relay", m.reservations.clone());
         to.register("relay_active_circuits", "Open circuits between two nodes", m.circuits.clone());
-        to.register("relay_circuits", "Circuits made", m.circuits_made.clone());
-        to.register("relay_refused", "Refused connections, reservations and circuits", m.refused.clone());
+        to.register("relay_circuits", "Circuits established", m.circuits_made.clone());
+        to.register("relay_refused", "Rejected connections, reservations and circuits", m.refused.clone());
         m
     }
 

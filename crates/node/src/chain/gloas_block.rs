@@ -137,7 +137,7 @@ impl ChainClient {
         match tokio::time::timeout(COMPARISON_PATIENCE, with_builders).await {
             Ok(Ok(late)) if late.proposal.block_root() == taken => self.note_bids(slot, None),
             _ => {
-                warn_of_second_request(slot, "the beacon node has not answered within a second");
+                warn_of_second_request(slot, "the beacon node did not respond within 1 second");
                 self.note_bids(slot, Some(LostBids::Spoiled));
             }
         }
@@ -185,7 +185,7 @@ impl ChainClient {
             Ok(block) => {
                 warn_of_second_request(
                     slot,
-                    "the beacon node has taken a promise that the cluster does not trust",
+                    "the beacon node chose a bid whose promised payment the cluster does not trust",
                 );
                 without_builders.await.unwrap_or(block)
             }

@@ -226,7 +226,7 @@ fn parse_announcement(topic: String, data: String) -> Result<Announcement, Strin
         return Err(format!("the topic {topic:.64} was not requested"));
     }
     if data.len() > Limits::SMALL {
-        return Err(format!("a head event has more than {} bytes", Limits::SMALL));
+        return Err(format!("a head event exceeds {} bytes", Limits::SMALL));
     }
     let head = HeadEvent::read(&topic, &data).map_err(truncate_error)?;
     Ok((topic, data, head))

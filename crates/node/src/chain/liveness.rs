@@ -19,7 +19,7 @@ use super::ChainClient;
 enum Unknown {
     #[error(transparent)]
     Request(#[from] beacon::Error),
-    #[error("its answer leaves out validator {0}")]
+    #[error("the response is missing validator {0}")]
     LeftOut(ValidatorIndex),
 }
 

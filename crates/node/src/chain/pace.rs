@@ -39,13 +39,13 @@ pub(crate) enum Effort {
 /// Why a request was not made.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Withheld {
-    #[error("the node runs with --optional-requests off")]
+    #[error("--optional-requests is off")]
     Off,
     #[error(
-        "a slow answer of the beacon node could have delayed duties, so such requests pause until epoch {0}"
+        "a slow beacon node response could have delayed duties, so optional requests are paused until epoch {0}"
     )]
     Paused(Epoch),
-    #[error("the beacon node would have to replay an old state, which only --optional-requests all allows")]
+    #[error("the beacon node would have to replay an old state, which requires --optional-requests all")]
     OldState,
 }
 

@@ -27,10 +27,9 @@ use crate::keeper::protection;
 /// The pause before the node resumes a ceremony after an error.
 const RETRY: Duration = Duration::from_secs(30);
 
-const NEEDS_NO_CEREMONY: &str = "the change needs none";
+const NEEDS_NO_CEREMONY: &str = "this change does not need a key ceremony";
 
-const DOPPELGANGER_CHECK_IS_RUNNING: &str =
-    "its doppelganger check still watches whether another client signs with the validators' keys";
+const DOPPELGANGER_CHECK_IS_RUNNING: &str = "its doppelganger check is still running";
 
 /// How a ceremony ends without a lock for this node.
 pub(super) enum Ended {
@@ -240,8 +239,8 @@ impl Ceremony {
 /// Returns advice for an operator whose node has signed the new lock, but has not received the fully signed lock.
 fn missing_lock_advice(context: &Context) -> String {
     format!(
-        "If another operator has the new lock, copy it to {}. If no operator has it, all stop their nodes, run `phalanx slashing \
-         resume --no-new-shares`, and start them again when all have",
+        "If another operator has the new cluster lock, copy it to {}. If nobody has it, all operators must stop their nodes and run \
+         `phalanx slashing resume --no-new-shares`. Restart the nodes only after everyone has done so",
         context.lock_rotation().finished_lock().display()
     )
 }
@@ -389,7 +388,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let (shares, keystore_passphrase) =
         protection::open_shares(keystores, lock, own_share).map_err(|why| {
             let remedy =
-                "If `phalanx keys` has changed the keystores since the node's start, restart the node";
+                "If you changed the keystores with `phalanx keys` since the node started, restart the node";
             setup::Error::Ceremony { why: Explanation::new(why.to_string()).help(remedy) }
         })?;
     let network = ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time);

@@ -29,12 +29,12 @@ async fn has_succeeded(node: &Rpc, transaction: &[u8], block: Hash32) -> Result<
     let receipt = node.receipt(&transaction_hash(transaction).to_string()).await?;
     // On another branch of the chain the same transaction may have had another result.
     if receipt.block_hash.is_some_and(|hash| !hash.eq_ignore_ascii_case(&block.to_string())) {
-        return Err(node.failed("its receipt is of another block".to_owned()));
+        return Err(node.failed("the receipt belongs to a different block".to_owned()));
     }
     match quantity(&receipt.status) {
         Some(0) => Ok(false),
         Some(1) => Ok(true),
-        _ => Err(node.failed("its receipt has no valid status".to_owned())),
+        _ => Err(node.failed("the receipt has an invalid status".to_owned())),
     }
 }
 
@@ -78,7 +78,7 @@ async fn number_at(
         answer = node.call(method, json!([address, block])).await?;
     }
     Ok(match answer {
-        Ok(text) => quantity(&text).ok_or_else(|| format!("its answer to {method} is no number")),
+        Ok(text) => quantity(&text).ok_or_else(|| format!("the response to {method} is not a number")),
         Err(refusal) => Err(refusal.message),
     })
 }

@@ -19,9 +19,9 @@ pub(super) enum Untold {
     Request(#[from] beacon::Error),
     #[error(transparent)]
     Withheld(#[from] Withheld),
-    #[error("the beacon node lacks the blocks around epoch {0}")]
+    #[error("the beacon node is missing the blocks around epoch {0}")]
     Blocks(Epoch),
-    #[error("the chain was reorganised meanwhile")]
+    #[error("the chain reorged during the query")]
     Reorganised,
 }
 

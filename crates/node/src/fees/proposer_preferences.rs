@@ -135,8 +135,8 @@ impl ChainClient {
                 400,
                 "preferences_published",
                 format!(
-                    "the cluster has published preferences for slot {slot} with the fee recipient {fee_recipient} and the gas \
-                     limit {target_gas_limit}, and the network takes no others: a change holds for later proposals"
+                    "the cluster already published proposer preferences for slot {slot} with fee recipient {fee_recipient} and gas \
+                     limit {target_gas_limit}, and the network accepts no others: changes apply to later proposals"
                 ),
             )),
         }

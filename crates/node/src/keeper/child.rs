@@ -102,13 +102,13 @@ pub(crate) async fn run(
     let mut serving = tokio::spawn(async move { keeper.serve(requests).await });
     let reason_if_service_fails = async {
         let cannot_serve =
-            |service: &str| format!("it was killed, because the keeper could no longer serve {service}");
+            |service: &str| format!("killed because the key process could no longer serve {service}");
         let reason = tokio::select! {
             _ = files_have_ended => cannot_serve("its files"),
             ended = &mut serving => match ended {
                 Ok(error) if error.kind() == io::ErrorKind::InvalidData => {
                     // The child sent an invalid request, so do not wait for it to exit.
-                    return format!("it was killed for a message that is no request ({error})");
+                    return format!("killed after sending an invalid request ({error})");
                 }
                 _ => cannot_serve("its requests"),
             },
@@ -138,7 +138,7 @@ pub(crate) async fn run(
         never = crate::memory::release_each_minute() => match never {},
         status = child.wait() => status?.to_string(),
         exit_reason = reason_if_service_fails => exit_reason,
-        () = overdue => "it did not stop in time, and was killed".to_owned(),
+        () = overdue => "killed because it did not stop in time".to_owned(),
     };
     drop(pulse);
     // Make sure that the child is dead. The node may later run unconfined. A compromised child that is still alive could then read the

@@ -25,7 +25,7 @@ const OTHERS_HAVE_TO_SIGN: &str =
     "a validator client or remote signer must sign for the validators without a keystore";
 
 const PASSPHRASE_WRONG: &str =
-    "the passphrase is missing or wrong: name its file with --validator-keys-password-file";
+    "the passphrase is missing or wrong: pass its file with --validator-keys-password-file";
 
 const LACKS_SOME_SHARES: &str = "Key shares loaded, but some validators have none";
 
@@ -93,7 +93,7 @@ impl Keystores {
         }
         if must_test_passphrase && !found.accepts_passphrase() {
             let why =
-                format!("the passphrase of the keystores in {} is missing or wrong", directory.display());
+                format!("the passphrase for the keystores in {} is missing or wrong", directory.display());
             return Err(Error::Setting { flag: "--validator-keys-password-file", why: why.into() });
         }
         file_errors.iter().for_each(|why| tracing::error!(topic = "sign", %why, "Skipping keystore"));

@@ -71,7 +71,7 @@ impl Link {
                 queue_slot.send(encode(&(number, request)));
                 reply.await.ok()
             };
-            ask.map(|reply| reply.unwrap_or_else(|| Err(Failure::new("the keeper has gone")))).boxed()
+            ask.map(|reply| reply.unwrap_or_else(|| Err(Failure::new("the key process has exited")))).boxed()
         })
     }
 
@@ -150,7 +150,7 @@ async fn read<T: DeserializeOwned>(reader: &mut (impl AsyncRead + Unpin)) -> io:
     if length > MAX_BYTES {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("a message has {length} bytes, and the limit is {MAX_BYTES}"),
+            format!("message of {length} bytes exceeds the limit of {MAX_BYTES}"),
         ));
     }
     let mut json = vec![0; length as usize];

@@ -98,7 +98,7 @@ impl Node {
             is_unused: unused_since.is_some(),
         };
         let Answer::StartupChecks(startup_checks) = keeper.ask(opening).await? else {
-            return Err(Failure::new("the keeper has not opened the ledger").into());
+            return Err(Failure::new("the key process did not open the slashing DB").into());
         };
         let ledger = keeper.custody(Arc::clone(&spec));
         let ends = changes::KnownEnds::open(config.data.clone(), &membership)?;
@@ -158,7 +158,7 @@ impl Node {
         let engine = engine.remembering(watermark_file.load());
         let (peer_watermarks, latest) = watch::channel(PeerMemory::default().into());
         let writers = Tasks(vec![(
-            "the task that stores the peers' watermarks",
+            "the peer watermark task",
             watermark_file.store_latest(latest, parts.risk_reporter(Risk::Unstored(StoredFile::Watermarks))),
         )]);
         let (selections, stored_selections) = SelectionStore::open(&config.data, host.codec(), parts.epoch());
@@ -227,13 +227,11 @@ impl Node {
             spec: Arc::clone(&spec),
             clock: clock.clone(),
         };
-        tasks.spawn("the task that follows the fee recipients", fee_changes.follow(fees, news));
-        tasks.spawn("the task that releases memory", memory::release_each_slot(host.clone(), clock, spec));
-        let mut servers = Tasks(vec![("the server of monitoring", monitoring.into_task())]);
-        servers.spawn(
-            "the server of the validator API",
-            serve_validator_api(server, validator_api, shutdown.clone()),
-        );
+        tasks.spawn("the fee recipient task", fee_changes.follow(fees, news));
+        tasks.spawn("the memory cleanup task", memory::release_each_slot(host.clone(), clock, spec));
+        let mut servers = Tasks(vec![("the monitoring server", monitoring.into_task())]);
+        servers
+            .spawn("the validator API server", serve_validator_api(server, validator_api, shutdown.clone()));
         Ok(Node { runtime, requests, events, host, keeper: keeper.clone(), tasks, servers, writers })
     }
 
@@ -252,7 +250,7 @@ impl Node {
         let part = tokio::select! {
             biased;
             _ = &mut running => "the network or the duty engine",
-            _ = self.keeper.ask(Request::AwaitClosed) => "the thread of the slashing ledger",
+            _ = self.keeper.ask(Request::AwaitClosed) => "the slashing DB thread",
             name = self.tasks.ended() => name,
             name = self.servers.ended() => name,
             name = self.writers.ended() => name,

@@ -174,7 +174,7 @@ impl Parts<'_> {
     pub(super) fn start_observers(&self, tasks: &mut Tasks, failed_imports: FailedImports) {
         let status = || Arc::clone(&self.status);
         tasks.spawn(
-            "the task that watches the peers' pings",
+            "the peer ping task",
             status::watch::peers(
                 status(),
                 self.host.clone(),
@@ -184,13 +184,10 @@ impl Parts<'_> {
             ),
         );
         tasks.spawn(
-            "the task that measures the disk",
+            "the disk space task",
             status::watch::disk(status(), self.config.data.ledger().to_owned()),
         );
-        tasks.spawn(
-            "the task that watches the keymanager",
-            status::watch::keymanager(status(), failed_imports),
-        );
+        tasks.spawn("the keymanager task", status::watch::keymanager(status(), failed_imports));
     }
 
     /// Returns a function that begins or ends this risk, for a part that does not know the status.
@@ -210,18 +207,18 @@ impl Parts<'_> {
     ) {
         let execution_node = &self.config.execution_node;
         let lock = Arc::clone(&self.membership.lock);
-        tasks.spawn("the task that follows the beacon nodes", chain.clone().watch(engine));
-        tasks.spawn("the task that checks the inclusion of duties", chain.clone().watch_inclusion());
-        tasks.spawn("the task that publishes complete exits", chain.clone().watch_exits());
-        tasks.spawn("the task that follows the gas limit schedule", chain.clone().watch_gas_limit_schedule());
-        tasks.spawn("the task that follows the validators' stages", chain.clone().watch_validators(lock));
+        tasks.spawn("the beacon node task", chain.clone().watch(engine));
+        tasks.spawn("the inclusion check task", chain.clone().watch_inclusion());
+        tasks.spawn("the exit publishing task", chain.clone().watch_exits());
+        tasks.spawn("the gas limit schedule task", chain.clone().watch_gas_limit_schedule());
+        tasks.spawn("the validator status task", chain.clone().watch_validators(lock));
         let identity = settings::identity(self.config, &self.membership);
         tasks.spawn(
-            "the task that remembers failures",
+            "the failure history task",
             status::attempts::keep(chain.clone(), identity, self.membership.me, self.config.data.clone()),
         );
         tasks.spawn(
-            "the task that updates the proposer config",
+            "the proposer config task",
             status::proposer_config::follow(
                 chain.clone(),
                 self.keeper.clone(),
@@ -229,18 +226,18 @@ impl Parts<'_> {
             ),
         );
         tasks.spawn(
-            "the task that checks the secrets' permissions",
+            "the file permissions task",
             status::permissions::follow(Arc::clone(&self.status), self.keeper.clone()),
         );
         let turns = chain.clone();
         tasks.spawn(
-            "the task that follows the fork schedule",
+            "the fork schedule task",
             beacon_nodes.watch(known, self.restart.clone(), Arc::clone(&self.status), move |schedule| {
                 turns.clone().wait_for_restart(schedule)
             }),
         );
         tasks.spawn(
-            "the task that follows the execution node",
+            "the execution client task",
             upstream::watch_execution_node(execution_node.clone(), self.metrics.clone()),
         );
         let collector = Collector::of_node(self.config, &self.membership, chain, &self.host);
@@ -248,16 +245,16 @@ impl Parts<'_> {
         let trusted = rebuild::until_trusted(rebuild::untrusted_history(self.config, unconfined_reason))
             .boxed()
             .shared();
-        tasks.spawn("the task that checks the fees of blocks", trusted.clone().then(|()| fee_check.run()));
+        tasks.spawn("the block fee check task", trusted.clone().then(|()| fee_check.run()));
         let block_log = collector.block_log();
-        tasks.spawn("the task that stores the steps of blocks", trusted.clone().then(|()| block_log.run()));
+        tasks.spawn("the block timing task", trusted.clone().then(|()| block_log.run()));
         let history = collector.history_path();
         let trusted_history = trusted.clone().map(|()| history);
         tasks.spawn(
-            "the task that tests the readiness for Gloas",
+            "the Gloas readiness task",
             gloas::watch(chain.clone(), execution_node.clone(), trusted_history),
         );
-        tasks.spawn("the task that collects the earnings", trusted.then(|()| collector.run()));
+        tasks.spawn("the earnings task", trusted.then(|()| collector.run()));
     }
 
     /// Starts the tasks that look after changes, restores, backups, the brake and the peers' addresses.
@@ -311,6 +308,6 @@ impl Parts<'_> {
         for (name, task) in changes::tasks(changes, brake, engine) {
             tasks.spawn(name, task);
         }
-        tasks.spawn("the task that keeps the peers' addresses", address_discovery.keep());
+        tasks.spawn("the peer address task", address_discovery.keep());
     }
 }

@@ -34,7 +34,7 @@ const CLOCK_JUMPED: &str = "_PHALANX_CLOCK_JUMPED";
 /// Runs a node until it is stopped.
 pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<ExitCode> {
     // Read now: an update may replace the file while the node runs.
-    let program = std::env::current_exe().context("cannot find this program")?;
+    let program = std::env::current_exe().context("cannot locate the Phalanx executable")?;
     let log_counters = start_log(&arguments.log)?;
     for warning in settings.warnings.drain(..) {
         tracing::warn!(topic = "cmd", "{}", terminal::one_line(&warning));
@@ -73,14 +73,15 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
 
 /// Runs the node in the process that [`run`] has started for it. Nothing here touches the network before the process is confined.
 pub(crate) fn confined() -> anyhow::Result<()> {
-    let (child, greeting): (_, Greeting) = node::Child::begin().context("only a node starts this command")?;
+    let (child, greeting): (_, Greeting) =
+        node::Child::begin().context("this command is for internal use by a running node")?;
     let mut settings = Settings::new();
     settings.command = greeting.command;
     let parsed = settings.parse(greeting.words)?;
     let mut arguments = match parsed.command {
         Command::Run(run) => *run,
         Command::Up(up) => up.run,
-        _ => bail!("the keeper has named another command than a node's"),
+        _ => bail!("the key process requested a command other than `run` or `up`"),
     };
     if parsed.use_proxy {
         https::proxy::enable().map_err(anyhow::Error::msg)?;
@@ -147,7 +148,7 @@ fn replace_process(
     }
     telemetry::logging::flush();
     signals::hand_on();
-    anyhow::Error::new(command.exec()).context("cannot restart this program; start it yourself")
+    anyhow::Error::new(command.exec()).context("failed to restart Phalanx; start it again manually")
 }
 
 /// Verifies the wallets of the lock if an execution node or a custom network is given. Otherwise the node verifies
@@ -192,7 +193,7 @@ fn from_flags(arguments: &Run, log_counters: telemetry::logging::Counters) -> an
     let remote_signers = arguments.signing.remote_signers();
     anyhow::ensure!(
         !remote_signers.iter().any(lacks_tls),
-        "--web3signer-url: certificates need an address with https://"
+        "--web3signer-url: certificates require an https:// URL"
     );
     let Run { node, beacon, signing, validator_api, .. } = arguments;
     let ip = arguments.p2p_external_ip;
@@ -276,13 +277,13 @@ fn own_builders(urls: Vec<Url>) -> anyhow::Result<Vec<cluster::builders::Builder
     let most = cluster::builders::BUILDERS_MAX;
     anyhow::ensure!(
         urls.len() <= most,
-        "--builder-urls names {} builders, and {most} are the most",
+        "--builder-urls lists {} builders, but the maximum is {most}",
         urls.len()
     );
     let longest = eth::BUILDER_URL_MAX;
     anyhow::ensure!(
         urls.iter().all(|url| url.as_str().len() <= longest),
-        "--builder-urls: an address has at most {longest} bytes"
+        "--builder-urls: a URL can be at most {longest} bytes long"
     );
     let builder =
         |url| store::builders::from_url(url).map_err(|why| anyhow::anyhow!("--builder-urls: {why}"));
@@ -292,7 +293,7 @@ fn own_builders(urls: Vec<Url>) -> anyhow::Result<Vec<cluster::builders::Builder
 /// Limits the nickname, since peers show it in their logs.
 pub(crate) fn check_nickname(nickname: &str) -> anyhow::Result<()> {
     if nickname.chars().count() > 32 {
-        bail!("--nickname: {nickname:?} has more than 32 characters");
+        bail!("--nickname: {nickname:?} is longer than 32 characters");
     }
     Ok(())
 }

@@ -49,10 +49,10 @@ pub fn seal(backup: &Backup, passphrase: &Passphrase, work_factor: u8) -> Result
         }
         archive.into_inner()?.finish()
     };
-    let bytes = write().map_err(|error| Error::Unfit(format!("it cannot be encrypted: {error}").into()))?;
+    let bytes = write().map_err(|error| Error::Unfit(format!("encryption failed: {error}").into()))?;
     if bytes.len() > MAX_BYTES || backup.files.len() >= MAX_ENTRIES {
         return Err(Error::Unfit(
-            format!("it would have more than {MAX_BYTES} bytes or {MAX_ENTRIES} files").into(),
+            format!("the backup would exceed {MAX_BYTES} bytes or {MAX_ENTRIES} files").into(),
         ));
     }
     Ok(Sealed(bytes))
@@ -68,7 +68,7 @@ pub fn seal_bytes(plain: &[u8], passphrase: &Passphrase, work_factor: u8) -> Res
         writer.write_all(plain)?;
         writer.finish()
     };
-    write().map(Sealed).map_err(|error| Error::Unfit(format!("it cannot be encrypted: {error}").into()))
+    write().map(Sealed).map_err(|error| Error::Unfit(format!("encryption failed: {error}").into()))
 }
 
 fn encrypting(passphrase: &Passphrase, work_factor: u8) -> io::Result<age::stream::StreamWriter<Vec<u8>>> {
@@ -88,9 +88,9 @@ impl Sealed {
     /// The file cannot be read, is too long, or is not encrypted with age under a passphrase.
     pub fn read(path: &Path) -> Result<Sealed, Error> {
         if path.metadata().is_ok_and(|file| file.len() > MAX_BYTES as u64) {
-            return Err(Error::NoBackup(format!("it has more than {MAX_BYTES} bytes")));
+            return Err(Error::NoBackup(format!("the file is larger than {MAX_BYTES} bytes")));
         }
-        let missing = "Name the file that `phalanx backup` has written";
+        let missing = "Use the file created by `phalanx backup`";
         Sealed::new(store::cluster_files::read("the backup", path, missing, MAX_BYTES)?)
     }
 
@@ -99,14 +99,14 @@ impl Sealed {
         let has = |part: &[u8]| start.windows(part.len()).any(|window| window == part);
         match start.strip_prefix(b"age-encryption.org/v1\n") {
             _ if start.is_empty() => Err(Error::Damaged("the file is empty".to_owned())),
-            None if has(b"age-encryption.org/v1") => {
-                Err(Error::Damaged("it was changed, as by an editor or a transfer as text".to_owned()))
-            }
-            None => Err(Error::NoBackup("it does not begin like a file of age".to_owned())),
+            None if has(b"age-encryption.org/v1") => Err(Error::Damaged(
+                "the file was modified, for example by an editor or a text-mode transfer".to_owned(),
+            )),
+            None => Err(Error::NoBackup("the file is not age-encrypted".to_owned())),
             Some(rest) if rest.starts_with(b"-> ") && !rest.starts_with(b"-> scrypt ") && has(b"\n--- ") => {
-                Err(Error::NoBackup("it is encrypted for a key, not under a passphrase".to_owned()))
+                Err(Error::NoBackup("the file is encrypted to a key, not with a passphrase".to_owned()))
             }
-            Some(_) if !has(b"\n--- ") => Err(Error::Damaged("its header has no end".to_owned())),
+            Some(_) if !has(b"\n--- ") => Err(Error::Damaged("the file header is incomplete".to_owned())),
             Some(_) => Ok(Sealed(bytes)),
         }
     }
@@ -147,17 +147,17 @@ impl Sealed {
             DecryptError::DecryptionFailed | DecryptError::KeyDecryptionFailed => Error::WrongPassphrase,
             DecryptError::ExcessiveWork { required, .. } => Error::Unsupported(
                 Explanation::new(format!(
-                    "the file asks for scrypt with the work factor {required}, and the limit is \
-                     {MAX_WORK_FACTOR}. `phalanx backup` writes no such file"
+                    "the file requires scrypt work factor {required}, but the limit is {MAX_WORK_FACTOR}. It was not created by \
+                     `phalanx backup`"
                 ))
                 .help("try another copy"),
             ),
-            _ => Error::Damaged("its header is not valid".to_owned()),
+            _ => Error::Damaged("the file header is invalid".to_owned()),
         })?;
         // Only the end of the stream proves that nothing is missing, so nothing is used before it.
         let mut plain = Zeroizing::new(Vec::with_capacity(self.0.len()));
         reader.read_to_end(&mut plain).map_err(|_| {
-            Error::Damaged("the passphrase is right, but the content is changed or cut off".to_owned())
+            Error::Damaged("the passphrase is correct, but the contents are modified or truncated".to_owned())
         })?;
         Ok(plain)
     }
@@ -169,13 +169,13 @@ fn secret(passphrase: &Passphrase) -> SecretString {
 }
 
 pub(super) fn unpack(plain: &[u8]) -> Result<Backup, Error> {
-    let no_archive = |_| Error::NoBackup("its content is no tar archive".to_owned());
+    let no_archive = |_| Error::NoBackup("the contents are not a tar archive".to_owned());
     let mut archive = tar::Archive::new(plain);
     let mut files = BTreeMap::new();
     let mut strange = None;
     for (number, entry) in archive.entries().map_err(no_archive)?.enumerate() {
         if number >= MAX_ENTRIES {
-            return Err(Error::NoBackup(format!("it has more than {MAX_ENTRIES} entries")));
+            return Err(Error::NoBackup(format!("the archive has more than {MAX_ENTRIES} entries")));
         }
         let mut entry = entry.map_err(no_archive)?;
         let kind = entry.header().entry_type();
@@ -191,17 +191,15 @@ pub(super) fn unpack(plain: &[u8]) -> Result<Backup, Error> {
         }
         let mut bytes = Zeroizing::new(Vec::with_capacity(entry.size().min(plain.len() as u64) as usize));
         if entry.read_to_end(&mut bytes).map_err(no_archive)? as u64 != entry.size() {
-            return Err(Error::Damaged(format!("{name} is cut off")));
+            return Err(Error::Damaged(format!("{name} is truncated")));
         }
         files.insert(name, bytes);
     }
     // The format comes first, since a later one explains other files.
-    let manifest = files.remove(MANIFEST).ok_or_else(|| Error::NoBackup(format!("it has no {MANIFEST}")))?;
+    let manifest = files.remove(MANIFEST).ok_or_else(|| Error::NoBackup(format!("{MANIFEST} is missing")))?;
     let manifest = read_manifest(&manifest)?;
     match strange.map(|name| name.chars().take(80).collect::<String>()) {
-        Some(name) => Err(Error::NoBackup(format!(
-            "it has the entry {name:?}, which is no file of a node, or is there twice"
-        ))),
+        Some(name) => Err(Error::NoBackup(format!("unexpected or duplicate entry {name:?}"))),
         None => Ok(Backup { manifest, files }),
     }
 }
@@ -211,12 +209,12 @@ fn read_manifest(json: &[u8]) -> Result<Manifest, Error> {
     struct Version {
         format: u64,
     }
-    let invalid = |_| Error::Damaged(format!("its {MANIFEST} is not valid"));
+    let invalid = |_| Error::Damaged(format!("{MANIFEST} is invalid"));
     match serde_json::from_slice::<Version>(json).map_err(invalid)?.format {
         1..=FORMAT => serde_json::from_slice(json).map_err(invalid),
         format => Err(Error::Unsupported(
             Explanation::new(format!(
-                "the backup has the format {format}, and this release knows only 1 to {FORMAT}"
+                "the backup uses format {format}, but this release supports only formats 1 to {FORMAT}"
             ))
             .help("install a newer release"),
         )),

@@ -179,8 +179,8 @@ fn require_settled(
     let node_state = sources.data.node_state();
     if node_state.phase == change::node_state::Phase::Switching {
         return Err(Error::Unfit(
-            Explanation::new("the node is switching to its next lock")
-                .help("Start it if it does not run, and then run this command again"),
+            Explanation::new("the node is switching to a new cluster lock")
+                .help("Start the node if it is not running, then run this command again"),
         ));
     }
     if let Some(id) = lock_rotation.suggestion()
@@ -188,13 +188,13 @@ fn require_settled(
     {
         return Err(Error::Unfit(
             Explanation::new(format!(
-                "this node is carrying out suggestion {id}, and has no new key shares yet"
+                "this node is applying suggestion {id} and has not received its new key shares yet"
             ))
             .help("Run this command again when `phalanx status` asks for a backup"),
         ));
     }
     if node_state.has_left(lock.lock_hash) {
-        return Err(Error::Unfit("this operator has left the cluster, and needs none".to_owned().into()));
+        return Err(Error::Unfit("you have left this cluster, so no backup is needed".to_owned().into()));
     }
     if cluster_files::load_lock(sources.data.lock())?.lock_hash != lock.lock_hash {
         return Err(Error::Unfit(
@@ -210,11 +210,11 @@ fn require_settled(
     } else {
         Err(Error::Unfit(
             Explanation::new(format!(
-                "the slashing ledger {} is used with another cluster lock than {}",
+                "the slashing DB {} belongs to a different cluster lock than {}",
                 sources.data.ledger().display(),
                 sources.data.lock().display()
             ))
-            .help("Name the node's own files, or restart the node if its lock was replaced"),
+            .help("Use this node's own files, or restart the node if its cluster lock was replaced"),
         ))
     }
 }
@@ -286,11 +286,11 @@ impl Files {
         if keystores.missing > 0 {
             return Err(Error::Unfit(
                 Explanation::new(format!(
-                    "{} lacks {}",
+                    "{} is missing {}",
                     place.display(),
                     count(keystores.missing, "new keystore")
                 ))
-                .help("Put copies back there"),
+                .help("Copy the missing keystores back into that directory"),
             ));
         }
         Ok(keystores)

@@ -27,15 +27,15 @@ pub enum Error {
 impl Explain for Error {
     fn explain(&self) -> Explanation {
         match self {
-            Error::Unfit(why) => why.within("no backup was made"),
-            Error::NoBackup(why) => Explanation::new(format!("this is no backup of Phalanx: {why}"))
-                .help("Name the file that `phalanx backup` has written"),
-            Error::WrongPassphrase => Explanation::new("the passphrase is wrong")
-                .help("If you are sure of it, the beginning of the file is damaged: try another copy"),
+            Error::Unfit(why) => why.within("backup failed"),
+            Error::NoBackup(why) => Explanation::new(format!("not a Phalanx backup: {why}"))
+                .help("Use the file created by `phalanx backup`"),
+            Error::WrongPassphrase => Explanation::new("wrong passphrase")
+                .help("If you are sure the passphrase is correct, the start of the file is corrupt: try another copy"),
             Error::Damaged(why) => {
-                Explanation::new(format!("the backup is damaged: {why}")).help("Try another copy")
+                Explanation::new(format!("the backup is corrupt: {why}")).help("Try another copy")
             }
-            Error::Parcel(why) => why.within("the parcel cannot be used"),
+            Error::Parcel(why) => why.within("cannot use the encrypted share bundle (parcel)"),
             Error::Unsupported(why) => why.clone(),
             Error::Keystores(error) => error.explain(),
             Error::Store(error) => error.explain(),

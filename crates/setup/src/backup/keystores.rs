@@ -96,13 +96,15 @@ fn check_decrypts(
     let unfit = |why: &str| Err(Error::Unfit(format!("the keystore {} {why}", path.display()).into()));
     match decrypted_key {
         Some(key) if shares.contains(key) => Ok(()),
-        Some(_) => unfit("holds no key share of this node. Move it out of the directory"),
+        Some(_) => unfit("is not one of this node's key shares. Move it out of the directory"),
         None if has_password_file => unfit(
-            "does not open with its password file. Put the right password there, or delete that file if a passphrase has \
-             replaced it",
+            "cannot be decrypted with its password file. Put the correct password in that file, or delete the file if you now use a \
+             passphrase",
         ),
         // The passphrase is missing or wrong, so this keystore cannot be tested. Include it in the backup anyway.
         None if lacks_passphrase => Ok(()),
-        None => unfit("does not open with the passphrase of the others. Put an undamaged copy there"),
+        None => unfit(
+            "cannot be decrypted with the same passphrase as the other keystores. Replace it with an intact copy",
+        ),
     }
 }

@@ -16,13 +16,12 @@ use store::recovery::{self, RecoveryKey, RecoveryKeys};
 use super::content::{Backup, format_for};
 use super::error::Error;
 
-const WRONG_LOCK: &str =
-    "it belongs to another cluster lock. The hash of its lock begins like the end of its file's name";
+const WRONG_LOCK: &str = "it belongs to a different cluster lock. The bundle's file name ends with the first characters of the matching lock hash";
 
 const OLD_BACKUP_HAS_NO_RECOVERY_KEY: &str =
-    "an earlier release has made the backup, without a key for parcels";
+    "the backup was made by an earlier release and has no key for decrypting share bundles";
 
-const TOO_MANY_VALIDATORS_FOR_ONE_PARCEL: &str = "the cluster has too many validators for one";
+const TOO_MANY_VALIDATORS_FOR_ONE_PARCEL: &str = "the cluster has too many validators for a share bundle";
 
 /// The plaintext of a parcel. The type does not implement `Debug`, because it holds key shares.
 pub struct Content {
@@ -49,7 +48,7 @@ impl Content {
         let content = self
             .shares
             .seal_for(recipients, &appendix)
-            .ok_or(Error::Parcel("the recovery keys are damaged".into()))?;
+            .ok_or(Error::Parcel("the recovery keys are corrupt".into()))?;
         let label = Label {
             generation,
             node: key.public_key(),
@@ -89,18 +88,18 @@ impl Recovering<'_> {
         if node != self.node {
             // Parcel files are named by operator number, so the error can say which file to fetch.
             return Err(Error::Parcel(
-                "it is that of another operator. Take the file with your number in the present cluster"
+                "it belongs to another operator. Use the file with your operator number in the current cluster"
                     .into(),
             ));
         }
         // The label must name a cluster lock that is newer than the restored lock.
         if !generation.replaces(&self.generation, self.last_epoch) {
-            return Err(Error::Parcel("it is outdated, or no newer than the backup".into()));
+            return Err(Error::Parcel("it is outdated, or not newer than the backup".into()));
         }
         let opened = NodeShares::unseal(parcel.content(), self.secret, generation.validators);
         opened.map(|(shares, addresses)| Content { shares, addresses }).ok_or(Error::Parcel(
-            Explanation::new("it was not sealed for this backup")
-                .help("Restore your first backup, or your latest one"),
+            Explanation::new("it was not encrypted for this backup")
+                .help("Restore your first or your latest backup"),
         ))
     }
 
@@ -118,10 +117,10 @@ impl Recovering<'_> {
         if generation_of_new_lock != generation {
             return Err(Error::Parcel(WRONG_LOCK.into()));
         }
-        new_lock.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is damaged".into()))?;
+        new_lock.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is corrupt".into()))?;
         let mut validator_pairs = self.lock.validators.iter().zip(&new_lock.validators);
         if validator_pairs.any(|(before, after)| before.group_key != after.group_key) {
-            return Err(Error::Parcel("it is of a cluster with other validators".into()));
+            return Err(Error::Parcel("it belongs to a cluster with different validators".into()));
         }
         let position = new_lock.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
         // Gives `None` if the lock does not list this node. The comparison below then fails.
@@ -131,7 +130,7 @@ impl Recovering<'_> {
         let shares_in_lock = new_lock.validators.iter().map(own_share_of);
         let shares_in_parcel = content.shares.public_keys().map(Some);
         if !shares_in_lock.eq(shares_in_parcel) {
-            return Err(Error::Parcel("its key shares are not those of this node in its lock".into()));
+            return Err(Error::Parcel("its key shares do not match this node's in the cluster lock".into()));
         }
         Ok(content)
     }

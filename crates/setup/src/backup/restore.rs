@@ -73,7 +73,7 @@ impl Backup {
 }
 
 fn damaged(name: &str) -> Error {
-    Error::Damaged(format!("its {name} is missing, or is not that of its node"))
+    Error::Damaged(format!("{name} is missing or belongs to a different node"))
 }
 
 /// The backup's next lock, if all is there that this node's switch to it needs.

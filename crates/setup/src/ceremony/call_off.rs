@@ -18,8 +18,8 @@ const ATTEMPT: Duration = Duration::from_secs(8);
 /// Why a set-up ends when an invitation is used twice.
 pub(crate) fn used_twice(operator: PeerIndex) -> String {
     format!(
-        "two nodes used the invitation of operator {operator}. Somebody else may have it: start over with new invitations, \
-         and send them another way"
+        "two nodes used the invitation for operator {operator}, so someone else may have it. Start over with new invitations and send \
+         them through a different channel"
     )
 }
 

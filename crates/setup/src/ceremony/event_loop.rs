@@ -143,7 +143,7 @@ impl CeremonyLoop {
                 }
                 // It goes through the journal, so that a restarted node does not sign the lock after its promise is withdrawn.
                 () = called_off.cancelled(), if !ceremony.has_signed() => {
-                    vec![JournalEntry::GaveUp(self.me, "the change is called off".to_owned())]
+                    vec![JournalEntry::GaveUp(self.me, "the change was cancelled".to_owned())]
                 }
                 entry = self.jobs.next() => vec![entry?],
                 entries = next(&mut self.names, &mut events, report) => entries.ok_or(Error::CeremonyStopped)?,

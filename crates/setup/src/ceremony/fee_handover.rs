@@ -69,7 +69,7 @@ impl FeeHandover {
         let silent: Vec<_> =
             answers.iter().filter(|(_, answer)| answer.is_none()).map(|(name, _)| name.as_str()).collect();
         if !silent.is_empty() {
-            self.doubt(format!("no answer about changed fee recipients came from {}", silent.join(", ")));
+            self.doubt(format!("no response about fee recipient changes from {}", silent.join(", ")));
         }
         answers.into_iter().filter_map(|(_, answer)| answer).flatten().collect()
     }
@@ -85,7 +85,7 @@ impl FeeHandover {
     pub(super) fn warnings(&self) -> Vec<String> {
         let warning = |why: &String| {
             format!(
-                "{why}. If the fee recipients in the new directory are not the current ones, copy {} into it from another operator",
+                "{why}. If the fee recipients in the new directory are out of date, copy {} into it from another operator",
                 names::FEE_OVERRIDES
             )
         };
@@ -97,7 +97,9 @@ impl FeeHandover {
     pub(super) fn files(&self, of_peers: Vec<SignedValidatorRegistration>) -> Result<Vec<Artefact>, Error> {
         let Some((lock, files)) = &self.running else { return Ok(Vec::new()) };
         let own = fees::read(&files.overrides_file).unwrap_or_else(|error| {
-            self.doubt(format!("{error}. The new directory has what the file had when the command began"));
+            self.doubt(format!(
+                "{error}. The new directory contains the file as it was when the command started"
+            ));
             Vec::new()
         });
         let holding = holding(lock, files, [self.at_start.clone(), own, of_peers].concat())?;
@@ -156,9 +158,9 @@ mod tests {
         std::fs::write(&files.overrides_file, "[").expect("written");
         let written = handover.files(Vec::new()).expect("the result is stored");
         assert_eq!(written[0].bytes[..], fees::to_json(vec![due, pending])[..]);
-        assert!(handover.warnings()[0].contains("when the command began"));
+        assert!(handover.warnings()[0].contains("when the command started"));
         let refusal = FeeHandover::begin(Some(&lock), Some(&files)).err().expect("it is damaged");
-        assert!(refusal.to_string().contains("Copy that file from another operator"), "{refusal}");
+        assert!(refusal.to_string().contains("Copy the file from another operator"), "{refusal}");
     }
 
     #[test]

@@ -94,7 +94,7 @@ impl JournalEntry {
                 .input(&frame)
                 .unwrap_or_else(|reject| Input::Unreadable { from: frame.from, why: reject.to_string() }),
             JournalEntry::Excess(from) => {
-                Input::Unreadable { from, why: "it sent more than a DKG can need".to_owned() }
+                Input::Unreadable { from, why: "it sent more data than a key ceremony needs".to_owned() }
             }
             JournalEntry::GaveUp(peer, why) => Input::GaveUp { peer, why },
             JournalEntry::SignedUpTo(epoch) => Input::SignedUpTo(epoch),

@@ -42,8 +42,8 @@ impl JournaledCeremony {
         let damaged = || {
             Error::Ceremony {
             why: format!(
-                "the journal {} is damaged, and this node's part is lost. Unless an operator has a cluster lock, all operators \
-                 stop, delete their journals and start over",
+                "the journal {} is corrupt, so this node's part of the key ceremony is lost. Unless an operator already has the \
+                 cluster lock, all operators must stop, delete their journals and start over",
                 path.display()
             ).into(),
         }

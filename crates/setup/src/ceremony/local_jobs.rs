@@ -92,7 +92,7 @@ impl LocalJobs {
                     if needs_notice
                         && ledger.clock.is_some_and(|clock| clock.current_epoch().0 + SPARE_EPOCHS >= last.0)
                     {
-                        return Ok(Some(JournalEntry::GaveUp(me, "the DKG has taken too long".to_owned())));
+                        return Ok(Some(JournalEntry::GaveUp(me, "the key ceremony timed out".to_owned())));
                     }
                     let promised = ledger.promise_handover(last).await?;
                     Ok(Some(promised.map_or_else(JournalEntry::Late, |()| JournalEntry::Promised)))
@@ -145,13 +145,13 @@ impl LocalJobs {
 
 fn flatten<T>(done: Result<Result<T, Error>, tokio::task::JoinError>) -> Result<T, Error> {
     done.unwrap_or_else(|panic| {
-        Err(Error::Ceremony { why: format!("a task of this node failed: {panic}").into() })
+        Err(Error::Ceremony { why: format!("an internal task failed: {panic}").into() })
     })
 }
 
 fn require_ledger(ledger: Option<LedgerControl>) -> Result<LedgerControl, Error> {
-    let why = Explanation::new("the change needs the slashing ledger of this node's shares")
-        .help("Name it with --slashing-ledger-file");
+    let why = Explanation::new("this change needs the node's slashing protection database")
+        .help("Pass its path with --slashing-ledger-file");
     ledger.ok_or_else(|| Error::Ceremony { why: why.to_owned() })
 }
 
@@ -161,8 +161,8 @@ async fn require_promise(options: &Options, last_old_epoch: Option<Epoch>) -> Re
     let (Some(ledger), Some(last)) = (&options.ledger, last_old_epoch) else { return Ok(()) };
     ledger.promise_handover(last).await?.map_err(|signed| Error::Ceremony {
         why: format!(
-            "the old key shares should have stopped after epoch {last}, but have signed in epoch {signed}, so the new ones \
-             must not be used. All operators delete their journals and start over"
+            "the old key shares should have expired after epoch {last} but signed in epoch {signed}, so the new key shares must not be \
+             used. All operators must delete their journals and start over"
         ).into(),
     })
 }
@@ -177,8 +177,8 @@ pub(super) async fn finish_with(
 ) -> Result<Option<Lock>, Error> {
     let foreign = |why| Error::Ceremony { why };
     if ceremony.is_leaving() {
-        let why = Explanation::new("the finished lock is not the one of this change, or does not verify")
-            .help("Get the lock of this DKG");
+        let why = Explanation::new("the finished cluster lock is invalid or does not belong to this change")
+            .help("Get the cluster lock produced by this key ceremony");
         let is_ours = lock.definition.definition_hash == options.plan.new_definition().definition_hash;
         let is_settled = ceremony.last_old_epoch().is_some() || !options.plan.has_handover();
         if !is_ours || !is_settled || lock.verify_all_but_wallets().is_err() {
@@ -187,8 +187,9 @@ pub(super) async fn finish_with(
         require_promise(options, ceremony.last_old_epoch()).await?;
         return Ok(None);
     }
-    let why = Explanation::new("the finished lock does not contain this node's shares, or does not verify")
-        .help("Get the lock of this DKG");
+    let why =
+        Explanation::new("the finished cluster lock is invalid or does not contain this node's key shares")
+            .help("Get the cluster lock produced by this key ceremony");
     let shares = ceremony.shares_for_lock(lock).ok_or_else(|| foreign(why))?;
     require_promise(options, ceremony.last_old_epoch()).await?;
     store(
@@ -197,7 +198,9 @@ pub(super) async fn finish_with(
         fees,
         Vec::new(),
     )?;
-    fees.doubt("with a finished lock, no peer is asked for changed fee recipients".to_owned());
+    fees.doubt(
+        "fee recipient changes are not fetched from peers when --finished-lock-file is used".to_owned(),
+    );
     Ok(Some(lock.clone()))
 }
 

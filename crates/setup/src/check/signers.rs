@@ -92,7 +92,7 @@ async fn ask(
     spec: Option<&Spec>,
 ) -> Result<RemoteSigner, String> {
     let name = web::shown(&config.url);
-    let spec = spec.ok_or_else(|| format!("{name} cannot be used until a beacon node answers"))?;
+    let spec = spec.ok_or_else(|| format!("{name} cannot be used until a beacon node is reachable"))?;
     let signer = signer::RemoteSigner::new(config.clone(), &membership.shares(), spec.clone())
         .map_err(|error| error.to_string())?;
 

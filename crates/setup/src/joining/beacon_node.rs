@@ -55,13 +55,14 @@ impl BeaconNodes {
             {
                 let behind = cluster::words::count(syncing.sync_distance.0, "slot");
                 told.warnings.push(format!(
-                    "the beacon node {name} is syncing, {behind} behind. The keys can be made, but it serves no duty until it is synced"
+                    "the beacon node {name} is syncing ({behind} behind). You can generate the keys now, but duties will not start \
+                     until it is synced"
                 ));
             }
             match genesis {
                 Ok(genesis) => told.chains.push((name, genesis.genesis_fork_version)),
                 Err(error) => {
-                    told.warnings.push(format!("the network of a beacon node cannot be checked: {error}"))
+                    told.warnings.push(format!("could not check the beacon node's network: {error}"))
                 }
             }
         }
@@ -75,7 +76,7 @@ impl BeaconNodes {
         let other = Network::from_fork_version(*other)
             .map_or_else(|| other.to_string(), |other| other.name.into_owned());
         Some(format!(
-            "the cluster is for {}, but the beacon node is on {other} ({name}): name another beacon node, or begin a cluster with \
+            "the cluster is on {}, but the beacon node is on {other} ({name}): use a different beacon node, or create a cluster with \
              that --network",
             cluster::text::shown(&network.name)
         ))

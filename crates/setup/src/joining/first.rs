@@ -234,9 +234,11 @@ impl First {
 fn ended(why: &str, uninformed: &[OperatorName]) -> Error {
     let rest = match uninformed {
         [] => String::new(),
-        _ => format!(" This node could not tell {}: do that yourself.", listed(uninformed)),
+        _ => format!(" This node could not notify {}, so please tell them yourself.", listed(uninformed)),
     };
-    failed(format!("{why}. No keys were made.{rest} To begin again, run `phalanx up --new` with the terms"))
+    failed(format!(
+        "{why}. No keys were generated.{rest} To start over, run `phalanx up --new` with the cluster configuration"
+    ))
 }
 
 impl Invitee {
@@ -249,7 +251,7 @@ impl Invitee {
 
     fn secret(&self) -> Result<Secret, Error> {
         const_hex::decode_to_array(&self.secret)
-            .map_err(|_| failed(Explanation::new("a saved invitation is damaged").help("start over")))
+            .map_err(|_| failed(Explanation::new("a saved invitation is corrupt").help("start over")))
     }
 
     fn is_expired(&self) -> bool {

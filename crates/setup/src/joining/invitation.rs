@@ -79,24 +79,23 @@ impl Explain for InvitationError {
     fn explain(&self) -> Explanation {
         match self {
             InvitationError::Prefix => {
-                Explanation::new(format!("this is no invitation: one is a line that begins with {PREFIX}"))
+                Explanation::new(format!("not an invitation: expected a line that starts with {PREFIX}"))
             }
-            InvitationError::Incomplete => {
-                Explanation::new("the invitation is incomplete").help("copy it again, up to its end")
-            }
+            InvitationError::Incomplete => Explanation::new("the invitation is incomplete")
+                .help("copy it again, including the end of the line"),
             InvitationError::Checksum => {
-                Explanation::new("the invitation is damaged or incomplete").help("copy the whole line again")
+                Explanation::new("the invitation is corrupt or incomplete").help("copy the whole line again")
             }
-            InvitationError::Several => {
-                Explanation::new("the text has several different invitations, and each is for one operator")
-                    .help("give only your own")
-            }
+            InvitationError::Several => Explanation::new(
+                "the text contains several invitations, and each is for a different operator",
+            )
+            .help("paste only your own"),
             InvitationError::TooLong => {
                 Explanation::new(format!("the text is longer than {} KiB", MAX_MESSAGE_BYTES >> 10))
-                    .help("give only the message with the invitation")
+                    .help("paste only the message that contains the invitation")
             }
             InvitationError::Structure => Explanation::new(
-                "this release does not understand the invitation: all operators need the same one",
+                "this release cannot read the invitation: all operators must run the same Phalanx release",
             ),
         }
     }

@@ -36,7 +36,7 @@ impl Member {
     /// The record, and only addresses that can be used.
     pub(super) fn read(mut self) -> Result<(Member, Enr), String> {
         let record: Enr =
-            self.record.parse().map_err(|error| format!("its node record is invalid: {error}"))?;
+            self.record.parse().map_err(|error| format!("invalid node record (ENR): {error}"))?;
         self.addresses.retain(|address| is_usable_address(address));
         self.addresses.truncate(MAX_ADDRESSES);
         self.nickname = self.nickname.chars().take(MAX_NICKNAME).collect();

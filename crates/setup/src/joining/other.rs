@@ -114,19 +114,18 @@ impl Other {
             let journal = self.path.with_file_name(names::CEREMONY_JOURNAL);
             if self.saved.is_accepted && invitation.terms == self.invitation.terms {
                 return Err(failed(
-                    Explanation::new("you have confirmed this cluster with another invitation")
-                        .help("To go on, leave this one out"),
+                    Explanation::new("you already confirmed this cluster with a different invitation")
+                        .help("To continue, run the command without the new invitation"),
                 ));
             }
             if journal.exists() {
                 return Err(failed(
                     Explanation::new(format!(
-                        "you have confirmed the cluster of an earlier invitation, and {} may hold \
-                         your part of its keys",
+                        "you already confirmed a cluster from an earlier invitation, and {} may hold your key shares for it",
                         journal.display()
                     ))
-                    .help("To go on with it, leave this invitation out")
-                    .help("To join another cluster, name another directory with --data-dir"),
+                    .help("To continue with that cluster, run the command without the new invitation")
+                    .help("To join another cluster, choose a different directory with --data-dir"),
                 ));
             }
             self.saved = Saved::new(&invitation);
@@ -168,7 +167,7 @@ impl Other {
     pub fn end(&self, why: &str) -> Error {
         let ended = || {
             failed(format!(
-                "{why}. No keys were made. When you have a new invitation, run `phalanx up` with it"
+                "{why}. No keys were generated. When you have a new invitation, run `phalanx up` with it"
             ))
         };
         self.forget().err().unwrap_or_else(ended)
@@ -224,8 +223,9 @@ impl Other {
     /// Not all operators have joined.
     pub fn agreement(&self, connection: &Connection) -> Result<AgreedDefinition, Error> {
         let agreed = self.saved.terms.as_ref().zip(self.saved.members.as_ref());
-        let (terms, members) = agreed
-            .ok_or_else(|| failed(Explanation::new("the saved set-up is incomplete").help("start over")))?;
+        let (terms, members) = agreed.ok_or_else(|| {
+            failed(Explanation::new("the saved set-up state is incomplete").help("start over"))
+        })?;
         let mut peers = peer_addresses(members, self.invitation.operator);
         let known = |address: &&String| !members[0].addresses.contains(address) && is_usable_address(address);
         let more = self.invitation.addresses.iter().filter(known);
@@ -329,10 +329,12 @@ impl Joining<'_> {
                 Ok(()) => return Ok(()),
                 Err(End::Failed(error)) => return Err(error),
                 Err(End::Declined) => {
-                    Refusal { why: "you do not accept what all would agree on".to_owned(), differs: false }
+                    Refusal { why: "you declined the cluster configuration".to_owned(), differs: false }
                 }
                 Err(End::Differs(how)) => Refusal {
-                    why: format!("{how}. Ask the first operator to send a new invitation another way"),
+                    why: format!(
+                        "{how}. Ask the first operator to send a new invitation through a different channel"
+                    ),
                     differs: true,
                 },
             },
@@ -346,11 +348,10 @@ impl Joining<'_> {
             Some(Ok(())) => Err(self.other.end(&refusal.why)),
             _ => Err(failed(
                 Explanation::new(format!(
-                    "{}. No keys were made. The first operator's node could not be told, and the \
-                     others may still wait",
+                    "{}. No keys were generated. The first operator's node could not be notified, so the others may still be waiting",
                     refusal.why
                 ))
-                .help("run the same command again when that node runs"),
+                .help("run the same command again when that node is online"),
             )),
         }
     }
@@ -422,16 +423,16 @@ impl Joining<'_> {
         Err(match &self.missing {
             _ if self.other.saved.terms.is_none() => self.expired(),
             _ if self.deciding.is_some() => failed(
-                Explanation::new(format!("you have not confirmed by {until}"))
+                Explanation::new(format!("you did not confirm by {until}"))
                     .help("Run the same command again"),
             ),
             Some(missing) => failed(format!(
-                "{} did not join before the invitations expired at {until}. When the first operator has sent new ones, run the same \
-                 command again: you keep your place",
+                "{} did not join before the invitations expired at {until}. Once the first operator has sent new ones, run the same \
+                 command again: you will keep your place",
                 listed(missing)
             )),
             None => failed(format!(
-                "the first operator's node has not answered by {until}. When it runs, run the same command again"
+                "the first operator's node did not respond by {until}. Run the same command again when it is online"
             )),
         })
     }
@@ -443,7 +444,7 @@ impl Joining<'_> {
 
     fn take(&mut self, answer: &Bytes, operator: &mut dyn Operator) -> Result<(), End> {
         let answer: Response = serde_json::from_slice(answer).map_err(|_| {
-            failed("the first operator's node runs another release: all operators need the same one")
+            failed("the first operator's node is running a different Phalanx release: all operators must run the same one")
         })?;
         self.heard = Instant::now();
         self.was_answered = true;
@@ -470,7 +471,7 @@ impl Joining<'_> {
         }
         let Some(terms) = &self.other.saved.terms else { return Ok(()) };
         if answer.members.len() != usize::from(terms.nodes) {
-            return Err(differs("names another number of nodes than its terms"));
+            return Err(differs("reports a different number of nodes than its cluster configuration"));
         }
         let free = answer.members.iter().enumerate().filter(|(_, member)| member.is_none());
         let missing: Vec<OperatorName> = free.map(|(position, _)| OperatorName::at(position)).collect();
@@ -495,7 +496,9 @@ impl Joining<'_> {
     fn read_terms(&self, text: &str) -> Result<Terms, End> {
         let terms = Terms::parse(text).map_err(End::Differs)?;
         if terms.hash() != self.other.invitation.terms || terms.text() != text {
-            return Err(differs("has other terms than the invitation, which was changed on its way"));
+            return Err(differs(
+                "has a different cluster configuration than the invitation, which was altered in transit",
+            ));
         }
         Ok(terms)
     }
@@ -507,11 +510,11 @@ impl Joining<'_> {
         let me = usize::from(self.other.invitation.operator.0);
         let mine: Option<Enr> = members.get(me).and_then(|member| member.record.parse().ok());
         if mine.is_none_or(|record| record.public_key != self.other.key.public_key()) {
-            return Err(differs("names another node in this one's place"));
+            return Err(differs("lists a different node in your place"));
         }
         match &self.other.saved.members {
             Some(known) if super::definition(terms, known)?.definition_hash != definition.definition_hash => {
-                return Err(differs("names other nodes than before"));
+                return Err(differs("lists different nodes than before"));
             }
             Some(_) => {}
             None => {
@@ -540,17 +543,17 @@ impl Joining<'_> {
         let places = places.collect::<Vec<_>>().join(", ");
         let text = match why {
             Unanswered::Refused if !self.was_answered => format!(
-                "the first operator's node ({places}) refuses the invitation. If you have a newer one, give it as an argument. \
-                 Otherwise somebody else has used yours: tell the first operator"
+                "the first operator's node ({places}) rejected the invitation. If you have a newer one, pass it as an argument. \
+                 Otherwise someone else has used yours: tell the first operator"
             ),
             // A node that has answered can be reached.
             _ if self.was_answered => format!(
-                "the first operator's node does not answer ({places}). Does it run? This node keeps trying until {}",
+                "the first operator's node is not responding ({places}). Is it running? Retrying until {}",
                 utc_time(self.until)
             ),
             _ => format!(
-                "the first operator's node does not answer ({places}). If it runs, {}. This node keeps trying until {}",
-                places::ways_out("ask that operator to forward its port in the router"),
+                "the first operator's node is not responding ({places}). If it is running, {}. Retrying until {}",
+                places::ways_out("ask that operator to forward the port on their router"),
                 utc_time(self.until)
             ),
         };

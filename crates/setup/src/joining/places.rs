@@ -37,12 +37,13 @@ fn publication_of(connection: &Connection, addresses: &[String]) -> Option<Strin
     if addresses.iter().all(is_local) {
         return None;
     }
-    let mut text = format!("Your node tells the other operators these addresses: {}.", addresses.join(", "));
+    let mut text =
+        format!("Your node will share these addresses with the other operators: {}.", addresses.join(", "));
     if let Some(lasting) = lasting_address(connection, addresses) {
-        text.push_str(&format!(" The cluster lock keeps {} for good.", lasting.ip()));
+        text.push_str(&format!(" {} will be stored permanently in the cluster lock.", lasting.ip()));
     }
     if connection.external.is_empty() {
-        text.push_str(" To publish another address, press Ctrl-C and name it with --p2p-external-ip or --p2p-external-hostname.");
+        text.push_str(" To publish a different address, press Ctrl-C and pass it with --p2p-external-ip or --p2p-external-hostname.");
     }
     Some(text)
 }
@@ -63,41 +64,41 @@ fn advice_with(connection: &Connection, interfaces: &[IpAddr]) -> Option<String>
     let router = match &connection.mapping {
         Mapping::None => "This machine is behind a router or a VPN.".to_owned(),
         Mapping::Refused(why) => {
-            format!("This machine is behind a router that does not open the port on request: {why}.")
+            format!("This machine is behind a router that did not forward the port automatically: {why}.")
         }
         Mapping::Translated(ip) => {
-            return Some(behind_provider(&format!("has the private address {ip}"), port));
+            return Some(behind_provider(&format!("has the private IP address {ip}"), port));
         }
-        Mapping::NoAddress => return Some(behind_provider("names no public address", port)),
+        Mapping::NoAddress => return Some(behind_provider("reports no public IP address", port)),
         Mapping::Open { ip, tcp, .. } => format!(
-            "Your router says that it passes {ip}:{tcp} on to this machine. Check this machine's firewall."
+            "Your router reports that it forwards {ip}:{tcp} to this machine. Check this machine's firewall."
         ),
     };
     let reach = if own.iter().any(|socket| is_public_ip(socket.ip())) {
-        "in this network and over IPv6"
+        "on the local network and over IPv6"
     } else {
-        "in this network"
+        "on the local network"
     };
     let lacks_address = if lacks_public_address(connection) {
         format!(
-            "Its public IPv4 address is not known, so the invitations work only {reach}. For other operators, run the command again \
-             with --p2p-external-ip or --p2p-external-hostname, and send the new invitations. "
+            "Its public IPv4 address is unknown, so the invitations only work {reach}. For operators elsewhere, run the command again \
+             with --p2p-external-ip or --p2p-external-hostname and send the new invitations. "
         )
     } else {
         String::new()
     };
     Some(format!(
-        "{router} {lacks_address}If the others read that your node does not answer, {}",
-        ways_out(&format!("forward port {port} for TCP and UDP to this machine in your router"))
+        "{router} {lacks_address}If the others see that your node is not responding, {}",
+        ways_out(&format!("forward port {port} (TCP and UDP) to this machine on your router"))
     ))
 }
 
 /// The advice for a router whose outer side is not the internet. `symptom` says how the router shows that.
 fn behind_provider(symptom: &str, port: u16) -> String {
     format!(
-        "Your router {symptom}, so your provider's NAT or a second router is in the way. Behind a provider's NAT no port forwarding \
-         helps: let an operator with an open port begin the cluster, or begin it with a P2P relay in --p2p-relays, or ask your provider for \
-         a public IPv4 address. If you have a second router, forward port {port} for TCP and UDP there too, and name its address with \
+        "Your router {symptom}, so you are behind your ISP's NAT (CGNAT) or a second router. Port forwarding does not work behind \
+         CGNAT: let an operator with an open port create the cluster, create it with a P2P relay in --p2p-relays, or ask your ISP for \
+         a public IPv4 address. If you have a second router, forward port {port} (TCP and UDP) there too, and pass its address with \
          --p2p-external-ip"
     )
 }
@@ -119,7 +120,7 @@ fn mapped(connection: &Connection) -> Option<SocketAddr> {
 /// The remedies when the first operator's node cannot be reached. `forward` is the first of them, in the words for the reader.
 pub(super) fn ways_out(forward: &str) -> String {
     format!(
-        "{forward}; or let an operator with an open port begin the cluster; or begin it with a P2P relay in --p2p-relays"
+        "{forward}, let an operator with an open port create the cluster, or create it with a P2P relay in --p2p-relays"
     )
 }
 
@@ -234,7 +235,7 @@ mod tests {
         };
         let known = advice("0.0.0.0:7", "192.168.1.5", |it| it.public_ip = Some([198, 51, 100, 7].into()));
         assert!(
-            known.contains("forward port 7 for TCP and UDP")
+            known.contains("forward port 7 (TCP and UDP)")
                 && known.contains("--p2p-relays")
                 && !known.contains("external"),
             "{known}"
@@ -266,7 +267,7 @@ mod tests {
             assert!(
                 advice_with(&connection, &machine)
                     .expect("advice")
-                    .contains("only in this network and over IPv6")
+                    .contains("only work on the local network and over IPv6")
             );
         }
         let table = "20010db8000000000000000000000001 02 40 00 01 eth0\n20010db8000000000000000000000002 02 40 00 80 eth0\n\
@@ -300,7 +301,8 @@ mod tests {
             Connection { listen, external: vec!["192.0.2.9:7".to_owned()], ..Connection::default() };
         assert_eq!(
             publication_of(&connection, &addresses(&connection, &machine)).expect("there are addresses"),
-            "Your node tells the other operators these addresses: 192.0.2.9:7, 10.0.0.5:7. The cluster lock keeps 192.0.2.9 for good."
+            "Your node will share these addresses with the other operators: 192.0.2.9:7, 10.0.0.5:7. 192.0.2.9 will be stored \
+             permanently in the cluster lock."
         );
         assert_eq!(publication_of(&Connection::default(), &["127.0.0.1:7".to_owned()]), None);
     }
@@ -317,7 +319,8 @@ mod tests {
             };
             let advice = advice_with(&connection, &[[10, 0, 0, 5].into()]).expect("there is advice");
             assert!(
-                advice.contains("no port forwarding helps") && is_surely_unreachable(&connection),
+                advice.contains("Port forwarding does not work behind CGNAT")
+                    && is_surely_unreachable(&connection),
                 "{advice}"
             );
         }

@@ -69,7 +69,7 @@ impl Terms {
     /// They are not as this release writes them, or no cluster can be made with them.
     pub fn parse(text: &str) -> Result<Terms, String> {
         let terms: Terms = serde_json::from_str(text).map_err(|error| {
-            format!("this release does not understand the terms ({error}): all operators need the same one")
+            format!("this release cannot read the cluster configuration ({error}): all operators must run the same Phalanx release")
         })?;
         terms.check()?;
         Ok(terms)
@@ -124,10 +124,11 @@ impl Terms {
             known.name == network.name || known.genesis_fork_version == network.genesis_fork_version
         };
         match cluster::network::KNOWN.into_iter().find(is_similar) {
-            Some(known) if known != network => {
-                Err(format!("the terms describe another chain than {} under its name", known.name))
-            }
-            _ if !network.can_be_run() => Err(format!("nodes cannot run on {}", network.name)),
+            Some(known) if known != network => Err(format!(
+                "the cluster configuration names {}, but describes a different chain",
+                known.name
+            )),
+            _ if !network.can_be_run() => Err(format!("{} is not a supported network", network.name)),
             _ => Ok(network),
         }
     }

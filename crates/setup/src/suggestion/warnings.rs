@@ -29,15 +29,15 @@ pub fn conflicts(board: &Board, entry: &Entry, now: u64) -> Vec<String> {
     let warning = |other: &Entry| {
         let consequence = match (entry.content().publishes_exits(), other.content().publishes_exits()) {
             (true, _) => {
-                "changes the lock. If this exit lacks approvals when the nodes switch, suggest it again"
+                "changes the cluster lock. If this exit is not fully approved before the nodes switch to the new lock, suggest it again"
             }
             (_, true) => {
-                "waits too. If it lacks approvals when the nodes switch, it has to be suggested again"
+                "is also pending. If it is not fully approved before the nodes switch to the new cluster lock, it must be suggested again"
             }
-            _ => "waits too, and you can approve only one of the two at a time",
+            _ => "is also pending, and you can approve only one of the two at a time",
         };
         format!(
-            "suggestion {} of {} ({}) {consequence}",
+            "suggestion {} by {} ({}) {consequence}",
             other.id,
             OperatorName::at(other.author.0),
             other.content().title()
@@ -78,8 +78,8 @@ fn leaving_with_exit_files(lock: &Lock, content: &Content, record: &ExitRecord) 
         if has_files && content.removes(PeerIndex(position)) {
             // An ejector publishes exit files on request, so whoever takes it over needs exit files of their own.
             warnings.push(format!(
-                "{} leaves with EXIT FILES, and can still exit their validators at any time. If it runs your ejector, another \
-                 operator has to collect exit files now",
+                "{} is leaving with EXIT FILES and can still exit those validators at any time. If that operator runs your ejector, \
+                 another operator must collect exit files now",
                 OperatorName::at(position)
             ));
         }
@@ -98,9 +98,9 @@ fn pending_exits(mut exits: Vec<(GroupKey, SignedVoluntaryExit)>, are_carried: b
         format!("\n  {}  {key}  for epoch {}", exit.message.validator_index, exit.message.epoch)
     };
     let fate = if are_carried {
-        "signs again with its new key shares. To prevent that, run `phalanx exit drop` before they begin"
+        "will sign again with its new key shares. To prevent this, run `phalanx exit drop` before the key rotation"
     } else {
-        "deletes when its new key shares begin"
+        "will delete at the key rotation"
     };
     Some(format!(
         "you have signed {}, which your node {fate}:{}",
@@ -124,8 +124,7 @@ pub fn blocked_exits<'a>(
 }
 
 /// The warning that follows those of [`blocked_exits`].
-pub const BLOCKED_EXITS_ARE_SIGNED: &str =
-    "your approval signs these exits too, and the nodes publish each as soon as the chain takes it";
+pub const BLOCKED_EXITS_ARE_SIGNED: &str = "your approval also signs these exits, and the nodes will publish each one as soon as the chain accepts it";
 
 /// Returns the first of these registrations that neither is in effect nor can take effect, with the one that is in effect instead.
 pub fn first_outdated<'a>(
@@ -141,7 +140,7 @@ pub fn first_outdated<'a>(
 pub fn outdated_fees(messages: &[ValidatorRegistration], present: &Registrations) -> Option<String> {
     let (message, _) = first_outdated(messages, present)?;
     Some(format!(
-        "a later registration of {} holds already, so this change cannot be applied",
+        "a newer registration for {} is already in effect, so this change cannot be applied",
         message.pubkey
     ))
 }
@@ -172,8 +171,8 @@ pub fn returning_fees(
     })?;
 
     Some(format!(
-        "besides the gas limit, this takes the fees of {} back to the former address {}. Ask the operator who began it whether that \
-         is meant",
+        "besides changing the gas limit, this reverts the fee recipient of {} to the previous address {}. Ask the operator who started \
+         the change whether this is intended",
         returning.pubkey,
         shown_address(returning.fee_recipient)
     ))

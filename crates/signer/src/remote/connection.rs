@@ -164,7 +164,7 @@ impl Connection {
         match trust::refusal(error) {
             Some(why) => SignerError::Certificate { signer, why },
             None if error.is_timeout() => {
-                SignerError::Unreachable { signer, why: "there is no connection in time".to_owned() }
+                SignerError::Unreachable { signer, why: "connection timed out".to_owned() }
             }
             None => SignerError::Unreachable { signer, why: innermost(error) },
         }
@@ -175,7 +175,11 @@ impl Answer {
     /// The whole body, or why it is not there.
     pub(super) fn body(&self) -> Result<&[u8], String> {
         let is_whole = self.body.len() <= self.max_bytes;
-        if is_whole { Ok(&self.body) } else { Err(format!("it is longer than {} bytes", self.max_bytes)) }
+        if is_whole {
+            Ok(&self.body)
+        } else {
+            Err(format!("the response is larger than {} bytes", self.max_bytes))
+        }
     }
 
     /// What the signer says about an error: one printable line.
@@ -205,9 +209,9 @@ fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, remedy::Explana
     let has_certificates = files(config).next().is_some();
     let tls = match config.url.scheme() {
         "https" => Some(trust::client_tls(config)?),
-        "http" if has_certificates => return Err("certificates need an address with https://".into()),
+        "http" if has_certificates => return Err("certificates require an https:// URL".into()),
         "http" => None,
-        _ => return Err("its address has to begin with http:// or https://".into()),
+        _ => return Err("the URL must start with http:// or https://".into()),
     };
     let client = |kept_connections| {
         https::client(tls.clone())

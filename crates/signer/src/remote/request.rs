@@ -175,7 +175,7 @@ impl<'a> Request<'a> {
             Content::ExecutionPayloadEnvelope { .. } => Some("payloads"),
             Content::PayloadAttestationMessage { .. } => Some("payload attestations"),
             Content::ProposerPreferences { .. } => Some("proposer preferences"),
-            Content::BuilderRequestAuth { .. } => Some("requests to builders"),
+            Content::BuilderRequestAuth { .. } => Some("builder requests"),
             _ => None,
         }
     }

@@ -23,8 +23,8 @@ pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, Ex
         None => https::config_trusting_system(),
     };
     let builder = builder.ok_or(
-        Explanation::new("there is no certificate to trust")
-            .help("name that of the signer or of its authority"),
+        Explanation::new("no trusted certificate is available")
+            .help("provide the signer's certificate or that of its CA"),
     )?;
     let Some((certificate, key)) = &config.client_certificate else {
         return Ok(builder.with_no_client_auth());
@@ -32,18 +32,18 @@ pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, Ex
     let chain = read_certificates(certificate)?;
     let secret =
         builder.crypto_provider().key_provider.load_private_key(private_key(key)?).map_err(|_| {
-            Explanation::new(format!("{} has a key of a kind that cannot be used", key.display()))
-                .help("take RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519")
+            Explanation::new(format!("{} contains an unsupported key type", key.display()))
+                .help("use RSA (2048 to 4096 bits), P-256, P-384 or Ed25519")
         })?;
     // rustls compares the keys only in certificates of version 3. `openssl x509 -req` long made version 1, which signers accept.
     if secret.public_key().is_some_and(|public| !chain[0].windows(public.len()).any(|part| part == &*public))
     {
         return Err(Explanation::new(format!(
-            "{} is not the key of {}",
+            "{} is not the private key for {}",
             key.display(),
             certificate.display()
         ))
-        .help("name the key that the first certificate in it was made for"));
+        .help("use the key that matches the first certificate in that file"));
     }
     Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, secret)))))
 }
@@ -53,7 +53,7 @@ pub(super) fn refusal(error: &(dyn std::error::Error + 'static)) -> Option<Strin
     match https::tls_error(error)? {
         rustls::Error::InvalidCertificate(why) => Some(describe(why)),
         rustls::Error::AlertReceived(alert) if is_about_certificate(*alert) => Some(format!(
-            "the signer does not accept this node's ({alert:?}): have it accept the certificate that the node is configured with"
+            "the signer rejected this node's certificate ({alert:?}): configure the signer to trust it"
         )),
         _ => None,
     }
@@ -62,22 +62,22 @@ pub(super) fn refusal(error: &(dyn std::error::Error + 'static)) -> Option<Strin
 fn describe(why: &CertificateError) -> String {
     match why {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "the signer's has expired: renew it there".to_owned()
+            "the signer's certificate has expired: renew it".to_owned()
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "the signer's is not valid yet: compare the clocks".to_owned()
+            "the signer's certificate is not valid yet: check the clocks on both machines".to_owned()
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => UNKNOWN.to_owned(),
         why if https::is_marked_as_authority(why) => UNKNOWN.to_owned(),
         other if format!("{other:?}").contains("UnsupportedCertVersion") => {
-            "the signer's has version 1, which cannot name a host: make one of version 3, with a subjectAltName".to_owned()
+            "the signer's certificate is X.509 version 1, which cannot include a host name: create a version 3 certificate with a \
+             subjectAltName".to_owned()
         }
-        other => format!("the signer's cannot be used: {other}"),
+        other => format!("the signer's certificate is invalid: {other}"),
     }
 }
 
-const UNKNOWN: &str = "this node does not know the signer's: name it, or that of the authority that signed it, as the remote \
-                       signer's certificate authority";
+const UNKNOWN: &str = "the signer's certificate is not trusted: pass it, or the certificate of the CA that signed it, with --web3signer-ca-file";
 
 fn is_about_certificate(alert: AlertDescription) -> bool {
     matches!(
@@ -100,15 +100,15 @@ fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Explan
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     match all {
         Ok(all) if !all.is_empty() => Ok(all),
-        _ => Err(Explanation::new(format!("{} has no certificate", path.display()))
-            .help("name a file with a block that begins with -----BEGIN CERTIFICATE-----")),
+        _ => Err(Explanation::new(format!("{} contains no certificate", path.display()))
+            .help("use a file with a -----BEGIN CERTIFICATE----- block")),
     }
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Explanation> {
     let unusable = |_| {
-        Explanation::new(format!("{} has no key that can be read", path.display()))
-            .help("name a file with a block that begins with -----BEGIN PRIVATE KEY-----, not encrypted")
+        Explanation::new(format!("{} contains no readable private key", path.display()))
+            .help("use a file with an unencrypted -----BEGIN PRIVATE KEY----- block")
     };
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(unusable)
 }

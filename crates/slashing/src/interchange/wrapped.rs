@@ -14,7 +14,8 @@ use serde_json::value::RawValue;
 
 use crate::Error;
 
-const BOTH_INTERCHANGE_AND_RESPONSE: &str = "it is a history with another one inside: give each its own file";
+const BOTH_INTERCHANGE_AND_RESPONSE: &str =
+    "the file contains one signing history nested inside another: put each in its own file";
 
 /// The two fields that distinguish a response of the keymanager API from a plain interchange file.
 #[derive(Deserialize)]

@@ -22,7 +22,7 @@ pub(super) fn assert_all_read(histories: &BTreeMap<GroupKey, History>, contents:
         *highest = highest.raised_to(mark);
     }
     let in_memory = histories.iter().map(|(key, history)| (key, history.watermark()));
-    assert!(in_memory.eq(stored), "the watermarks in memory are not those of the store");
+    assert!(in_memory.eq(stored), "the watermarks in memory do not match the database");
 }
 
 /// Asserts that a newly permitted message has no slashable conflict with any record in the history.
@@ -34,7 +34,7 @@ pub(super) fn assert_not_slashable(history: &History, record: &Record) {
 pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, batch: &Batch) {
     assert!(
         !batch.validators.iter().any(|key| histories.contains_key(key)),
-        "a validator was about to start anew"
+        "a validator's history was about to be reset"
     );
     assert!(
         batch.records.iter().all(|(key, _)| histories.contains_key(key)),
@@ -43,7 +43,7 @@ pub(super) fn assert_only_restricts(histories: &BTreeMap<GroupKey, History>, bat
     for (key, floor) in &batch.floors {
         let old = histories.get(key).expect("every floor is for a known validator").floor();
         let new = Watermark::from(*floor);
-        assert_eq!(new.raised_to(old.into()), new, "a floor was about to fall");
+        assert_eq!(new.raised_to(old.into()), new, "a low watermark was about to decrease");
     }
 }
 
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic = "not those of the store"]
+    #[should_panic = "do not match the database"]
     fn a_stored_record_that_was_not_read_is_noticed() {
         let (validators, records) =
             (vec![(KEY, Floor::default())], vec![(KEY, block(5, 1)), (KEY, block(6, 1))]);
@@ -85,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    #[should_panic = "about to fall"]
+    #[should_panic = "about to decrease"]
     fn a_lower_floor_is_noticed() {
         let floors = vec![(KEY, Floor { vote: None, block: Some(Slot(4)) })];
         assert_only_restricts(&histories(), &Batch { floors, ..Batch::default() });
     }
 
     #[test]
-    #[should_panic = "start anew"]
+    #[should_panic = "about to be reset"]
     fn a_second_registration_is_noticed() {
         assert_only_restricts(&histories(), &Batch { validators: vec![KEY], ..Batch::default() });
     }

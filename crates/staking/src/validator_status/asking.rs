@@ -66,28 +66,27 @@ impl Request {
         }
         let mut allowed = allowed.into_iter();
         let Some(mut first) = allowed.next() else {
-            return Err(format!("no beacon node has a fresh, verified head: {}", unheard.join("; ")));
+            return Err(format!("no beacon node has a recent, verified head: {}", unheard.join("; ")));
         };
         if allowed.any(|other| (other.chain_id, &other.transactions) != (first.chain_id, &first.transactions))
         {
             return Err(
-                "the beacon nodes tell different things about these validators: find out which is right"
-                    .to_owned(),
+                "the beacon nodes disagree about these validators: find out which one is correct".to_owned()
             );
         }
         // A lie about the target loses the money, and the beacon node that is unheard may be the honest one.
         if matches!(self.action, Action::TopUp(_) | Action::Consolidate(_)) {
             if !unheard.is_empty() {
                 return Err(format!(
-                    "each beacon node has to confirm where this money goes, and not all can: {}. Try again when they are \
-                     synced, or name only the working ones that you trust with --beacon-node",
+                    "every beacon node must confirm where these funds go, but some could not: {}. Try again when they are synced, or \
+                     list only working beacon nodes that you trust with --beacon-node",
                     unheard.join("; ")
                 ));
             }
             if endpoints.urls.iter().collect::<BTreeSet<_>>().len() == 1 {
                 first.notes.push(
-                    "Warning: this rests on the word of one beacon node. Before you send it, check on an explorer that the \
-                     validator that gets the money is on the chain, with the withdrawal address above."
+                    "Warning: only one beacon node confirmed this. Before sending, check on a block explorer that the receiving \
+                     validator is on chain and has the withdrawal address above."
                         .to_owned(),
                 );
             }

@@ -80,14 +80,14 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
         if let Some(last) = held().map(|(_, until)| until).max() {
             let who = named(held().map(|(index, _)| index));
             let when = facts.when(last);
-            lines.push(format!("Warning: the chain refuses an exit of {who} until about {when}: {why}."));
+            lines.push(format!("Warning: the chain will reject an exit of {who} until about {when}: {why}."));
         }
     };
-    warn(&too_young, "a validator has to be active for a while first");
-    warn(&withdrawing, "a partial withdrawal has to be paid first");
+    warn(&too_young, "a validator must be active for a minimum period first");
+    warn(&withdrawing, "a pending partial withdrawal must be paid out first");
     if facts.withdrawals.is_none() {
         lines.push(
-            "Warning: the beacon node does not tell whether a partial withdrawal waits. The chain refuses an exit while one does."
+            "Warning: the beacon node did not report whether a partial withdrawal is pending. The chain rejects exits while one is."
                 .to_owned(),
         );
     }
@@ -104,13 +104,13 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     let at_least = order.last().map_or(now, |(from, _)| *from);
     lines.push(match last {
         Some(last) => format!(
-            "The duties go on until about {}, epoch {last}, by the chain's exit queue. Keep the nodes running until `phalanx \
+            "Based on the exit queue, duties will continue until about {} (epoch {last}). Keep the nodes running until `phalanx \
              validators` shows \"exited\".",
             facts.when(last)
         ),
         None => format!(
-            "The duties go on at least until {}, and weeks longer if the chain's exit queue is long: the beacon node does not \
-             tell it. Keep the nodes running until `phalanx validators` shows \"exited\".",
+            "Duties will continue until at least {}, and for weeks longer if the exit queue is long (the beacon node did not report \
+             its length). Keep the nodes running until `phalanx validators` shows \"exited\".",
             facts.when(at_least)
         ),
     });
@@ -130,8 +130,8 @@ fn consolidation_warning(facts: &Facts, target: &Validator) -> Option<String> {
         return None;
     }
     Some(format!(
-        "Warning: a consolidation of {} into validator {} is pending. That stake leaves with this exit too, and comes on top of the \
-         amount below.",
+        "Warning: a consolidation of {} into validator {} is pending. That stake will also be withdrawn by this exit, in addition to \
+         the amount below.",
         named(sources.into_iter()),
         target.index
     ))
@@ -154,16 +154,16 @@ pub fn sync_committee_warning(facts: &Facts, exits: &[(&Validator, Epoch)]) -> O
         Some(after(Epoch(last_choice), period.saturating_mul(2))).filter(|until| is_open && *until > now);
     let certain = members.iter().map(|(_, until)| *until).max().map(|until| {
         format!(
-            "Warning: a sync committee has {} until {}, after the exit. Keep the nodes running until then, or the absence is \
-             penalised.",
+            "Warning: sync committee duties for {} continue after the exit, until {}. Keep the nodes running until then to avoid \
+             penalties.",
             named(members.iter().map(|(index, _)| *index)),
             facts.when(until)
         )
     });
     let possible = possible.map(|until| {
         format!(
-            "A validator can still be chosen for a sync committee that serves after its exit, at most until {}. `phalanx \
-             validators` says so then.",
+            "A validator can still be selected for a sync committee that serves after its exit, until {} at the latest. `phalanx \
+             validators` will show if that happens.",
             facts.when(until)
         )
     });
@@ -177,7 +177,7 @@ fn payments(facts: &Facts, validators: &[&Validator], exit: Result<Epoch, Epoch>
         Some(active) if exit.is_ok() => {
             format!("by about {}", facts.when(after(first, facts.rules.sweep_epochs(active))))
         }
-        _ => format!("not before {}", facts.when(first)),
+        _ => format!("no earlier than {}", facts.when(first)),
     };
     let mut by_address: BTreeMap<Option<Address>, Vec<&Validator>> = BTreeMap::new();
     for validator in validators {
@@ -187,9 +187,9 @@ fn payments(facts: &Facts, validators: &[&Validator], exit: Result<Epoch, Epoch>
     let line = |(address, own): (Option<Address>, Vec<&Validator>)| {
         let amount = eth(sum(own.iter().map(|validator| validator.balance)));
         match address {
-            Some(address) => format!("{amount} ETH arrive at {} {when}.", shown_address(address)),
+            Some(address) => format!("{amount} ETH will arrive at {} {when}.", shown_address(address)),
             None => format!(
-                "Warning: the chain has no withdrawal address for {}. {amount} ETH stay there until the owner sets one.",
+                "Warning: no withdrawal address is set for {}. {amount} ETH will stay on the beacon chain until the owner sets one.",
                 named(own.iter().map(|validator| validator.index))
             ),
         }

@@ -132,7 +132,7 @@ impl Facts {
         if self.is_stale {
             let unverified = if observed.is_verified { "" } else { "unverified " };
             self.problems.push(format!(
-                "the beacon node has its {unverified}head in slot {}, and the clock is in slot {}",
+                "the beacon node's {unverified}head is at slot {}, but the current slot is {}",
                 head.slot, observed.present
             ));
         }
@@ -155,7 +155,7 @@ impl Facts {
         }
         self.is_finalizing = finalized.is_none_or(|finalized| after(finalized, FINALITY_LAG) >= epoch);
         if !self.is_finalizing {
-            self.problems.push("the chain does not finalize, and deposits wait until it does".to_owned());
+            self.problems.push("the chain is not finalizing, so deposits are on hold".to_owned());
         }
     }
 
@@ -193,7 +193,7 @@ impl Facts {
                 return Some(length);
             }
         }
-        self.problems.push("the chain has credited deposits while its queue was read".to_owned());
+        self.problems.push("the chain processed deposits while the queue was being read".to_owned());
         None
     }
 

@@ -100,7 +100,7 @@ impl Owned<'_> {
         match self.known.status {
             ValidatorStatus::ActiveOngoing => Ok(()),
             ValidatorStatus::PendingInitialized | ValidatorStatus::PendingQueued => {
-                self.refuse("is not active yet; `phalanx validators` tells when it will be")
+                self.refuse("is not active yet; `phalanx validators` shows when it will be")
             }
             _ => self.refuse("is exiting or has exited"),
         }
@@ -113,7 +113,9 @@ impl Owned<'_> {
             Some(epoch) => {
                 self.refuse(format!("has not been active long enough: wait until {}", facts.when(epoch)))
             }
-            None => self.refuse("may be too young: the beacon node does not tell when it was activated"),
+            None => self.refuse(
+                "may not have been active long enough: the beacon node did not report its activation epoch",
+            ),
         }
     }
 
@@ -121,7 +123,7 @@ impl Owned<'_> {
         self.require_of_age(facts)?;
         match facts.withdrawing(self.known.index) {
             Some((gwei, epoch)) => self.refuse(format!(
-                "has a partial withdrawal of {} ETH waiting: wait until that is paid, after {}",
+                "has a pending partial withdrawal of {} ETH: wait until it is paid out, after {}",
                 eth(gwei),
                 facts.when(epoch)
             )),
@@ -141,10 +143,10 @@ impl Request {
         let validators: Vec<Owned<'_>> = found.collect::<Result<_, _>>()?;
         let mut seen = BTreeSet::new();
         if let Some(twice) = validators.iter().find(|one| !seen.insert(one.key)) {
-            return twice.refuse("is named twice");
+            return twice.refuse("is listed twice");
         }
         if facts.withdrawals.is_none() && !matches!(self.action, Action::TopUp(_) | Action::Compound) {
-            return Err(unknown(facts, "which partial withdrawals wait"));
+            return Err(unknown(facts, "the pending partial withdrawals"));
         }
         let keys: Vec<GroupKey> = validators.iter().map(|one| one.key).collect();
         let (transactions, mut notes) = match self.action {
@@ -180,7 +182,7 @@ impl Request {
     /// sources, or the one that the owner has typed.
     fn require_owner(&self, lock: &Lock, target: &Owned<'_>, sources: &[Owned<'_>]) -> Result<(), String> {
         if let Err(burned) = burn::check(lock.definition.fork_version, [(Money::Stake, target.address)]) {
-            return target.refuse(format!("must get no money: {}", burned.0));
+            return target.refuse(format!("must not receive funds: {}", burned.0));
         }
         let shown = shown_address(target.address);
         let position = lock.validators.iter().position(|validator| validator.group_key == target.key);
@@ -192,21 +194,20 @@ impl Request {
             ));
         }
         let difference = match (self.stake_goes_to, other) {
-            _ if target.address.is_zero() => return target.refuse("pays its stake to the zero address"),
+            _ if target.address.is_zero() => return target.refuse("withdraws to the zero address"),
             (Some(typed), _) if typed == target.address => return Ok(()),
             (Some(_), _) => {
-                return target
-                    .refuse(format!("pays its stake to {shown}, not to the address of --stake-goes-to"));
+                return target.refuse(format!("withdraws to {shown}, not to the address in --stake-goes-to"));
             }
             (None, Some(other)) => {
-                format!("validator {} to {}", other.known.index, shown_address(other.address))
+                format!("validator {} withdraws to {}", other.known.index, shown_address(other.address))
             }
             _ if position.is_some_and(|at| lock.is_withdrawal(at, &target.credentials)) => return Ok(()),
-            _ => "the cluster lock names another address".to_owned(),
+            _ => "the cluster lock has a different address".to_owned(),
         };
         target.refuse(format!(
-            "pays its stake to {shown}, and {difference}. The money would belong to whoever has the first address, for good. \
-             If that is meant, name it with --stake-goes-to"
+            "withdraws to {shown}, but {difference}. The funds would permanently belong to whoever controls the first address. If that \
+             is intended, pass it with --stake-goes-to"
         ))
     }
 
@@ -223,7 +224,8 @@ impl Request {
             Some("mainnet" | "hoodi") => DEPOSIT_CONTRACT,
             _ => {
                 notes.push(
-                    "Warning: only the beacon node names this network's deposit contract. Compare it with the network's own documents."
+                    "Warning: the deposit contract address for this network comes only from the beacon node. Check it against the \
+                     network's official documentation."
                         .to_owned(),
                 );
                 facts.rules.deposit_contract.ok_or_else(|| unknown(facts, "the deposit contract"))?
@@ -236,7 +238,7 @@ impl Request {
             }
             self.require_owner(lock, one, &[])?;
             let queued =
-                still_queued(facts, &one.key).ok_or_else(|| unknown(facts, "which deposits wait"))?;
+                still_queued(facts, &one.key).ok_or_else(|| unknown(facts, "the pending deposits"))?;
             let mut amounts: Vec<u64> = queued.iter().map(|(amount, _)| *amount).collect();
             let balance = balance_of(one.known);
             let waiting = sum(amounts.iter().copied());
@@ -244,26 +246,27 @@ impl Request {
             let (most, remedy) = if one.compounds() {
                 (MAX_STAKE, "")
             } else {
-                (FULL_DEPOSIT, ". To hold more, it needs `phalanx validators compound` first")
+                (FULL_DEPOSIT, ". To raise the limit, run `phalanx validators compound` first")
             };
             let is_full =
                 if one.compounds() { balance.effective >= most } else { balance.activates_with(&amounts) };
             if is_full {
                 return one.refuse(format!(
-                    "has or awaits the {} ETH that it can hold, so a deposit would wait in the queue and be paid back{remedy}",
+                    "has reached its maximum of {} ETH, counting pending deposits, so another deposit would wait in the queue and then \
+                     be paid back out{remedy}",
                     eth(most)
                 ));
             }
             if waiting > 0 {
                 notes.push(format!(
-                    "Warning: {} ETH for validator {index} are in the queue already.",
+                    "Warning: {} ETH for validator {index} is already in the deposit queue.",
                     eth(waiting)
                 ));
             }
             let surplus = sum([balance.actual, waiting, gwei]).saturating_sub(most);
             if surplus > 0 {
                 notes.push(format!(
-                    "Validator {index} holds at most {} ETH, so {} ETH are paid back later.",
+                    "Validator {index} can hold at most {} ETH, so {} ETH will be paid back out later.",
                     eth(most),
                     eth(surplus)
                 ));
@@ -272,17 +275,17 @@ impl Request {
             if is_waiting && !balance.activates_with(&amounts) {
                 let missing = eth(balance.missing_after(&amounts));
                 notes.push(format!(
-                    "Warning: validator {index} then needs {missing} ETH more to be activated."
+                    "Warning: validator {index} will still need {missing} ETH more to be activated."
                 ));
             }
             notes.push(format!(
-                "Validator {index} gets {} ETH, after the chain's queue of deposits. They come out only at {}.",
+                "Validator {index} will receive {} ETH after the deposit queue. It can only be withdrawn to {}.",
                 eth(gwei),
                 shown_address(one.address)
             ));
         }
         notes.push(
-            "If that address is a pool's, the money would be the pool's: see docs/operate/pools.md."
+            "If that address belongs to a staking pool, the funds would belong to the pool: see docs/operate/pools.md."
                 .to_owned(),
         );
         let deposits =
@@ -302,14 +305,14 @@ impl Request {
         }
         target.require_active()?;
         if !target.compounds() {
-            return target.refuse("cannot take more stake yet: it needs `phalanx validators compound` first");
+            return target.refuse("cannot hold more stake yet: run `phalanx validators compound` first");
         }
         sources.iter().try_for_each(|source| source.require_free_to_leave(facts))?;
         self.require_owner(lock, &target, sources)?;
         let pending =
-            facts.consolidations.as_ref().ok_or_else(|| unknown(facts, "which consolidations wait"))?;
+            facts.consolidations.as_ref().ok_or_else(|| unknown(facts, "the pending consolidations"))?;
         if (pending.len() + sources.len()) as u64 > facts.rules.number("PENDING_CONSOLIDATIONS_LIMIT") {
-            return Err("the chain's queue of consolidations is full: try again later".to_owned());
+            return Err("the consolidation queue is full: try again later".to_owned());
         }
         let index = target.known.index;
         let moved = sum(sources.iter().map(|one| balance_of(one.known).effective));
@@ -319,29 +322,31 @@ impl Request {
         });
         let total = sum(earlier.chain([balance_of(target.known).effective, moved]));
         if total > MAX_STAKE {
-            return target
-                .refuse(format!("would get {} ETH and can hold 2048: choose fewer sources", eth(total)));
+            return target.refuse(format!(
+                "would reach {} ETH, above the maximum of 2048: choose fewer source validators",
+                eth(total)
+            ));
         }
         let mut notes = vec![
             format!(
-                "A consolidation cannot be undone. It ends {}, and moves {} ETH into validator {index}, whose stake goes to {}.",
+                "A consolidation cannot be undone. It exits {} and moves {} ETH into validator {index}, which withdraws to {}.",
                 named(sources.iter().map(|source| source.known.index)),
                 eth(moved),
                 shown_address(target.address)
             ),
-            "A source has duties until its exit epoch, so keep its validator client running. The stake moves when the source \
-             becomes withdrawable, and earns nothing between these two epochs."
+            "A source validator has duties until its exit epoch, so keep its validator client running. Its stake moves once it becomes \
+             withdrawable, and earns nothing in between."
                 .to_owned(),
         ];
-        let active = facts.active.ok_or_else(|| unknown(facts, "how many validators are active"))?;
+        let active = facts.active.ok_or_else(|| unknown(facts, "the number of active validators"))?;
         let takes = |each: u64| facts.rules.takes_consolidations(active.saturating_mul(each), facts.epoch());
         if !takes(MAX_STAKE) {
             return Err("this chain has too little stake to allow consolidations".to_owned());
         }
         if !takes(FULL_DEPOSIT) {
             notes.push(
-                "Warning: this chain may have too little stake to allow consolidations. It then ignores the request, and only the \
-                 fee is lost."
+                "Warning: this chain may have too little stake to allow consolidations. If so, the request will be ignored and only \
+                 the fee is lost."
                     .to_owned(),
             );
         }
@@ -358,12 +363,12 @@ fn chain_id(lock: &Lock, facts: &Facts) -> Result<u64, String> {
     if let Some(known) = lock.definition.network() {
         return Ok(known.chain_id);
     }
-    let told = facts.rules.chain_id.ok_or_else(|| unknown(facts, "the chain id"))?;
+    let told = facts.rules.chain_id.ok_or_else(|| unknown(facts, "the chain ID"))?;
     // Many local chains have the id of the rehearsal, which has no real money.
     match KNOWN.into_iter().find(|known| known.chain_id == told && *known != REHEARSAL) {
         Some(other) => Err(format!(
-            "the beacon node tells the chain id {told}, which is that of {}, but the cluster is on another network. A wallet \
-             would send the transaction there: correct DEPOSIT_CHAIN_ID in the beacon node's configuration",
+            "the beacon node reports chain ID {told} ({}), but the cluster is on a different network. A wallet would send the \
+             transaction to the wrong chain: fix DEPOSIT_CHAIN_ID in the beacon node's configuration",
             other.name
         )),
         None => Ok(told),
@@ -374,12 +379,12 @@ fn compound(validators: &[Owned<'_>]) -> Result<Made, String> {
     for one in validators {
         one.require_active()?;
         if one.compounds() {
-            return one.refuse("compounds already");
+            return one.refuse("is already compounding");
         }
     }
     let note = format!(
-        "The switch cannot be undone. The rewards of {} then stay staked up to 2048 ETH, and `phalanx validators withdraw` takes \
-         them out. The withdrawal address stays.",
+        "Switching to compounding cannot be undone. Rewards of {} will stay staked, up to 2048 ETH, and can be withdrawn with `phalanx \
+         validators withdraw`. The withdrawal address does not change.",
         named(validators.iter().map(|one| one.known.index))
     );
     let requests = validators.iter().map(|one| Transaction::consolidation(one.address, one.key, one.key));
@@ -389,17 +394,17 @@ fn compound(validators: &[Owned<'_>]) -> Result<Made, String> {
 fn withdraw(facts: &Facts, validators: &[Owned<'_>], gwei: u64) -> Result<Made, String> {
     if gwei == 0 {
         return Err(
-            "the chain takes a withdrawal of 0 ETH for an exit: name more, or use `phalanx validators exit`"
+            "the chain treats a withdrawal of 0 ETH as an exit: enter a larger amount, or use `phalanx validators exit`"
                 .to_owned(),
         );
     }
     let waiting = facts.withdrawals.as_ref().map_or(0, Vec::len);
     if (waiting + validators.len()) as u64 > facts.rules.number("PENDING_PARTIAL_WITHDRAWALS_LIMIT") {
-        return Err("the chain's queue of partial withdrawals is full: try again later".to_owned());
+        return Err("the partial withdrawal queue is full: try again later".to_owned());
     }
     for one in validators {
         if !one.compounds() {
-            return one.refuse("does not compound, so the chain pays out all above 32 ETH by itself");
+            return one.refuse("is not compounding, so its balance above 32 ETH is withdrawn automatically");
         }
         one.require_of_age(facts)?;
         let balance = balance_of(one.known);
@@ -410,16 +415,16 @@ fn withdraw(facts: &Facts, validators: &[Owned<'_>], gwei: u64) -> Result<Made, 
             0
         };
         if gwei > free {
-            return one
-                .refuse(format!("can give at most {} ETH, because 32 ETH stay until it exits", eth(free)));
+            return one.refuse(format!(
+                "can withdraw at most {} ETH, because 32 ETH must stay staked until it exits",
+                eth(free)
+            ));
         }
     }
-    let when = withdrawn_from(facts, validators.iter().map(|_| gwei)).map_or_else(
-        || "after the chain's exit queue".to_owned(),
-        |epoch| format!("at about {}", facts.when(epoch)),
-    );
+    let when = withdrawn_from(facts, validators.iter().map(|_| gwei))
+        .map_or_else(|| "after the exit queue".to_owned(), |epoch| format!("at about {}", facts.when(epoch)));
     let note = format!(
-        "{} ETH each from {} arrive at the withdrawal address {when}. Until then the chain refuses an exit.",
+        "{} ETH each from {} will arrive at the withdrawal address {when}. Until then, the chain will reject an exit.",
         eth(gwei),
         named(validators.iter().map(|one| one.known.index))
     );
@@ -434,20 +439,22 @@ fn find<'a>(lock: &Lock, facts: &'a Facts, name: Named, must_be_ours: bool) -> R
     };
     let key = known.map(|known| Named::Key(GroupKey(known.pubkey))).unwrap_or(name);
     if must_be_ours && !lock.validators.iter().any(|validator| Named::Key(validator.group_key) == key) {
-        return Err(format!("{name} is not in this cluster; `phalanx validators` lists those that are"));
+        return Err(format!(
+            "{name} is not in this cluster; run `phalanx validators` to list its validators"
+        ));
     }
     let Some(known) = known else {
         let remedy = if must_be_ours { ". `phalanx deposit check` shows the next step" } else { "" };
-        return Err(format!("{name} is not on the chain{remedy}"));
+        return Err(format!("{name} is not on chain{remedy}"));
     };
     let credentials =
         known.details.withdrawal_credentials.ok_or_else(|| unknown(facts, "the withdrawal credentials"))?;
     let address = cluster::withdrawal_address(&credentials)
-        .ok_or_else(|| format!("{name} has no withdrawal address yet: its owner has to set one first"))?;
+        .ok_or_else(|| format!("{name} has no withdrawal address yet: its owner must set one first"))?;
     Ok(Owned { key: GroupKey(known.pubkey), known, credentials, address })
 }
 
 fn unknown(facts: &Facts, what: &str) -> String {
     let causes: String = facts.problems.iter().map(|problem| format!("; {problem}")).collect();
-    format!("the beacon node does not tell {what}{causes}")
+    format!("the beacon node did not return {what}{causes}")
 }

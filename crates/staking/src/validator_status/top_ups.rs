@@ -7,18 +7,15 @@ use super::facts::{Facts, named};
 use super::rules::sum;
 
 /// What becomes of a deposit for a validator that exits, or is the source of a consolidation.
-pub(super) const PAID_BACK: &str = "They will earn nothing: the chain holds them back until the validator has left, and then pays them to \
-                                    its withdrawal address.";
+pub(super) const PAID_BACK: &str = "It will earn nothing: the chain holds it until the validator has exited, then pays it to the withdrawal address.";
 
 /// What becomes of a deposit for a validator that stays.
-pub(super) const ADDED_LATER: &str = "They are not in the balance yet.";
+pub(super) const ADDED_LATER: &str = "It is not included in the balance yet.";
 
 /// Names the deposits that wait for these validators. `fate` says what becomes of them.
 pub(super) fn queued_top_ups(facts: &Facts, keys: &[GroupKey], fate: &str) -> Option<String> {
     let Some(top_ups) = &facts.top_ups else {
-        return Some(
-            "The beacon node does not tell whether further deposits wait in the chain's queue.".to_owned(),
-        );
+        return Some("The beacon node did not report whether more deposits are queued.".to_owned());
     };
     let waiting = keys.iter().filter_map(|key| Some((facts.validators.get(key)?.index, *top_ups.get(key)?)));
     let (indices, amounts): (Vec<_>, Vec<_>) = waiting.unzip();
@@ -26,7 +23,7 @@ pub(super) fn queued_top_ups(facts: &Facts, keys: &[GroupKey], fate: &str) -> Op
         return None;
     }
     Some(format!(
-        "Warning: {} ETH for {} still wait in the chain's queue of deposits. {fate}",
+        "Warning: {} ETH for {} is still in the deposit queue. {fate}",
         eth(sum(amounts)),
         named(indices)
     ))

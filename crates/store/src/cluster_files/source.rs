@@ -23,10 +23,10 @@ struct Wanted {
     remedy: &'static str,
 }
 
-const EITHER: Wanted = Wanted { what: "cluster file", remedy: "Name a cluster definition or a cluster lock" };
+const EITHER: Wanted = Wanted { what: "cluster file", remedy: "Pass a cluster definition or a cluster lock" };
 const DEFINITION: Wanted = Wanted {
     what: "cluster definition",
-    remedy: "One operator creates it with `phalanx create dkg`, and all others need a copy",
+    remedy: "One operator creates it with `phalanx create dkg`, and everyone else needs a copy",
 };
 
 /// Reads the cluster definition for a key ceremony, but does not verify it. `source` is a file path or an `http(s)` address.
@@ -74,8 +74,8 @@ fn definition_of(file: ClusterFile, path: &Path) -> Result<Definition, Error> {
     match file {
         ClusterFile::Definition(definition) => Ok(*definition),
         ClusterFile::Lock(_) => {
-            let why =
-                Explanation::new("it is a cluster lock, whose DKG is over").help("Use it with `phalanx run`");
+            let why = Explanation::new("it is a cluster lock, so its key ceremony is already complete")
+                .help("Use it with `phalanx run`");
             Err(super::invalid("cluster definition", path, why))
         }
     }
@@ -88,7 +88,7 @@ fn parse_url(source: &str) -> Option<Result<Url, Error>> {
     let unusable = |why: String| Error::Fetch { url: format!("{scheme}://…"), why };
     let is_web = ["http", "https"].iter().any(|known| known.eq_ignore_ascii_case(scheme));
     if !is_web {
-        return Some(Err(unusable("it is neither http nor https".to_owned())));
+        return Some(Err(unusable("the URL must start with http:// or https://".to_owned())));
     }
     Some(Url::parse(source).map_err(|why| unusable(why.to_string())))
 }

@@ -28,7 +28,7 @@ pub fn path(data: &DataDirectory) -> PathBuf {
 
 /// Reads each validator's current and former fee recipients. A missing or damaged file gives an empty map.
 pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
-    let json = cluster_files::read("former fee recipients", path, "", MAX_BYTES);
+    let json = cluster_files::read("previous fee recipients", path, "", MAX_BYTES);
     let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
     let validator = |Entry { pubkey, fee_recipient, former }| {
         (GroupKey(pubkey), ValidatorConfig { fee_recipient, former_recipients: former })

@@ -95,7 +95,7 @@ async fn read_line<T: DeserializeOwned>(stream: &mut UnixStream, max_bytes: u64)
     BufReader::new(stream.take(max_bytes)).read_until(b'\n', &mut line).await?;
     match line.last() {
         Some(b'\n') => Ok(serde_json::from_slice(&line)?),
-        Some(_) => Err(io::Error::new(io::ErrorKind::InvalidData, "the line has no end")),
+        Some(_) => Err(io::Error::new(io::ErrorKind::InvalidData, "unterminated line")),
         None => Err(io::ErrorKind::UnexpectedEof.into()),
     }
 }

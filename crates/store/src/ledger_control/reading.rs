@@ -43,20 +43,21 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
             Ok(Some(PageReply::Page { lock_hash, page })) => (lock_hash, page),
             // The node does not understand the request. So it runs an older release that cannot send pages of the ledger.
             Ok(Some(PageReply::Refused(reason))) if reason.starts_with(codec::UNREADABLE) => {
-                let why =
-                    Explanation::new("its node runs an earlier release, which does not hand out its ledger")
-                        .help("Restart the node with this release, or stop it for this command");
+                let why = Explanation::new(
+                    "the node is running an earlier release that cannot export its slashing DB while running",
+                )
+                .help("Restart the node with this release, or stop it while you run this command");
                 return Err(failed(why));
             }
             Ok(Some(PageReply::Refused(reason))) => {
-                return Err(failed(format!("its node refuses: {reason}").into()));
+                return Err(failed(format!("the node rejected the request: {reason}").into()));
             }
             // No node listens on the socket, so the file is read directly.
             Ok(None) => return read_file(path, detail),
             Err(cause) => {
                 return Err(failed(
-                    Explanation::new(format!("its node does not answer ({cause})"))
-                        .help("Run this command again as the node's user, or stop the node"),
+                    Explanation::new(format!("the node is not responding ({cause})"))
+                        .help("Run this command as the user that runs the node, or stop the node"),
                 ));
             }
         };
@@ -74,7 +75,10 @@ pub async fn read(path: &Path, detail: Detail) -> Result<LedgerContents, Error> 
         // Each page must end with a higher key than the previous page. Otherwise this loop would never end.
         let is_repeated = request.after.zip(last_key).is_some_and(|(previous, current)| current <= previous);
         if is_repeated {
-            return Err(failed(Explanation::new("its node repeats itself").help("Stop it for this command")));
+            return Err(failed(
+                Explanation::new("the node sent the same records twice")
+                    .help("Stop the node while you run this command"),
+            ));
         }
         request.after = last_key;
         histories.append(&mut page.histories);

@@ -124,7 +124,7 @@ async fn serve_one(
 /// Builds the refusal for a command that was meant for another cluster. `lock_hash` identifies this node's lock.
 fn refuse_other_cluster(lock_hash: Root) -> Reply {
     Reply::Refused(format!(
-        "its node runs the cluster lock {lock_hash}. Name the ledger of the cluster that is changed"
+        "the node is running cluster lock {lock_hash}. Pass the slashing DB of the cluster that you are changing"
     ))
 }
 
@@ -159,7 +159,7 @@ pub(super) fn refuse_during_own_ceremony(lock_rotation: &LockRotation, command: 
     // When the node begins a ceremony, it stores the ID of the suggested change. Without that ID, no ceremony is running.
     let suggestion = lock_rotation.suggestion()?;
     Some(Reply::Refused(format!(
-        "its node is carrying out suggestion {suggestion}. Wait until that has ended, or end it with `phalanx decline {suggestion}`"
+        "the node is applying suggestion {suggestion}. Wait for it to finish, or cancel it with `phalanx decline {suggestion}`"
     )))
 }
 

@@ -119,8 +119,8 @@ pub(super) fn advise_other_ledger_file(error: Error) -> Error {
     match error {
         Error::Write { path, cause } if is_read_only(&cause) => {
             let path = path.display();
-            let why = Explanation::new(format!("{path} cannot be written ({cause})"))
-                .help("name a path where the ledger can be written");
+            let why = Explanation::new(format!("cannot write {path} ({cause})"))
+                .help("choose a writable path for the slashing DB");
             Error::Setting { flag: "--slashing-ledger-file", why }
         }
         other => other,

@@ -44,7 +44,7 @@ impl FormerShares {
         let archive_of_present_lock = former_directory(data, present);
         let listing =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-        let remedy = "Run the command as the node's user";
+        let remedy = "Run the command as the user that runs the node";
         let archives: BTreeSet<PathBuf> =
             listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
         for archive in archives.iter().filter(|archive| archive.is_dir()) {

@@ -243,10 +243,10 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
     let index = KeystoreIndex::read(to)?;
     if let Some(share) = index.missing(shares).first() {
         let why = Explanation::new(format!(
-            "the keystore of this node's new key share {share} is missing or damaged"
+            "the keystore for this node's new key share {share} is missing or corrupt"
         ))
-        .help(format!("Put it back there or into {}, and start the node again", to.display()));
-        return Err(Error::Invalid { what: "directory of new keystores", path: from.to_owned(), why });
+        .help(format!("Restore it there or in {}, then start the node again", to.display()));
+        return Err(Error::Invalid { what: "new keystore directory", path: from.to_owned(), why });
     }
     crate::directory::sync_directory(to)?;
     Ok(index)

@@ -65,7 +65,7 @@ impl Settings {
     pub fn problem_with(&self, existing: &Existing, path: &Path, has_client: bool) -> Option<Problem> {
         let path = path.display();
         let delete = if has_client {
-            "delete the file, which Phalanx then writes itself, and restart the validator client"
+            "delete the file so that Phalanx regenerates it, and restart the validator client"
         } else {
             "delete the file"
         };
@@ -84,7 +84,7 @@ impl Settings {
                 // The parser's message quotes the content, and a link may point at a secret.
                 Err(error) => {
                     return unusable(&format!(
-                        "it is invalid at line {}, column {}",
+                        "invalid JSON at line {}, column {}",
                         error.line(),
                         error.column()
                     ));
@@ -102,7 +102,7 @@ impl Settings {
         let help = if adopt.is_empty() {
             delete.to_owned()
         } else {
-            format!("if the file is right, {}. Otherwise {delete}", adopt.join(", and "))
+            format!("if the file is correct, {}. Otherwise {delete}", adopt.join(", and "))
         };
         Some(Problem {
             cause: format!("{path} was not written by Phalanx, or was edited, and has {what}"),

@@ -44,21 +44,21 @@ pub(super) struct BeaconNodeMetrics {
 impl BeaconNodeMetrics {
     pub(super) fn register(registry: &mut Registry) -> BeaconNodeMetrics {
         let metrics = BeaconNodeMetrics::default();
-        let help = "1 for the present condition of each beacon node of this node, 0 for the others";
+        let help = "1 for each beacon node's current condition, 0 for the other conditions";
         registry.register("phalanx_beacon_node_condition", help, metrics.condition.clone());
-        let help = "Slots by which a beacon node's head is behind the best one, here or at the peers";
+        let help = "Slots by which a beacon node's head trails the best head seen by this node or its peers";
         registry.register("phalanx_beacon_node_slots_behind", help, metrics.slots_behind.clone());
-        let help = "Seconds that a beacon node takes for attestation data";
+        let help = "Beacon node response time for attestation data, in seconds";
         registry.register("phalanx_beacon_node_latency_seconds", help, metrics.latency.clone());
-        let help = "1 for the clients of each beacon node of each operator";
+        let help = "1 for the clients behind each operator's beacon nodes";
         registry.register("phalanx_beacon_node_clients", help, metrics.clients.clone());
-        let help = "1 while the cluster's beacon nodes do not agree on source and target";
+        let help = "1 while the cluster's beacon nodes disagree on source and target";
         registry.register("phalanx_beacon_nodes_split", help, metrics.split.clone());
-        let help = "What a bug in one known client can do to the cluster: 0 nothing, 1 stop it, 2 bind it to a wrong fork";
+        let help = "Worst effect of a bug in one known client on the cluster: 0 none, 1 downtime, 2 stuck on a wrong fork";
         registry.register("phalanx_client_exposure", help, metrics.exposure.clone());
         let help = "Operators whose clients are not all known";
         registry.register("phalanx_clients_unknown", help, metrics.unknown.clone());
-        let help = "1 while the cluster lacks the clients that some node's two-client rule demands";
+        let help = "1 while the cluster's client diversity does not satisfy a node's two-client rule";
         registry.register("phalanx_second_client_missing", help, metrics.lacks_second_client.clone());
         metrics
     }

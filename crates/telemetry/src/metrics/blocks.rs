@@ -38,13 +38,13 @@ impl BlockMetrics {
             processed: Family::new_with_constructor(short_histogram),
             reorganised: Family::new_with_constructor(depth_histogram),
         };
-        let heard = "From the start of a slot until the beacon node heard of its block, in seconds";
+        let heard = "Seconds from the start of a slot until the beacon node first saw its block";
         registry.register("app_beacon_node_sse_block_gossip", heard, metrics.heard.clone());
-        let imported = "From the start of a slot until the beacon node had imported its block, in seconds";
+        let imported = "Seconds from the start of a slot until the beacon node imported its block";
         registry.register("app_beacon_node_sse_block", imported, metrics.imported.clone());
-        let processed = "From when the beacon node heard of a block until it was the head, in seconds";
+        let processed = "Seconds from when the beacon node first saw a block until it became the head";
         registry.register("app_beacon_node_sse_block_processing_time", processed, metrics.processed.clone());
-        let depth = "Blocks that a reorganisation removed from the beacon node's chain";
+        let depth = "Blocks removed from the beacon node's chain by a reorg";
         registry.register("app_beacon_node_sse_chain_reorg_depth", depth, metrics.reorganised.clone());
         metrics
     }

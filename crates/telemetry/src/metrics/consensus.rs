@@ -90,29 +90,29 @@ impl ConsensusMetrics {
             needs_full_blocks: Family::default(),
             costly_rounds: Family::default(),
         };
-        let rounds = "Rounds the latest decision took";
+        let rounds = "Rounds needed for the latest consensus decision";
         registry.register("core_consensus_decided_rounds", rounds, metrics.decided_rounds.clone());
-        let leader = "Leader of the latest decision, or -1 if its round had none";
+        let leader = "Leader of the latest consensus decision, or -1 if the round had no leader";
         registry.register("core_consensus_decided_leader_index", leader, metrics.decided_leader.clone());
-        let seconds = "From the start of an instance to its decision";
+        let seconds = "Time from the start of a consensus instance to its decision";
         registry.register("core_consensus_duration_seconds", seconds, metrics.seconds.clone());
-        let undecided = "Duties that ended before the cluster had agreed";
+        let undecided = "Duties that expired before the cluster reached consensus";
         registry.register("core_consensus_timeout", undecided, metrics.undecided.clone());
         registry.register(
             "phalanx_rounds_timed_out",
-            "Rounds that timed out",
+            "Consensus rounds that timed out",
             metrics.round_timeouts.clone(),
         );
         let skips = "Rounds that this node asked its peers to skip";
         registry.register("phalanx_skips_asked", skips, metrics.skips.clone());
         registry.register(
             "phalanx_values_refused",
-            "Leaders' values refused",
+            "Leader values that this node rejected",
             metrics.values_refused.clone(),
         );
-        let withheld = "Values that a peer voted for and did not send on request";
+        let withheld = "Values that a peer voted for but did not send when requested";
         registry.register("phalanx_values_withheld", withheld, metrics.values_withheld.clone());
-        let skewed = "Blocks that a node led in another's turn while it had clearly more blocks than turns";
+        let skewed = "Blocks that a node led out of turn while already leading clearly more than its share";
         registry.register("phalanx_blocks_beyond_turns", skewed, metrics.skewed_shares.clone());
         let fast = "1 while the cluster uses the fast protocol";
         registry.register("phalanx_fast_protocol", fast, metrics.is_fast.clone());

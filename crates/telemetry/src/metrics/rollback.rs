@@ -25,18 +25,15 @@ pub(super) struct RollbackMetrics {
 
 impl RollbackMetrics {
     pub(super) fn register(&self, registry: &mut Registry) {
-        let withholds = "1 while slashable signatures are withheld: the ledger is not trusted yet, or a second node has this \
-             node's key";
+        let withholds = "1 while slashable signatures are withheld because the slashing DB is not yet confirmed or a second node has this node's key";
         registry.register("phalanx_signing_withheld", withholds, self.withholds.clone());
-        let votes_from = "Epoch from which a node that has just started signs attestations, even if no other peer answers; 0 when \
-             it does not wait";
+        let votes_from = "Epoch from which a newly started node signs attestations even if no more peers respond; 0 when it is not waiting";
         registry.register("phalanx_votes_from_epoch", votes_from, self.votes_from.clone());
-        let behind = "Validators for which peers had seen more than the slashing ledger held";
+        let behind = "Validators for which peers had seen signatures that were missing from the slashing DB";
         registry.register("phalanx_ledger_behind", behind, self.behind.clone());
-        let twice = "Whether a second node has this node's key: 0 no, 1 too few peers say so, 2 yes, this one is older, 3 \
-             yes, this one is newer";
+        let twice = "Whether a second node has this node's key: 0 no, 1 unconfirmed, 2 yes and this node is older, 3 yes and this node is newer";
         registry.register("phalanx_runs_twice", twice, self.runs_twice.clone());
-        let peer = "1 while two nodes have this peer's key";
+        let peer = "1 while two nodes are using this peer's key";
         registry.register("phalanx_peer_runs_twice", peer, self.peer_runs_twice.clone());
         let claims = "Times a peer reported signatures that this node cannot have made";
         registry.register("phalanx_false_testimonies", claims, self.false_watermarks.clone());

@@ -81,18 +81,18 @@ impl Tracker {
 
     pub(super) fn register(&self, registry: &mut Registry) {
         registry.register("core_tracker_expect_duties", "Finished duties", self.expected.clone());
-        let succeeded = "Duties done for all their validators";
+        let succeeded = "Duties completed for all their validators";
         registry.register("core_tracker_success_duties", succeeded, self.succeeded.clone());
         registry.register(
             "core_tracker_failed_duties",
-            "Duties that a validator missed",
+            "Duties missed by at least one validator",
             self.failed.clone(),
         );
-        let reasons = "Duties that a validator missed, by reason";
+        let reasons = "Duties missed by at least one validator, by reason";
         registry.register("core_tracker_failed_duty_reasons", reasons, self.failed_reasons.clone());
-        let expected = "Attestations that were due, one for each validator";
+        let expected = "Attestations expected, one per validator";
         registry.register("core_tracker_attestation_expect", expected, self.attestations_expected.clone());
-        let succeeded = "Attestations that were published";
+        let succeeded = "Attestations published";
         registry.register("core_tracker_attestation_success", succeeded, self.attestations_succeeded.clone());
         let expected = "Partial signatures expected from a peer";
         registry.register(
@@ -103,7 +103,7 @@ impl Tracker {
         let success = "Partial signatures received from a peer";
         registry.register("core_tracker_participation_success", success, self.participation_success.clone());
         registry.register("core_tracker_participation", success, self.participation_success.clone());
-        let missed = "Partial signatures of a peer that did not arrive before the duty was over";
+        let missed = "Partial signatures from a peer that did not arrive before the duty expired";
         registry.register("core_tracker_participation_missed", missed, self.participation_missed.clone());
     }
 

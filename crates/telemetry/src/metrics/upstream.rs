@@ -82,35 +82,35 @@ impl Default for UpstreamMetrics {
 
 impl UpstreamMetrics {
     pub(super) fn register(&self, registry: &mut Registry) {
-        registry.register("app_beacon_node_peers", "Peers of the beacon node", self.peers.clone());
-        registry.register("app_beacon_node_version", "Version of the beacon node", self.version.clone());
+        registry.register("app_beacon_node_peers", "Beacon node peer count", self.peers.clone());
+        registry.register("app_beacon_node_version", "Beacon node version", self.version.clone());
         let slot = "Slot of the latest head that the beacon node announced";
         registry.register("app_beacon_node_sse_head_slot", slot, self.head_slot.clone());
-        let delay = "From the start of a slot to its head, in seconds";
+        let delay = "Seconds from the start of a slot until its head event";
         registry.register("app_beacon_node_sse_head_delay", delay, self.head_delay.clone());
         let blinded = "Whether the latest fetched block came from a builder (1) or not (2)";
         registry.register("core_fetcher_proposal_blinded", blinded, self.proposal_blinded.clone());
-        let fees = "Whether the latest block of the beacon node pays the fee recipient (1) or not (2)";
+        let fees = "Whether the beacon node's latest block pays the fee recipient (1) or not (2)";
         registry.register(
             "core_fetcher_proposal_local_mismatch_fee_recipient",
             fees,
             self.proposal_fees.clone(),
         );
-        let missing = "Published blocks that are not part of the chain";
+        let missing = "Published blocks that were orphaned";
         registry.register("core_tracker_inclusion_missed", missing, self.blocks_missing.clone());
         // An alert on the increase needs the value before it.
         drop(self.blocks_missing.get_or_create(&OfDuty { duty: DutyKind::Proposer.name() }));
-        let checked = "Blocks of the cluster by what the chain shows of their fees";
+        let checked = "The cluster's blocks, by the outcome of the on-chain fee check";
         registry.register("phalanx_block_fees", checked, self.block_fees.clone());
         for outcome in [Paid, Unknown, Underpaid, Diverted, Missing] {
             drop(self.block_fees.get_or_create(&Outcome { outcome: outcome.name() }));
         }
-        let left_out = "Published attestations and sync committee messages that no block included in time";
+        let left_out = "Published attestations and sync committee messages that were not included in time";
         registry.register("phalanx_signatures_left_out", left_out, self.left_out.clone());
         for kind in [DutyKind::Attester, DutyKind::SyncMessage] {
             self.left_out(kind, 0);
         }
-        let execution = "Version of the execution client";
+        let execution = "Execution client version";
         registry.register("app_execution_layer_version", execution, self.execution_version.clone());
         self.validators.register(registry);
     }

@@ -16,7 +16,7 @@ pub(super) struct ValidatorSeries(Arc<Mutex<Arc<Vec<Validator>>>>);
 
 impl ValidatorSeries {
     pub(super) fn register(&self, registry: &mut Registry) {
-        let balance = "Balances of the validators in Gwei";
+        let balance = "Validator balances in Gwei";
         registry.register(
             "core_scheduler_validator_balance_gwei",
             balance,

@@ -108,7 +108,7 @@ impl SyncServer {
         if !self.charon_version.matches(&report.version) {
             let theirs = printable(&report.version, NICKNAME);
             return Some(format!(
-                "version mismatch: {theirs} and {} cannot make keys together; all operators need the same minor version",
+                "version mismatch: {theirs} and {} cannot generate keys together; all operators need the same minor version",
                 self.charon_version
             ));
         }

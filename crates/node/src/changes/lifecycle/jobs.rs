@@ -109,7 +109,7 @@ impl Jobs {
 async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), Failure> {
     match action {
         Action::Keys(KeyAction::CarryExits(exits)) => {
-            let (next_lock, _) = recovery.locks.next().ok_or("the node has no next lock")?;
+            let (next_lock, _) = recovery.locks.next().ok_or("the node has no pending cluster lock")?;
             Ok(keys::carry_exits(&recovery.context, &next_lock, &exits).await?)
         }
         Action::Keys(KeyAction::DeleteFormer) => {
@@ -139,7 +139,7 @@ fn run_blocking_job(recovery: &RecoveryProtocol, action: Action) -> Result<(), F
             let has_next_lock =
                 recovery.locks.verify_next(&context.lock_rotation(), &context.config.membership())?;
             if !has_next_lock {
-                return Err("its file is missing".into());
+                return Err("the file is missing".into());
             }
             tracing::debug!(topic = "change", "Verified the next cluster lock");
         }

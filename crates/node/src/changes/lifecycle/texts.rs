@@ -24,27 +24,27 @@ use crate::changes::switch::unix_time;
 /// The pause before a warning about the key shares is logged again. A single warning would get lost among the warnings about missed duties.
 const REMINDER: Duration = Duration::from_secs(60);
 
-const KEPT: &str = "This node keeps its former key shares in former-locks. Keep the older backups too";
+const KEPT: &str = "This node is keeping its old key shares in former-locks. Keep your older backups too";
 
 /// Tells the operator that the former key shares were deleted.
 ///
 /// The recovery key in an old backup might be the only way to restore the present shares. So the message asks for a new backup before the
 /// old ones are destroyed.
-const DELETED: &str = "The present key shares of all operators are safe, so this node has deleted its former ones. Run `phalanx backup`. \
-    Then destroy all earlier backups, and the old keystores in a validator client or remote signer. Tell operators that have left to run \
-    `phalanx keys drop-former`.";
+const DELETED: &str = "All operators have backed up their current key shares, so this node has deleted its old ones. Run `phalanx backup`. Then destroy \
+     all earlier backups and any old keystores in a validator client or remote signer. Ask operators who have left to run `phalanx \
+     keys drop-former`.";
 
 const LOSES_EXITS: &str = "Your pending exits will be lost with the old key shares, because the threshold is being lowered. Sign any that you still want \
      again after the key rotation";
 
-const DO_NOT_DEPOSIT_YET: &str = "Nobody pays for them until `phalanx deposit check` says so";
+const DO_NOT_DEPOSIT_YET: &str = "Do not make their deposits until `phalanx deposit check` says it is safe";
 
 const CANNOT_READ_OR_WRITE_SLASHED_LIST: &str =
     "Failed to save the slashing brake, retrying; its state is unchanged";
 
-const KEEP_ORIGINALS: &str = "Leave them there";
+const KEEP_ORIGINALS: &str = "Leave the originals in place";
 
-const ALL_HAVE_BACKUP_AND_ATTEST: &str = "All operators report a backup and work";
+const ALL_HAVE_BACKUP_AND_ATTEST: &str = "All operators have a backup and are attesting";
 
 const SIGN_EXITS_AGAIN_AFTER_SWITCH: &str =
     "Pending exits will not carry over to the new key shares. Sign them again after the key rotation";
@@ -265,7 +265,7 @@ impl Texts {
         let error = failure.map(|(_, why)| why).or(snapshot.former_failure.as_deref());
         let text = if let Some(error) = error {
             // The node has failed to read or to delete the former shares.
-            Some(format!("This node cannot look after its former key shares: {error}."))
+            Some(format!("Failed to manage the old key shares: {error}."))
         } else if jobs.has_deleted_former {
             Some(DELETED.to_owned())
         } else if let Some(retention) = &findings.retention {
@@ -274,7 +274,9 @@ impl Texts {
             None
         } else {
             // Former shares exist, but their last epoch is unknown. So the node cannot tell when they are old enough to delete.
-            Some(format!("{KEPT}. Their age is not noted, so only `phalanx keys drop-former` deletes them."))
+            Some(format!(
+                "{KEPT}. The age of the old key shares is unknown, so they can only be deleted with `phalanx keys drop-former`."
+            ))
         };
         context.status.update(|state| state.former_shares = text);
     }
@@ -290,7 +292,8 @@ impl Texts {
         let are_own_shares_replaced = matches!(findings.shares, SharesState::Behind(_));
         let parcel_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
             Some((_, why)) => Some(format!(
-                "Backups from before the last change would not restore, because this node cannot seal a parcel: {why}."
+                "Backups made before the last cluster change cannot be restored, because this node failed to create an encrypted share \
+                 bundle: {why}."
             )),
             // The cluster has replaced this node's key shares, so a backup of them is of no interest.
             None if are_own_shares_replaced => None,
@@ -329,32 +332,32 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
     let current_epoch = context.spec.epoch_of(context.spec.slot_at_ns(context.clock.now().0));
     match waiting {
         Waiting::Handover(last) => format!(
-            "the new key shares begin at {}, with epoch {}. The node switches to them by itself{}",
+            "the new key shares become active at {} (epoch {}). The node will switch to them automatically{}",
             time(context.spec.first_slot(after(last))),
             after(last),
             keystore_hint(context)
         ),
         Waiting::Turn(slot) => format!(
-            "this node takes the new validators at {}{}. {DO_NOT_DEPOSIT_YET}",
+            "this node will load the new validators at {}{}. {DO_NOT_DEPOSIT_YET}",
             time(slot),
             keystore_hint(context)
         ),
         Waiting::Restart(slot) => {
             // A ceremony runs outside the sandbox. So a node restarts to join a ceremony, and again to return to the sandbox.
             if context.is_sandboxed() {
-                format!("this node restarts at {} to take part in the DKG", time(slot))
+                format!("this node will restart at {} to join the key ceremony", time(slot))
             } else {
-                format!("this node restarts at {} to put its network code into the sandbox", time(slot))
+                format!("this node will restart at {} to re-enable the sandbox", time(slot))
             }
         }
         Waiting::Leaving(last) if current_epoch > last => {
             format!(
-                "this operator has left the cluster with the end of epoch {last}, so the node puts its key shares away and stops"
+                "you left the cluster at the end of epoch {last}, so the node is archiving its key shares and stopping"
             )
         }
         Waiting::Leaving(last) => format!(
-            "this operator leaves the cluster. Keep the node running until {}, the end of epoch {last}: it then puts its key shares \
-             away and stops",
+            "you are leaving the cluster. Keep the node running until {} (the end of epoch {last}), when it will archive its key \
+             shares and stop",
             time(context.spec.first_slot(after(last)))
         ),
     }
@@ -367,7 +370,7 @@ fn waiting_text(context: &Context, waiting: Waiting) -> String {
 fn keystore_hint(context: &Context) -> String {
     let config = &context.config;
     if config.switch_keymanager.is_some() {
-        return ". Before that it gives the new keystores to the keymanager, and its log says when they have arrived".to_owned();
+        return ". Before then, it will import the new keystores into the keymanager and confirm this in the log".to_owned();
     }
     let signs_by_itself = config.validator_keys_dir.is_some() && config.remote_signers.is_empty();
     if signs_by_itself {
@@ -376,8 +379,8 @@ fn keystore_hint(context: &Context) -> String {
     let new_keystores = context.lock_rotation().output().join(names::KEYSTORES);
     let final_directory = config.replaced_paths().keystores;
     format!(
-        ". Before that, give the validator client or remote signer a copy of the keystores in {}. {KEEP_ORIGINALS}: the node moves \
-         them to {}",
+        ". Before then, copy the keystores in {} to your validator client or remote signer. {KEEP_ORIGINALS}: the node will move them \
+         to {}",
         new_keystores.display(),
         final_directory.display()
     )
@@ -391,22 +394,24 @@ fn retention_text(context: &Context, retention: &Retention) -> String {
     let lack_text = |(lack, operators): (&Lack, &Vec<PeerIndex>)| {
         let names: Vec<String> = operators.iter().map(|peer| context.host.operator(*peer)).collect();
         let missing_step = match lack {
-            Lack::Lock => "connect with the present lock",
-            Lack::Backup => "run `phalanx backup`, with all key shares and with this release or a later one",
-            Lack::Signatures => "be ready and attest",
+            Lack::Lock => "connect with the current cluster lock",
+            Lack::Backup => "run `phalanx backup` with all key shares, on this release or later",
+            Lack::Signatures => "be ready and attesting",
         };
         format!("{} to {missing_step}", names.join(", "))
     };
     match retention {
         Retention::WaitFor(lacking) => {
             let awaited_steps: Vec<String> = lacking.iter().map(lack_text).collect();
-            format!("{KEPT}. It waits for {}.", awaited_steps.join("; and for "))
+            format!("{KEPT}. Waiting for {}.", awaited_steps.join("; and for "))
         }
         Retention::WaitUntil(epoch) => {
-            format!("{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so it waits only for epoch {epoch}.")
+            format!(
+                "{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so the old key shares will be deleted in epoch {epoch}."
+            )
         }
         Retention::Delete => {
-            format!("{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so it deletes them now.")
+            format!("{KEPT}. {ALL_HAVE_BACKUP_AND_ATTEST}, so the old key shares are being deleted now.")
         }
     }
 }

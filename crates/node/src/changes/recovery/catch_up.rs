@@ -90,7 +90,7 @@ impl CatchUp {
         let adopt_with_lock =
             || self.adopt(&parcel, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
         if let Err(error) = adopt_with_lock() {
-            self.note_failure("the file of `restore --parcel`".to_owned(), &error);
+            self.note_failure("the file passed to `restore --parcel`".to_owned(), &error);
         }
     }
 
@@ -120,13 +120,13 @@ impl CatchUp {
         let json = peer
             .ask(&Request::Parcel(lock_hash))
             .await
-            .ok_or("it withholds the parcel, or its copy is damaged")?;
-        let parcel = Parcel::parse(&json).ok_or("it has sent a damaged parcel")?;
+            .ok_or("the peer is withholding the share bundle, or its copy is corrupt")?;
+        let parcel = Parcel::parse(&json).ok_or("the peer sent a corrupt share bundle")?;
         // The lock can be large, so it is downloaded only if the parcel can be decrypted.
         block_in_place(|| self.check_decrypts(&parcel))?;
         let lock_json = download_lock(peer, &parcel.label()).await?;
         block_in_place(|| {
-            let lock = Lock::parse(&lock_json).map_err(|_| "it has sent a damaged cluster lock")?;
+            let lock = Lock::parse(&lock_json).map_err(|_| "the peer sent a corrupt cluster lock")?;
             self.adopt(&parcel, &lock)
         })
     }
@@ -201,7 +201,7 @@ impl CatchUp {
         // Check that the configured passphrase decrypts a present keystore.
         if !present_keystores.accepts_passphrase() {
             return Err(
-                "the new keystores need the passphrase of the present ones, so start the node with it".into(),
+                "the new keystores need the same passphrase as the current ones, so start the node with that passphrase".into(),
             );
         }
         let (count_with_password_file, count_without_password_file) = present_keystores.own_passwords();
@@ -231,15 +231,19 @@ impl CatchUp {
         if self.wants_parcel() && seems_outdated {
             // Tell the user to ask another operator for two files: that operator's cluster lock, and this node's parcel.
             return Some(format!(
-                "This node asks its peers for the key shares of a newer cluster lock.{} If it gets none, ask another operator for your \
-                 file in its directory `parcels` and for its lock, and run `phalanx restore` again with --parcel and --lock-file.",
+                "This node is asking its peers for the key shares of a newer cluster lock.{} If none arrive, ask another operator for \
+                 their cluster lock and for your encrypted share bundle from their `parcels` directory, then run `phalanx restore` \
+                 again with --parcel and --lock-file.",
                 failures.concat()
             ));
         }
         if !self.has_caught_up {
             return None;
         }
-        Some("This node has caught up from a backup of an earlier cluster lock.".to_owned())
+        Some(
+            "This node has caught up after being restored from a backup of an earlier cluster lock."
+                .to_owned(),
+        )
     }
 }
 
@@ -250,7 +254,8 @@ async fn download_lock(asked: Asked<'_>, label: &Label) -> Result<Vec<u8>, Failu
     let mut json = Vec::new();
     while json.len() < max_bytes {
         let request = Request::Lock { hash: label.generation.lock, offset: json.len() as u64 };
-        let part = asked.ask(&request).await.ok_or("it does not send the parcel's cluster lock")?;
+        let part =
+            asked.ask(&request).await.ok_or("the peer did not send the cluster lock for the share bundle")?;
         json.extend(&part);
         let is_last_part = part.len() < PART_BYTES;
         if is_last_part {

@@ -216,7 +216,7 @@ impl Parcels {
             backups = recipients.len(),
             "Encrypting current key shares for older backups"
         );
-        let position = self.own_position_in(hash).ok_or("the node is not in that lock")?;
+        let position = self.own_position_in(hash).ok_or("this node is not part of that cluster lock")?;
         self.store.lock().put(position, &parcel)?;
         self.sealed.send_replace(());
         Ok(())
@@ -236,9 +236,9 @@ impl Parcels {
         let request = request::Request::Seal(recipients.to_vec());
         let answer = Handle::current().block_on(self.context.keeper.ask(request))?;
         let request::Answer::Parcel(json) = answer else {
-            return Err("the keeper has sealed nothing".into());
+            return Err("the key process returned no share bundle".into());
         };
-        Ok(Parcel::parse(json.as_bytes()).ok_or("the keeper's parcel is damaged")?)
+        Ok(Parcel::parse(json.as_bytes()).ok_or("the key process returned a corrupt share bundle")?)
     }
 
     /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted copy of
@@ -257,7 +257,7 @@ impl Parcels {
             .map(|peer| peer.index)
             .partition(|peer| receipts.get(peer).is_some_and(|kept| kept.contains(&label)));
         let mut text = format!(
-            "Your older backups {}. They need a sealed copy of the latest key shares, and this parcel is at {} of {}.",
+            "Your older backups {}. They need an encrypted bundle of your latest key shares, which is stored on {} of {}.",
             if keeping.is_empty() { "may not work yet" } else { "still work" },
             keeping.len(),
             count(keeping.len() + lacking.len(), "peer")
@@ -275,7 +275,7 @@ impl Parcels {
 /// 0.2.0 or older, which sends no confirmation.
 fn not_confirmed_by(peers: &[String]) -> String {
     format!(
-        " It is not known to be at {}: a peer needs a connection, and a release after 0.2.0.",
+        " Not yet confirmed by {}: a peer must be online and run a release newer than 0.2.0.",
         peers.join(", ")
     )
 }

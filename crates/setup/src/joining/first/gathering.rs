@@ -169,7 +169,7 @@ impl Gathering<'_> {
         self.me = me;
         self.advice = None;
         operator.tell(Progress::Advice(format!(
-            "The router has opened the port now, so your node's addresses are {}. Send these invitations in place of the earlier ones.",
+            "Your router has now forwarded the port, so your node's addresses are {}. Send these invitations instead of the earlier ones.",
             self.me.addresses.join(", ")
         )));
         operator.tell(Progress::Invitations(self.first.invitations(&self.me, self.connection)?));
@@ -207,7 +207,7 @@ impl Gathering<'_> {
                         Ok(true) => self.first.saved.is_accepted = true,
                         Ok(false) => {
                             let me = OperatorName::at(0_u8).nickname(&self.me.nickname);
-                            self.stop(format!("{me} does not accept what all would agree on"));
+                            self.stop(format!("{me} declined the cluster configuration"));
                         }
                         Err(why) => self.undecided = Some((why, Instant::now() + UNDECIDED)),
                     }
@@ -238,8 +238,7 @@ impl Gathering<'_> {
                         utc_time(expires.into())
                     ))
                     .help(
-                        "Run the same command again: it makes new ones, and those who have joined \
-                         keep their places",
+                        "Run the same command again to create new invitations. Operators who have already joined keep their places",
                     ),
                 ));
             }
@@ -248,7 +247,7 @@ impl Gathering<'_> {
         }
         if *self.confirmed_by.get_or_insert_with(|| Instant::now() + PATIENCE) <= Instant::now() {
             return Err(failed(format!(
-                "not all operators have confirmed within {}. Agree on a time with them, and run the same command again",
+                "not all operators confirmed within {}. Agree on a time with them and run the same command again",
                 words::duration(PATIENCE.as_secs())
             )));
         }
@@ -389,7 +388,7 @@ impl Gathering<'_> {
             }
             Err(_) => Response {
                 refused: Some(
-                    "the first operator's node runs another release: all need the same one".to_owned(),
+                    "the first operator's node is running a different Phalanx release: all operators must run the same one".to_owned(),
                 ),
                 ..Response::default()
             },
@@ -423,7 +422,7 @@ impl Gathering<'_> {
             return Ok(Admission::Refused(why.to_owned()));
         }
         if is_free && (key == self.first.key.public_key() || keys.contains(&Some(key))) {
-            let why = "another operator has the same node key: each machine needs a directory of its own";
+            let why = "another operator has the same node key: each machine needs its own data directory";
             return Ok(Admission::Refused(why.to_owned()));
         }
         let known = &mut self.first.saved.others[position].member;
@@ -437,11 +436,11 @@ impl Gathering<'_> {
         }
         if request.declines && request.differs {
             self.stop(format!(
-                "the terms or the nodes differ at operator {from}. Its invitation may have been changed on its way: start \
-                 over with new invitations, and send them another way"
+                "operator {from} sees a different cluster configuration or node list. Their invitation may have been altered in \
+                 transit: start over with new invitations and send them through a different channel"
             ));
         } else if request.declines {
-            self.stop(format!("{} does not accept what all would agree on", self.first.name(from)));
+            self.stop(format!("{} declined the cluster configuration", self.first.name(from)));
         }
         if is_changed || request.declines {
             self.first.save()?;

@@ -32,8 +32,8 @@ const TICK: Duration = Duration::from_millis(500);
 /// The pause after a failure of its own, such as of its disk.
 const RETRY: Duration = Duration::from_secs(10);
 
-const UNREACHABLE: &str = "this node listens on no port, and has no P2P relay and no peer that lets a newcomer through. Let another \
-                           operator suggest the change";
+const UNREACHABLE: &str = "a joining operator could not reach this node: it has no listening port, no P2P relay and no peer that can relay the connection. \
+     Ask another operator to suggest the change";
 
 /// The parts of a running node that serve its invitations.
 pub struct Inviter {
@@ -255,7 +255,7 @@ fn admit(
     let now = unix_now();
     let refuse = |why: String| Ok(Some(JoinAnswer { refused: Some(why), ..JoinAnswer::default() }));
     let Ok((member, record)) = member.read() else {
-        return refuse("this node's record is not valid".to_owned());
+        return refuse("this node's record (ENR) is invalid".to_owned());
     };
     let Some(_claim) = stored.try_claim(now)? else { return Ok(None) };
     let Some(mut pending) = PendingInvitation::load(stored)?.filter(|latest| latest.secret == served.secret)
@@ -267,7 +267,7 @@ fn admit(
             pending.content(change::Newcomer { record: record.to_string(), addresses: member.addresses });
         let suggestion = match stored.board.suggest(content, now, pending.lifetime_s) {
             Ok(suggestion) => suggestion,
-            Err(why) => return refuse(format!("the inviting node cannot suggest this one: {why}")),
+            Err(why) => return refuse(format!("the inviting node cannot suggest adding this node: {why}")),
         };
         // The invitation is used up first, so that no crash lets it serve a second node.
         pending.suggestion = Some(suggestion.id());
@@ -275,7 +275,7 @@ fn admit(
         stored.store(&suggestion)?;
     }
     let Some(entry) = pending.suggestion.and_then(|id| stored.board.entry(id)) else {
-        return refuse("the invitation is used up".to_owned());
+        return refuse("the invitation has already been used".to_owned());
     };
     let id = entry.id;
     let state = entry.state(now);
@@ -285,9 +285,9 @@ fn admit(
         .any(|(_, first)| first.enr().is_ok_and(|first| first.public_key == record.public_key));
     // Once all have compared the number, a second node shows nothing about the first.
     let why = match (is_first, state) {
-        (true, State::Open | State::Agreed) if declines => Some("the newcomer does not accept it"),
+        (true, State::Open | State::Agreed) if declines => Some("the joining operator declined"),
         (false, State::Open) => Some(
-            "two nodes have used the invitation, so somebody else may have it. Send a new one another way",
+            "two nodes used the invitation, so someone else may have it. Send a new one through a different channel",
         ),
         _ => None,
     };
@@ -298,7 +298,9 @@ fn admit(
         tracing::warn!(topic = "change", %id, why, "Withdrew the suggestion to add an operator");
     }
     if !is_first {
-        return refuse("another node has used this invitation. Tell the operator who sent it".to_owned());
+        return refuse(
+            "another node has already used this invitation. Tell the operator who sent it".to_owned(),
+        );
     }
     let statements = stored.board.entry(id).into_iter().flat_map(Entry::statements).cloned().collect();
     Ok(Some(JoinAnswer { statements, ..JoinAnswer::default() }))

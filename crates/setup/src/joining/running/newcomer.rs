@@ -139,7 +139,7 @@ impl Newcomer {
         for statement in &self.saved.statements {
             board
                 .take(statement.clone(), unix_now())
-                .map_err(|why| self.end(&format!("the saved suggestion is damaged: {why}")))?;
+                .map_err(|why| self.end(&format!("the saved suggestion is corrupt: {why}")))?;
         }
         let me = places::of_this_node(&self.key, connection);
         Ok(Admission { newcomer: self, call, me, board })
@@ -154,7 +154,7 @@ impl Newcomer {
         };
         let lock = Lock::parse(&json).ok().filter(is_that_of_invitation);
         let lock = lock.ok_or_else(|| {
-            self.end("the inviting node has no valid cluster lock with the hash of the invitation")
+            self.end("the inviting node did not send a valid cluster lock that matches the invitation")
         })?;
         let offered = serde_json::from_slice(&self.fetch(call, Document::Fees).await?).unwrap_or_default();
         let path = self.directory.join(names::RUNNING_LOCK);
@@ -169,7 +169,7 @@ impl Newcomer {
     async fn fetch_exit_record(&self, call: &mut Call) -> Result<(), Error> {
         let json = self.fetch(call, Document::ExitRecord).await?;
         if json.len() > exit_record::MAX_BYTES || serde_json::from_slice::<ExitRecord>(&json).is_err() {
-            return Err(self.end("the inviting node sends a record of exits that is not valid"));
+            return Err(self.end("the inviting node sent an invalid exit record"));
         }
         Ok(directory::replace_file(&self.directory.join(names::EXIT_RECORD), &json, 0o644)?)
     }
@@ -184,7 +184,7 @@ impl Newcomer {
                 return Ok(bytes);
             }
         }
-        Err(self.end(&format!("the inviting node sends a file of more than {} MiB", DOCUMENT_BYTES >> 20)))
+        Err(self.end(&format!("the inviting node sent a file larger than {} MiB", DOCUMENT_BYTES >> 20)))
     }
 
     fn require_valid_invitation(&self) -> Result<(), Error> {
@@ -199,7 +199,7 @@ impl Newcomer {
             if self.directory.join(names::CEREMONY_JOURNAL).exists() { Ok(()) } else { self.forget() };
         let ended = || {
             failed(format!(
-                "{why}. This node has not joined. When you have a new invitation, run `phalanx up` with it"
+                "{why}. This node has not joined the cluster. When you have a new invitation, run `phalanx up` with it"
             ))
         };
         forgotten.err().unwrap_or_else(ended)
@@ -298,8 +298,8 @@ impl Admission {
         let request = Request::Join { member: self.me.clone(), declines: true };
         let told = timeout(FAREWELL, async { while self.call.ask(&request).await.is_none() {} }).await;
         self.end(match told {
-            Ok(()) => "you do not accept, and the suggestion is withdrawn",
-            Err(_) => "you do not accept. The inviting node could not be told: ask its operator to run `phalanx retract`",
+            Ok(()) => "you declined, so the suggestion has been withdrawn",
+            Err(_) => "you declined, but the inviting node could not be notified: ask its operator to run `phalanx retract`",
         })
     }
 
@@ -322,7 +322,7 @@ impl Admission {
                         let missing = names(entry.missing());
                         let until = utc_time(entry.suggestion.expires);
                         self.call
-                            .say(format!("waiting for {missing} to run `phalanx approve`, until {until}"));
+                            .say(format!("waiting for {missing} to run `phalanx approve` (expires {until})"));
                     }
                     State::Open | State::Agreed | State::Done => {}
                     state => {
@@ -333,7 +333,7 @@ impl Admission {
                         };
                         let text = entry.state_text(unix_now());
                         return Err(self.end(&format!(
-                            "suggestion {} has ended: {text}{}",
+                            "suggestion {} is closed: {text}{}",
                             entry.id,
                             by.unwrap_or_default()
                         )));
@@ -344,7 +344,7 @@ impl Admission {
                 self.call.ask(&Request::Join { member: self.me.clone(), declines: false }).await
             {
                 let join_answer: JoinAnswer = serde_json::from_slice(&answer).map_err(|_| {
-                    failed("the inviting node runs another release: all operators need the same one")
+                    failed("the inviting node is running a different Phalanx release: all operators must run the same one")
                 })?;
                 // The record belongs to the terms, so it has to be there before the suggestion is.
                 if join_answer.has_exit_record && self.suggestion().is_none() {
@@ -399,13 +399,12 @@ impl Admission {
                 Ok(false) => {}
                 Err(change::Refusal::Time) => {
                     return Err(failed(
-                        Explanation::new("the suggestion is dated ahead").help("check this machine's clock"),
+                        Explanation::new("the suggestion is dated in the future")
+                            .help("check this machine's clock"),
                     ));
                 }
                 Err(why) => {
-                    return Err(
-                        self.end(&format!("the inviting node sends a statement that is not valid: {why}"))
-                    );
+                    return Err(self.end(&format!("the inviting node sent an invalid signed message: {why}")));
                 }
             }
         }
@@ -417,9 +416,9 @@ impl Admission {
                 && matches!(entry.content().newcomers(self.lock())[..], [(_, one)] if is_mine(one))
         };
         if !matches!(board.entries()[..], [only] if is_of_this_node(only)) {
-            return Err(self.end(
-                "the inviting node has suggested another node than this one, or another change than before",
-            ));
+            return Err(
+                self.end("the inviting node suggested a different node, or a different change than before")
+            );
         }
         self.board = board;
         if saved != self.newcomer.saved {
@@ -447,15 +446,12 @@ impl Call {
         };
         if self.heard.elapsed() >= SILENCE {
             let question = match why {
-                Unanswered::Refused => "Does it run, and is the invitation its latest one and not withdrawn?",
+                Unanswered::Refused => "Is it running, and is this its latest invitation and not withdrawn?",
                 Unanswered::Unreachable => {
-                    "Does it run, and can its port be reached? If not, another operator can invite you."
+                    "Is it running, and is its port reachable? If not, another operator can invite you."
                 }
             };
-            self.say(format!(
-                "the inviting node does not answer ({}). {question} This node keeps trying",
-                self.places
-            ));
+            self.say(format!("the inviting node is not responding ({}). {question} Retrying", self.places));
         }
         sleep(PAUSE).await;
         None
