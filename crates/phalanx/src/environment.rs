@@ -8,7 +8,7 @@ use crate::errors::wrong_usage;
 
 /// A runtime with one thread for each processor.
 pub(crate) fn runtime() -> anyhow::Result<Runtime> {
-    Runtime::new().context("cannot start the runtime")
+    Runtime::new().context("cannot start the async runtime")
 }
 
 /// Starts the log with these flags.

@@ -111,9 +111,8 @@ mod tests {
             Err::<(), _>(missing).context("cannot restore").help("do not go on").expect_err("it fails");
         assert_eq!(
             lines(&explain(&error)),
-            "error: cannot restore: disk 2: copy 1. Stop it exists and is not empty: existing keys are never overwritten\n\
-             help: Name another directory\n\
-             help: do not go on"
+            "error: cannot restore: disk 2: copy 1. Stop it exists and is not empty: existing keys are never overwritten\nhelp: Choose \
+             a different directory\nhelp: do not go on"
         );
     }
 
@@ -134,8 +133,8 @@ mod tests {
         let said = |kind: io::ErrorKind| {
             in_full(&anyhow::Error::new(io::Error::from(kind)).context("cannot read a"))
         };
-        assert!(said(io::ErrorKind::PermissionDenied).contains("change the owner or the mode"));
-        assert!(said(io::ErrorKind::IsADirectory).contains("name the file in it"));
+        assert!(said(io::ErrorKind::PermissionDenied).contains("change the owner or mode"));
+        assert!(said(io::ErrorKind::IsADirectory).contains("pass the path of the file inside it"));
         assert!(!said(io::ErrorKind::ConnectionRefused).contains(". "));
     }
 

@@ -84,10 +84,10 @@ impl Fleet {
         ensure!(
             settings.try_exists().with_context(|| format!("cannot read {}", settings.display()))?,
             Explanation::new(format!(
-                "{} is no fleet, because it has no {SETTINGS}",
+                "{} is not a fleet directory: {SETTINGS} not found",
                 std::path::absolute(path)?.display()
             ))
-            .help("Name the fleet with --fleet-dir, or write that file to begin one. It may be empty")
+            .help("Set the fleet directory with --fleet-dir, or create that file to start a fleet. It can be empty")
         );
         Ok(Fleet(path.to_owned()))
     }
@@ -132,7 +132,9 @@ impl Fleet {
         }
         members.extend(ports.keys().map(|name| self.member(name)).filter(Member::is_missing));
         if let Some(unknown) = named.iter().find(|name| members.iter().all(|member| member.name != **name)) {
-            anyhow::bail!("the fleet has no cluster {unknown:?}. `phalanx fleet status` lists them");
+            anyhow::bail!(
+                "no cluster named {unknown:?} in the fleet. `phalanx fleet status` lists the clusters"
+            );
         }
         members.retain(|member| named.is_empty() || named.contains(&member.name));
         members.sort_by(|one, other| one.name.cmp(&other.name));
@@ -144,10 +146,10 @@ impl Fleet {
         if !path.try_exists().with_context(|| format!("cannot read {}", path.display()))? {
             return Ok(BTreeMap::new());
         }
-        let json = cluster_files::read("list of ports", &path, "Delete the link", 1 << 20)?;
+        let json = cluster_files::read("port list", &path, "Delete the link", 1 << 20)?;
         let damaged = || {
             format!(
-                "{} is damaged. It has a number from 1 to {MOST_CLUSTERS} for each cluster, as in {{\"first\": 1}}",
+                "{} is corrupt. It must map each cluster to a number from 1 to {MOST_CLUSTERS}, as in {{\"first\": 1}}",
                 path.display()
             )
         };
@@ -165,7 +167,7 @@ impl Fleet {
             let removed = self.0.join(REMOVED);
             let place = removed.join(format!("{}-{}", member.name, store::clock::unix_now()));
             fs::create_dir_all(&removed)
-                .with_context(|| format!("cannot make the directory {}", removed.display()))?;
+                .with_context(|| format!("cannot create directory {}", removed.display()))?;
             directory::give_to_owner_of_parent(&removed);
             fs::rename(&member.directory, &place).with_context(|| {
                 format!("cannot move {} to {}", member.directory.display(), place.display())
@@ -211,9 +213,8 @@ pub(crate) fn require_name(name: &str) -> anyhow::Result<()> {
         name.starts_with(|first: char| first.is_ascii_alphanumeric())
             && name.chars().all(is_plain)
             && name.len() <= NAME_CHARACTERS,
-        Explanation::new(format!("{name:?} cannot name a cluster of a fleet")).help(format!(
-            "Use up to {NAME_CHARACTERS} letters, digits, `-` and `_`, and begin with a letter or a \
-             digit"
+        Explanation::new(format!("{name:?} is not a valid cluster name")).help(format!(
+            "Use up to {NAME_CHARACTERS} letters, digits, `-` and `_`, starting with a letter or digit"
         ))
     );
     Ok(())
@@ -222,6 +223,7 @@ pub(crate) fn require_name(name: &str) -> anyhow::Result<()> {
 /// What is wrong with a directory that has the key of another.
 pub(crate) fn same_key(other: &str) -> String {
     format!(
-        "this directory has the same private key as {other}, and two nodes with one key put the stake at risk. Move one of them out of the fleet"
+        "this directory has the same private key as {other}, and running two nodes with one key puts the stake at risk. Move one of \
+         them out of the fleet"
     )
 }

@@ -23,7 +23,8 @@ pub(crate) fn before_start(settings: &Settings) -> Option<String> {
     };
     let as_root = user.map(|user| {
         format!(
-            "the node runs as root, but {} belongs to user {user}. Before it runs as that user, run `chown -R {user}` on it",
+            "the node is running as root, but {} is owned by user {user}. Before you run the node as that user, run `chown -R {user}` \
+             on the directory",
             directory.display()
         )
     });
@@ -56,8 +57,8 @@ pub(crate) fn of_files(settings: &Settings) -> Option<String> {
     let first = closed.first()?.display();
     let user = owner.uid();
     Some(format!(
-        "root is the owner of {} that user {user} cannot use, such as {first}. If the node runs as that user, run `chown -R {user}` \
-         on {} and on the node's files elsewhere",
+        "root owns {} that user {user} cannot access, such as {first}. If the node runs as that user, run `chown -R {user}` on {} and \
+         on any node files stored elsewhere",
         cluster::words::count(closed.len(), "file"),
         directory.display()
     ))

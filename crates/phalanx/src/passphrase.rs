@@ -49,7 +49,7 @@ pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Re
         return Ok(None);
     }
     let question = format!(
-        "Passphrase of the keystores in {}: ",
+        "Passphrase for the keystores in {}: ",
         crate::terminal::one_line(&directory.display().to_string())
     );
     for _ in 0..ATTEMPTS {
@@ -57,9 +57,9 @@ pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Re
         if read(Some(&typed)).is_some_and(|found| found.accepts_passphrase()) {
             return Ok(Some(keep(typed)));
         }
-        eprintln!("This passphrase does not open them.");
+        eprintln!("Wrong passphrase.");
     }
-    bail!("the passphrase of the keystores in {} was wrong {ATTEMPTS} times", directory.display())
+    bail!("wrong passphrase for the keystores in {} ({ATTEMPTS} attempts)", directory.display())
 }
 
 /// The same for one of several directories: a passphrase that was typed for another one counts only if it opens this one too.
@@ -82,8 +82,11 @@ pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Resu
         && asks
     {
         bail!(
-            Explanation::new(format!("--ask-passphrase: the passphrase is already in {}", source.display()))
-                .help("Leave one of them out")
+            Explanation::new(format!(
+                "--ask-passphrase: a passphrase is already provided in {}",
+                source.display()
+            ))
+            .help("Use only one of the two")
         );
     }
     let passphrase = if asks {
@@ -93,7 +96,7 @@ pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Resu
     };
     if passphrase.is_some() {
         eprintln!(
-            "The keystores get no password files. Keep a copy of the passphrase: without it these key shares are lost."
+            "No password files will be written for the keystores. Keep a copy of the passphrase: without it, these key shares are lost."
         );
     }
     Ok(passphrase)
@@ -124,16 +127,16 @@ pub(crate) fn choose(flag: &str) -> anyhow::Result<Passphrase> {
 pub(crate) fn choose_for(what: &str, flag: &str) -> anyhow::Result<Passphrase> {
     let terminal = Terminal::require(flag)?;
     for _ in 0..ATTEMPTS {
-        let typed = terminal.ask(&format!("New passphrase of {what}: "))?;
+        let typed = terminal.ask(&format!("New passphrase for {what}: "))?;
         if typed.length() == 0 {
-            eprintln!("It must not be empty.");
-        } else if typed.is_same(&terminal.ask("The same again: ")?) {
+            eprintln!("The passphrase cannot be empty.");
+        } else if typed.is_same(&terminal.ask("Repeat the passphrase: ")?) {
             return accept_new(typed);
         } else {
-            eprintln!("The two differ.");
+            eprintln!("The passphrases do not match.");
         }
     }
-    bail!("no passphrase was chosen: nothing was done")
+    bail!("no passphrase was set, so nothing was done")
 }
 
 /// Asks for a passphrase until `open` takes one. `None` if it takes none of a few.
@@ -144,10 +147,10 @@ pub(crate) fn ask_until<T>(
 ) -> anyhow::Result<Option<T>> {
     let terminal = Terminal::require(flag)?;
     for _ in 0..ATTEMPTS {
-        if let Some(opened) = open(&terminal.ask(&format!("Passphrase of {what}: "))?) {
+        if let Some(opened) = open(&terminal.ask(&format!("Passphrase for {what}: "))?) {
             return Ok(Some(opened));
         }
-        eprintln!("This passphrase does not open it.");
+        eprintln!("Wrong passphrase.");
     }
     Ok(None)
 }
@@ -157,17 +160,18 @@ pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
     let place = passphrase.file().map(|file| format!(" in {}", file.display())).unwrap_or_default();
     ensure!(
         passphrase.length() > 0,
-        Explanation::new(format!("the passphrase{place} is empty")).help("put one into the file")
+        Explanation::new(format!("the passphrase{place} is empty")).help("add a passphrase to the file")
     );
     let text = passphrase.expose().trim_matches(char::is_control);
     if passphrase.length() < ADVISED_LENGTH {
         eprintln!(
-            "warning: the passphrase{place} has fewer than {ADVISED_LENGTH} characters, and may be guessed"
+            "warning: the passphrase{place} is shorter than {ADVISED_LENGTH} characters and could be guessed"
         );
     }
     if text.trim() != text || text.contains('\n') {
         eprintln!(
-            "warning: the passphrase{place} has several lines, or a space at an end. All of it counts, except line ends"
+            "warning: the passphrase{place} spans several lines, or starts or ends with a space. Everything except line endings counts \
+             as part of it"
         );
     }
     Ok(passphrase)
@@ -177,8 +181,11 @@ pub(crate) fn accept_new(passphrase: Passphrase) -> anyhow::Result<Passphrase> {
 pub(crate) fn hand_on(command: &mut std::process::Command) -> anyhow::Result<()> {
     command.env_remove(PIPE);
     let Some(passphrase) = kept().clone() else { return Ok(()) };
-    let failed = "cannot hand the passphrase to the restarted program; start it yourself";
-    ensure!(passphrase.expose().len() <= MAX_BYTES, "{failed}: it has more than {MAX_BYTES} bytes");
+    let failed = "cannot pass the passphrase to the restarted process; start the node manually";
+    ensure!(
+        passphrase.expose().len() <= MAX_BYTES,
+        "{failed}: the passphrase is longer than {MAX_BYTES} bytes"
+    );
     let (reader, mut writer) = io::pipe().context(failed)?;
     writer.write_all(passphrase.expose().as_bytes()).context(failed)?;
     // SAFETY: the descriptor is open, and this call touches no memory. Without flags it stays open in the next program.
@@ -236,19 +243,19 @@ impl Terminal {
 
     fn require(flag: &str) -> anyhow::Result<Terminal> {
         Terminal::open()
-            .context("cannot ask for a passphrase without a terminal")
-            .help(format!("name a file that holds it with {flag}"))
+            .context("cannot prompt for a passphrase without a terminal")
+            .help(format!("put the passphrase in a file and pass it with {flag}"))
     }
 
     /// Reads a line without showing it.
     fn ask(&self, question: &str) -> anyhow::Result<Passphrase> {
         let mut bytes = Zeroizing::new(vec![0; MAX_BYTES]);
-        let length = self.read_unseen(question, &mut bytes).context("cannot ask for the passphrase")?;
-        let line = bytes[..length].strip_suffix(b"\n").context("stopped: no passphrase was given")?;
+        let length = self.read_unseen(question, &mut bytes).context("cannot prompt for the passphrase")?;
+        let line = bytes[..length].strip_suffix(b"\n").context("cancelled: no passphrase entered")?;
         let text = str::from_utf8(line)
             .ok()
-            .context("the terminal does not send UTF-8")
-            .help("put the passphrase into a file")?;
+            .context("the terminal input is not valid UTF-8")
+            .help("put the passphrase in a file")?;
         Ok(Passphrase::new(text.to_owned()))
     }
 

@@ -22,7 +22,7 @@ pub(crate) struct StopSignals {
 impl StopSignals {
     /// Starts to handle the signals. Must be called inside a runtime.
     pub(crate) fn listen() -> anyhow::Result<StopSignals> {
-        let listen = |kind| signal(kind).context("cannot listen to signals");
+        let listen = |kind| signal(kind).context("cannot install signal handlers");
         Ok(StopSignals {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
@@ -34,7 +34,7 @@ impl StopSignals {
         self.next().await;
         shutdown.cancel();
         self.next().await;
-        const STOPPED: &str = "stopped before everything was closed";
+        const STOPPED: &str = "forced to stop before shutdown completed";
         telemetry::logging::last_words(&format!("error: {STOPPED}"), STOPPED);
         std::process::exit(1);
     }
@@ -50,7 +50,7 @@ impl StopSignals {
 /// A flag that the first signal sets, for work that cannot wait for a signal.
 pub(crate) fn stop_flag() -> anyhow::Result<Arc<AtomicBool>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.context("cannot start the runtime")?;
+    let runtime = runtime.context("cannot start the async runtime")?;
     let mut ending = runtime.block_on(async { StopSignals::listen() })?;
     let mark = Arc::new(AtomicBool::new(false));
     let marked = Arc::clone(&mark);
@@ -69,19 +69,19 @@ pub(crate) fn outlive_hangups() -> anyhow::Result<()> {
     let ends_with_terminal = !was_ignored && has_terminal();
     ENDS_WITH_TERMINAL.store(ends_with_terminal, Ordering::Relaxed);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.context("cannot start the runtime")?;
+    let runtime = runtime.context("cannot start the async runtime")?;
     let hangups = runtime.block_on(async { signal(SignalKind::hangup()) });
-    let mut hangups = hangups.context("cannot listen to signals")?;
+    let mut hangups = hangups.context("cannot install signal handlers")?;
     std::thread::spawn(move || {
         while runtime.block_on(hangups.recv()).is_some() {
-            tracing::info!(topic = "signal", "received SIGHUP; settings are read only at a start");
+            tracing::info!(topic = "signal", "Ignoring SIGHUP; restart to reload settings");
             // A terminal may send the signal a moment before it closes.
             let is_gone = |_| {
                 std::thread::sleep(Duration::from_millis(100));
                 !has_terminal()
             };
             if ends_with_terminal && (0..20).any(is_gone) {
-                tracing::warn!(topic = "signal", "stopping, because the terminal is closed");
+                tracing::warn!(topic = "signal", "Terminal closed, shutting down");
                 // SAFETY: these calls touch no memory.
                 unsafe { libc::kill(libc::getpid(), libc::SIGTERM) };
                 return;

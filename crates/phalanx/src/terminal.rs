@@ -35,7 +35,7 @@ pub(crate) async fn waiting_for<T>(whom: &str, work: impl Future<Output = T>) ->
 
 /// [`waiting_for`] the beacon nodes.
 pub(crate) async fn asking_chain<T>(work: impl Future<Output = T>) -> T {
-    waiting_for("an answer of the beacon nodes; `phalanx check` tells which of them is slow", work).await
+    waiting_for("the beacon nodes to respond; `phalanx check` shows which one is slow", work).await
 }
 
 /// As [`say`], and tells whether standard output still has a reader.
@@ -67,7 +67,7 @@ pub(crate) struct Declined;
 
 impl fmt::Display for Declined {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("stopped: nothing was done")
+        f.write_str("cancelled: nothing was done")
     }
 }
 
@@ -75,13 +75,14 @@ impl fmt::Display for Declined {
 pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !io::stdin().is_terminal() {
         bail!(
-            Explanation::new("cannot ask for a confirmation without a terminal").help("add --yes to confirm")
+            Explanation::new("cannot prompt for confirmation without a terminal")
+                .help("add --yes to confirm")
         );
     }
     let mut question = format!("{question} Type \"{word}\" to continue: ");
     drop_typed(io::stdin()).context("cannot use the terminal")?;
     loop {
-        match ask(io::stdin(), &question).context("cannot read the answer")?.as_deref() {
+        match ask(io::stdin(), &question).context("cannot read your answer")?.as_deref() {
             Some(answer) if answer == word => return Ok(()),
             None | Some("" | "n" | "no") => bail!(Declined),
             Some(_) => question = format!("Type \"{word}\" to continue, or \"no\": "),

@@ -47,7 +47,7 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
             .filter_map(|flag| Some((flag, settings.path(flag)?)))
             .collect(),
     };
-    let spinner = ProgressBar::new_spinner().with_message("opening the keystores; each may take a second");
+    let spinner = ProgressBar::new_spinner().with_message("decrypting keystores (up to a second each)");
     spinner.enable_steady_tick(std::time::Duration::from_millis(200));
     let collected = runtime()?.block_on(backup::collect(&sources));
     spinner.finish_and_clear();
@@ -56,15 +56,13 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     ensure!(
         collected.without_keystore == 0 || has_remote_signer || arguments.without_key_shares,
         Explanation::new(format!(
-            "no backup was made: the key shares of {} were not found, and a restored node could not \
-             sign without them",
+            "backup failed: cannot find the key shares for {}, and a restored node could not sign without them",
             count(collected.without_keystore, "validator")
         ))
         .help(
-            "Name the directory of the keystores with --validator-keys-dir, also if a validator \
-             client has them"
+            "Set the keystore directory with --validator-keys-dir, even if a validator client holds the keystores"
         )
-        .help("If you keep a copy of them elsewhere, add --without-key-shares")
+        .help("If you back up the key shares separately, add --without-key-shares")
     );
     let path = PathToWrite::new_file(arguments.file.as_ref(), &usual_name(&collected), "after `backup`")?;
     let directory = Path::new(".").join(&path).with_file_name("");
@@ -73,11 +71,13 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
         home.as_ref().is_some_and(|home| place.canonicalize().is_ok_and(|place| place.starts_with(home)))
     };
     if is_home(&directory) {
-        let why = format!("{} is in the node's own directory, and would be lost with it", path.display());
+        let why =
+            format!("{} is inside the node's data directory and would be lost along with it", path.display());
         // A service or a container runs in that directory, and can write nowhere else.
         ensure!(
             is_home(Path::new(".")),
-            Explanation::new(format!("no backup was made: {why}")).help("Name a file elsewhere")
+            Explanation::new(format!("backup failed: {why}"))
+                .help("Choose a path outside the data directory")
         );
         eprintln!("note: {}. Copy it to another machine now", terminal::one_line(&why));
     }
@@ -94,8 +94,11 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
         let is_same = Sealed::read(&path)?.open(&passphrase)? == collected.backup;
         ensure!(
             is_same,
-            Explanation::new(format!("{} was not read back as it was written", path.display()))
-                .help("check the disk")
+            Explanation::new(format!(
+                "verification of {} failed: the data read back differs from what was written",
+                path.display()
+            ))
+            .help("check the disk")
         );
         Ok(())
     };
@@ -103,24 +106,26 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
 
     let has_recovery_key = recovery::write_keys(&sources.data, &recovery_keys)
         .inspect_err(|error| {
-            eprintln!("warning: the node cannot seal later key shares for this backup: {error}")
+            eprintln!("warning: this backup will not be able to restore the node after a resharing: {error}")
         })
         .is_ok();
     if let Err(error) =
         backups::note_backup(&sources.data, collected.backup.manifest.lock_hash, &collected.with_shares)
     {
-        eprintln!("warning: the node will go on saying that a backup is due: {error}");
+        eprintln!(
+            "warning: failed to record the backup, so the node will keep reminding you to make one: {error}"
+        );
     }
     warn_of_gaps(&collected, has_remote_signer);
     let lifetime = if collected.backup.has_next_lock() {
-        "It has the new key shares too, and stays good after the switch to them"
+        "It includes the new key shares, so it stays valid after the key rotation"
     } else if has_recovery_key {
-        "It also restores after changes of the cluster, with the help of one other operator"
+        "It also works after the cluster changes, with help from one other operator"
     } else {
-        "It stays good until the cluster gets new key shares or more validators"
+        "It stays valid until the cluster reshares its keys or adds validators"
     };
     terminal::say(&format!(
-        "The backup of {} with {} is in {}.\nKeep it on another machine, and its passphrase apart from it. {lifetime}.",
+        "Backed up {} with {} to {}.\nStore the file on another machine, and keep its passphrase separately. {lifetime}.",
         OperatorName::at(collected.operator),
         count(collected.validators, "validator"),
         terminal::one_line(&path.display().to_string())
@@ -153,25 +158,25 @@ pub(super) fn write_new(path: &Path, sealed: &Sealed) -> anyhow::Result<()> {
 fn warn_of_gaps(collected: &Collected, has_remote_signer: bool) {
     if collected.without_keystore > 0 {
         let place = if has_remote_signer {
-            "They are in the remote signer: back that up too"
+            "They are in the remote signer, so back that up too"
         } else {
-            "Keep a copy of them: a restored node needs them"
+            "Back them up separately, because a restored node needs them"
         };
         let validators = count(collected.without_keystore, "validator");
-        eprintln!("warning: the key shares of {validators} are not in the backup. {place}");
+        eprintln!("warning: the backup does not include the key shares for {validators}. {place}");
     }
     for error in &collected.unusable {
-        eprintln!("warning: fix this, and make another backup: {}", terminal::one_line(error));
+        eprintln!("warning: fix this problem, then make a new backup: {}", terminal::one_line(error));
     }
     if collected.lacks_passphrase {
         eprintln!(
-            "warning: the passphrase of the keystores is not in the backup. Keep it too: a restored node needs it"
+            "warning: the backup does not include the keystore passphrase. Store it safely too, because a restored node needs it"
         );
     }
     if collected.without_keystore == 0 && collected.with_shares.is_empty() {
         eprintln!(
-            "warning: the keystores were not checked, because their passphrase is missing or wrong, so your peers do not count on this \
-             backup. Make another one with the right --validator-keys-password-file, or without {PASSWORD_FLAG} to be asked"
+            "warning: the keystores could not be verified because the keystore passphrase is missing or wrong, so your peers will not \
+             count this backup. Make a new one with the correct --validator-keys-password-file, or omit {PASSWORD_FLAG} to be prompted"
         );
     }
     warn_of_expiry(&collected.backup);
@@ -182,8 +187,8 @@ fn warn_of_expiry(backup: &backup::Backup) {
         && !backup.has_next_lock()
     {
         eprintln!(
-            "warning: the cluster was changed, and the key shares in this backup sign nothing after epoch {}. After that only a \
-             backup of the new shares helps",
+            "warning: the cluster has reshared its keys, and the key shares in this backup expire after epoch {}. From then on you \
+             need a backup of the new key shares",
             promise.last_epoch
         );
     }
@@ -192,7 +197,7 @@ fn warn_of_expiry(backup: &backup::Backup) {
 /// Makes a node's directory from a backup.
 pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     let Restore { file, password_file, parcel, parcel_lock_file, data_dir } = arguments;
-    let cannot_restore = || format!("nothing was restored from {}", file.display());
+    let cannot_restore = || format!("failed to restore from {}", file.display());
     let sealed = Sealed::read(file).with_context(cannot_restore)?;
     let parcel = parcel.as_deref().map(store::parcels::read).transpose().with_context(cannot_restore)?;
     let next = parcel_lock_file
@@ -202,8 +207,11 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         .with_context(cannot_restore)?;
     match directory::require_free(data_dir) {
         Err(store::Error::NotEmpty { path }) => bail!(
-            Explanation::new(format!("{} is not empty, and a restore overwrites nothing", path.display()))
-                .help("Move it away, or name another directory with --data-dir")
+            Explanation::new(format!(
+                "{} is not empty, and a restore never overwrites files",
+                path.display()
+            ))
+            .help("Move it aside, or choose another directory with --data-dir")
         ),
         is_free => is_free?,
     }
@@ -213,7 +221,9 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
             let text = passphrase.expose().trim_matches(char::is_control);
             let opened = sealed.open(&passphrase);
             if matches!(opened, Err(backup::Error::WrongPassphrase)) && text.trim() != text {
-                eprintln!("warning: the passphrase in {PASSWORD_FLAG} has a space at an end, which counts");
+                eprintln!(
+                    "warning: the passphrase in {PASSWORD_FLAG} starts or ends with a space, which counts as part of the passphrase"
+                );
             }
             opened
         }
@@ -233,8 +243,8 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     // Root does not give key shares away unasked, least of all through a directory that another user can change meanwhile.
     if let (Some(user @ 1..), Some(0)) = (meant_for, owner(&data_dir.join(store::names::LOCK))) {
         warnings.push(format!(
-            "the restored files belong to root, in a directory of user {user}. If the node runs as that user, first run `chown -R \
-             {user}` on {}",
+            "the restored files are owned by root, but the directory is owned by user {user}. If the node runs as that user, first run \
+             `chown -R {user}` on {}",
             data_dir.display()
         ));
     }
@@ -243,12 +253,12 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
     if backup.keystores() < restored.validators {
         let validators = count(restored.validators - backup.keystores(), "validator");
         eprintln!(
-            "warning: the backup has no key shares of {validators}: a remote signer or a validator client has to sign"
+            "warning: the backup contains no key shares for {validators}, so you need a remote signer or validator client to sign"
         );
     }
     match &next {
         Some(next) => terminal::say(&format!(
-            "The parcel has the key shares of {}. The node switches to them when it has started.",
+            "The encrypted share bundle contains key shares for {}. The node will switch to them after it starts.",
             count(next.validators.len(), "validator")
         ))?,
         None => warn_of_expiry(&backup),
@@ -260,14 +270,14 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         Some(_) => (
             "",
             format!(
-                "\n\nIt takes the beacon node and the other settings in {directory}/{}.",
+                "\n\nThe node will use the beacon node and other settings saved in {directory}/{}.",
                 names::LAST_START
             ),
         ),
         None => (" --beacon-node URL", String::new()),
     };
     terminal::say(&format!(
-        "Restored {} with {} into {directory}, from the backup of {}.\nMake sure that the old node never runs again. Then start this \
+        "Restored {} with {} to {directory} from the backup made at {}.\nMake sure the old node never runs again, then start this \
          one:\n\n  phalanx up{flag}{flags}{settings}",
         OperatorName::at(restored.operator),
         count(restored.validators, "validator"),

@@ -49,8 +49,7 @@ pub(crate) fn take_part_until(
         if let Some(manager) = &manager {
             if manager.is_unencrypted() {
                 eprintln!(
-                    "WARNING: keystores and their passwords will be sent to the --keymanager-address unencrypted. \
-                     Use https"
+                    "WARNING: keystores and their passwords will be sent to --keymanager-address unencrypted. Use https"
                 );
             }
             manager.keys().await?;
@@ -74,7 +73,7 @@ pub(crate) fn take_part_until(
         if let Some(manager) = manager
             && lock.is_some()
         {
-            manager.import((&keystores, passphrase.as_ref()), |_| true).await.context("the DKG is complete, but the import of its keystores failed").help(format!("Import {} yourself", keystores.display()))?;
+            manager.import((&keystores, passphrase.as_ref()), |_| true).await.context("the key ceremony is complete, but importing the keystores failed").help(format!("Import {} manually", keystores.display()))?;
         }
         Ok(lock)
     })
@@ -86,12 +85,12 @@ pub(crate) fn network(version: eth::Version, testnet: &Testnet) -> anyhow::Resul
         if testnet.testnet_fork_version.is_none() { Network::from_fork_version(version) } else { None };
     let network = known.map_or_else(|| testnet.network(), Some).with_context(|| {
         format!(
-            "the cluster is for a network with fork version {version} that Phalanx does not know: describe it with \
-             --testnet-fork-version and the other --testnet flags, the same at all operators"
+            "the cluster uses an unknown network (fork version {version}): define it with --testnet-fork-version and the other \
+             --testnet flags, using the same values for all operators"
         )
     })?;
     if network.genesis_fork_version != version {
-        bail!("--testnet-fork-version is {}, but the cluster is for {version}", network.genesis_fork_version);
+        bail!("--testnet-fork-version is {}, but the cluster uses {version}", network.genesis_fork_version);
     }
     require_runnable(network)
 }
@@ -139,7 +138,7 @@ pub(crate) fn options(
 /// Refuses weak encryption for keys that hold real money.
 pub(super) fn require_safe_keys(has_insecure_keys: bool, network: &Network) -> anyhow::Result<()> {
     if has_insecure_keys && network.name == "mainnet" {
-        bail!("--insecure-keys: keystores on mainnet are always encrypted fully");
+        bail!("--insecure-keys is not allowed on mainnet");
     }
     Ok(())
 }
@@ -190,26 +189,26 @@ fn in_words(progress: &Progress) -> String {
         // After a late restart the node cannot know whether its peers are done or only missing.
         Progress::Waiting { stage: stage @ Stage::Done, missing } => {
             let missing = listed(missing);
-            format!("{stage}: {missing} missing. This node needs nothing more: stop it if they are done")
+            format!("{stage}: no response yet from {missing}. This node has finished, so you can stop it if they have finished too")
         }
-        Progress::Waiting { stage, missing } => format!("{stage}: {} missing", listed(missing)),
+        Progress::Waiting { stage, missing } => format!("{stage}: no response yet from {}", listed(missing)),
         Progress::StillWaiting { until } => format!(
-            "this node waits until {}. Ask the missing operators what their programs say. If they have started over, stop this \
-             node, and start it with the new invitation or definition",
+            "this node will wait until {}. Ask the missing operators what their nodes are showing. If they have started over, stop \
+             this node and restart it with the new invitation or cluster definition",
             utc_time(*until)
         ),
-        Progress::Refused { peer, why } => format!("{peer} refuses this node: {why}"),
+        Progress::Refused { peer, why } => format!("{peer} rejected this node: {why}"),
         Progress::FeesInDoubt(warning) => format!("warning: {warning}"),
         Progress::LeftEarly => {
-            "this node has its part, but others may not have theirs. If one of them still waits, run the same \
-             command again".to_owned()
+            "this node has finished, but others may not have. If another operator is still waiting, run the same command again".to_owned()
         }
         Progress::GaveUp { peer, why, is_finished: true } => {
-            format!("warning: {peer} gave up: {why}. Send it this node's cluster lock, for its --finished-lock-file")
+            format!("warning: {peer} aborted the key ceremony: {why}. Send them this node's cluster lock to use with --finished-lock-file")
         }
         Progress::GaveUp { peer, why, is_finished: false } => format!(
-            "warning: {peer} gave up: {why}. This node has signed and continues, since another operator may have the \
-             finished lock. If no operator has it, all stop, delete their journals and start over"
+            "warning: {peer} aborted the key ceremony: {why}. This node has already signed and will keep going, because another \
+             operator may have the finished cluster lock. If nobody has it, all operators should stop, delete their ceremony journals \
+             and start over"
         ),
     }
 }
@@ -235,7 +234,7 @@ pub(super) fn passphrase_flag(file: Option<&Path>) -> String {
 pub(super) fn signing_hint(keymanager: &KeymanagerFlags) -> &'static str {
     match keymanager.keymanager_address {
         Some(_) => "",
-        None => " (without --validator-keys-dir if a validator client or a remote signer signs)",
+        None => " (omit --validator-keys-dir if you sign with a validator client or remote signer)",
     }
 }
 
@@ -250,11 +249,14 @@ mod tests {
             stage,
             missing: vec![OperatorName::at(2_u8).peer_name("calm-otter")],
         };
-        assert_eq!(in_words(&waiting(Stage::Keys)), "making keys: operator 2 (calm-otter) missing");
+        assert_eq!(
+            in_words(&waiting(Stage::Keys)),
+            "generating keys: no response yet from operator 2 (calm-otter)"
+        );
         assert_eq!(
             in_words(&waiting(Stage::Done)),
-            "waiting until all operators have the result: operator 2 (calm-otter) missing. This node needs nothing \
-             more: stop it if they are done"
+            "waiting for all operators to save the result: no response yet from operator 2 (calm-otter). This node has finished, so \
+             you can stop it if they have finished too"
         );
     }
 

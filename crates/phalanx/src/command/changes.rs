@@ -54,9 +54,9 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitC
                     FlagAnswers { yes: common.yes, number: None },
                 )
             }
-            Draft::Wait { id, text } => terminal::say(&format!(
-                "Suggestion {id} asks for this already, so no second one is made. {text}"
-            )),
+            Draft::Wait { id, text } => {
+                terminal::say(&format!("This change has already been suggested as {id}. {text}"))
+            }
             Draft::Needless(why) => Err(why),
         },
     }?;

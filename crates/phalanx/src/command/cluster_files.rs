@@ -33,7 +33,7 @@ pub(crate) fn show(arguments: &ClusterShow) -> anyhow::Result<ExitCode> {
             && overrides_file(arguments.source.as_ref(), &arguments.node).exists()
         {
             terminal::say(
-                "These are the fee recipients of the lock. `phalanx fee-recipient list` shows the changes since",
+                "These are the fee recipients in the cluster lock. `phalanx fee-recipient list` shows any later changes",
             )?;
         }
     }
@@ -49,8 +49,8 @@ fn hash_warning(file: &ClusterFile) -> Option<String> {
         ClusterFile::Lock(lock) => lock.check_hashes(),
     };
     checked.is_err().then(|| {
-        "this file does not match its hash, so it was edited or damaged. Do not rely on its addresses or keys. Run `phalanx cluster \
-         verify` for details, and get the original from another operator"
+        "this file does not match its hash, so it has been edited or corrupted. Do not trust its addresses or keys. Run `phalanx \
+         cluster verify` for details, and get the original from another operator"
             .to_owned()
     })
 }

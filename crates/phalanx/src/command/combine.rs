@@ -20,7 +20,7 @@ use crate::{passphrase, signals, terminal};
 /// The secret shares of one validator.
 type Shares = BTreeMap<ShareIndex, SecretKey>;
 
-const LEAVE_IT_OUT: &str = "Remove it, or name only the other nodes with --node-dir";
+const LEAVE_IT_OUT: &str = "Remove it, or list only the other nodes with --node-dir";
 
 /// Recovers whole keys from the shares of enough nodes.
 pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
@@ -29,7 +29,7 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     let lock = common_lock(&nodes)?;
     warn_of_risks(&lock);
     if !arguments.yes {
-        terminal::confirm("Put the keys together?", "combine")?;
+        terminal::confirm("Reconstruct the full validator keys?", "combine")?;
     }
     let keys = recover(&lock, &nodes, arguments.keystores.validator_keys_password_file.as_deref())?;
     let passphrase = arguments.keystores.passphrase()?;
@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &Combine) -> anyhow::Result<ExitCode> {
     // protects the combined keys.
     let was_typed = passphrase.as_ref().is_some_and(|given| given.file().is_none());
     if was_typed {
-        eprintln!("The whole keys are encrypted under the passphrase that was given last.");
+        eprintln!("The full validator keys are encrypted with the last passphrase you entered.");
     }
     let past_signing = history::of_nodes(&lock, &nodes)?;
     let files: Vec<Artefact> = match &past_signing.history {
@@ -64,14 +64,14 @@ fn node_directories(arguments: &Combine) -> anyhow::Result<Vec<PathBuf>> {
         if path.join(names::LOCK).exists() {
             found.push(path);
         } else if path.is_dir() {
-            eprintln!("{} is left out: it has no {}", path.display(), names::LOCK);
+            eprintln!("skipping {}: no {} found", path.display(), names::LOCK);
         }
     }
     found.sort();
     if found.is_empty() {
         bail!(
             Explanation::new(format!("no node directory with a {} in {}", names::LOCK, place.display()))
-                .help("Name their parent with --cluster-dir, or each of them with --node-dir")
+                .help("Set the parent directory with --cluster-dir, or list each node with --node-dir")
         );
     }
     Ok(found)
@@ -93,7 +93,7 @@ fn common_lock(nodes: &[PathBuf]) -> anyhow::Result<Lock> {
                     first.display(),
                     node.display()
                 ))
-                .help("leave one out")
+                .help("remove one of them")
             );
         }
     }
@@ -103,10 +103,9 @@ fn common_lock(nodes: &[PathBuf]) -> anyhow::Result<Lock> {
 fn warn_of_risks(lock: &Lock) {
     let count = cluster::words::count(lock.validators.len(), "validator");
     eprintln!(
-        "WARNING: this ends the protection of the cluster. The whole keys of {count} will be in one \
-         place, and whoever gets them can have the validators slashed or exited.\nWARNING: first stop every node and \
-         every validator client of the cluster, for good. If a whole key signs while the cluster runs, its validator \
-         is slashed."
+        "WARNING: this removes the cluster's protection. The full keys for {count} will be in one place, and anyone who gets them can \
+         exit the validators or get them slashed.\nWARNING: first permanently stop every node and validator client in the cluster. If \
+         a full key signs while the cluster is running, the validator will be slashed."
     );
 }
 
@@ -147,20 +146,19 @@ fn recover_key(lock: &Lock, validator: &Validator, shares: Shares) -> anyhow::Re
         let share_numbers: Vec<String> = shares.keys().map(ToString::to_string).collect();
         bail!(
             Explanation::new(format!(
-                "validator {key}: {threshold} shares are needed for its key, but only {} are here \
-                 ({})",
+                "validator {key}: {threshold} key shares are needed, but found only {} ({})",
                 share_numbers.len(),
                 if share_numbers.is_empty() { "none".to_owned() } else { share_numbers.join(", ") }
             ))
-            .help("Add the directories of other nodes")
+            .help("Add more node directories")
         );
     }
     let quorum: Vec<_> = shares.into_iter().take(threshold).collect();
     let secret = bls::recover(&quorum).with_context(|| format!("validator {key}"))?;
     if secret.public_key().to_bytes() != key.0.0 {
         bail!(
-            Explanation::new(format!("validator {key}: its shares belong to another key"))
-                .help("Do not use the files of this cluster")
+            Explanation::new(format!("validator {key}: the key shares combine to a different key"))
+                .help("Do not use this cluster's files")
         );
     }
     Ok(secret)
@@ -176,23 +174,23 @@ fn print_result(place: &Path, key_count: usize, past_signing: &history::Known) -
     let file = names::SIGNING_HISTORY;
     let history = match (&past_signing.history, past_signing.replaced_after) {
         (_, Some(last)) => format!(
-            "WARNING: newer key shares sign for these validators after epoch {last}, so the signing history here is INCOMPLETE. Before a \
-             key signs anything: stop all nodes with the newer shares for good, import what `phalanx slashing export` gives at each of \
-             them, and wait until the chain has finalized an epoch that began after the last of them stopped."
+            "WARNING: newer key shares sign for these validators after epoch {last}, so this signing history is INCOMPLETE. Before you \
+             sign anything with these keys: permanently stop all nodes that have the newer key shares, import the output of `phalanx \
+             slashing export` from each of them, and wait until the chain has finalized an epoch that began after the last node \
+             stopped."
         ),
         // No signing history of the keys was found.
-        (None, _) => "Nothing is known here of what they have signed.".to_owned(),
+        (None, _) => "No signing history was found for these keys.".to_owned(),
         // The history names no Ethereum network, because a node records the network only at its first start.
         (Some(interchange), _) if interchange.metadata.genesis_validators_root.is_zero() => format!(
-            "{file} contains everything that these nodes allowed to be signed (EIP-3076), but no node has started \
-             yet, so the network is missing: put its genesis_validators_root into the file (any beacon node returns \
-             it at /eth/v1/beacon/genesis), then import the file before a key signs anything."
+            "{file} contains these nodes' full signing history (EIP-3076), but does not identify the network because no node has \
+             started yet. Add the network's genesis_validators_root to the file (any beacon node returns it at \
+             /eth/v1/beacon/genesis), then import the file before you sign anything with these keys."
         ),
         (Some(_), _) => format!(
-            "{file} contains everything that these nodes allowed to be signed (EIP-3076): import it before a key \
-             signs anything."
+            "{file} contains these nodes' full signing history (EIP-3076). Import it before you sign anything with these keys."
         ),
     };
     let validators = cluster::words::count(key_count, "validator");
-    terminal::say(&format!("the whole keys of {validators} are in {}\n{history}", place.display()))
+    terminal::say(&format!("Wrote the full keys for {validators} to {}\n{history}", place.display()))
 }

@@ -54,16 +54,16 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
     if !settings.mistakes.is_empty() {
         let lines = cluster::words::count(settings.mistakes.len(), "line");
         let cause = format!(
-            "the node would start, but ignore {lines} of its settings: {}",
+            "the node would start, but would ignore {lines} in its settings: {}",
             settings.mistakes.join("; ")
         );
-        let why = remedy::Explanation::new(cause).help("Correct or delete each such line");
+        let why = remedy::Explanation::new(cause).help("Fix or delete those lines");
         crate::errors::print(&why.into());
         return Ok(ExitCode::from(IGNORES_LINES));
     }
     if !has_cluster {
         eprintln!(
-            "There is no {} yet, which `phalanx run` needs and `phalanx up` makes. All that does not depend on it is right",
+            "{} does not exist yet. `phalanx run` needs it, and `phalanx up` creates it. All other checks passed",
             arguments.node.lock_file.display()
         );
     }
@@ -81,7 +81,7 @@ fn try_start(arguments: &Run, has_cluster: bool) -> anyhow::Result<Vec<String>> 
         }
         let config = node::Config { wallets_verified: verify_wallets(arguments).await?.is_some(), ..config };
         let spinner =
-            ProgressBar::new_spinner().with_message("trying the start; each keystore may take a second");
+            ProgressBar::new_spinner().with_message("testing startup (up to a second per keystore)");
         spinner.enable_steady_tick(std::time::Duration::from_millis(200));
         let dropped = node::check_start(&config).await;
         spinner.finish_and_clear();
@@ -102,7 +102,7 @@ fn require_keystores(dropped: &[String], has_remote_signer: bool) -> anyhow::Res
     }
     if !reasons.is_empty() {
         let why =
-            format!("the node would start, but not sign with all its keystores: {}", reasons.join("; "));
+            format!("the node would start, but could not use all of its keystores: {}", reasons.join("; "));
         ensure!(has_remote_signer, why);
         eprintln!("warning: {why}");
     }
@@ -138,5 +138,5 @@ fn address(url: &Url) -> String {
     let has_secret = !url.username().is_empty() || url.password().is_some() || url.query().is_some();
     let shown = https::web::shown(url);
     let root = if url.path() == "/" { "/" } else { "" };
-    if has_secret { format!("{shown}{root} (with a secret)") } else { shown }
+    if has_secret { format!("{shown}{root} (credentials hidden)") } else { shown }
 }

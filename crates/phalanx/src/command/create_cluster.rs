@@ -29,7 +29,7 @@ pub(crate) fn run(arguments: CreateCluster) -> anyhow::Result<ExitCode> {
     let network = network(&arguments.network, &arguments.testnet)?;
     arguments.testnet.require_genesis()?;
     if arguments.insecure_keys && network.name == "mainnet" {
-        bail!("--insecure-keys: keystores on mainnet are always encrypted fully");
+        bail!("--insecure-keys is not allowed on mainnet");
     }
     directory::require_free(&arguments.cluster_dir)?;
     let (secrets, keystores) = validator_secrets(&arguments)?;
@@ -78,7 +78,7 @@ pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> 
         let runnable = cluster::network::KNOWN.into_iter().filter(|network| network.can_be_run());
         let known: Vec<_> = runnable.map(|network| network.name.to_string()).collect();
         format!(
-            "--network: {name:?} is not one of {}; for another one use --testnet-fork-version",
+            "--network: {name:?} is not one of {}; for a custom network, use --testnet-fork-version",
             known.join(", ")
         )
     })?;
@@ -89,7 +89,7 @@ pub(super) fn network(name: &str, testnet: &Testnet) -> anyhow::Result<Network> 
 /// should pay deposits for such a cluster.
 pub(super) fn require_runnable(network: Network) -> anyhow::Result<Network> {
     if !network.can_be_run() {
-        bail!("Phalanx cannot run validators on {} yet: its blocks have other sizes", network.name);
+        bail!("Phalanx does not support {} yet: the network uses different block size limits", network.name);
     }
     Ok(network)
 }
@@ -105,19 +105,19 @@ fn validator_secrets(arguments: &CreateCluster) -> anyhow::Result<(Secrets, Vec<
     };
     if arguments.signing_history.is_empty() && !arguments.no_signing_history {
         bail!(
-            Explanation::new("existing keys need their signing history, or their validators may be slashed")
+            Explanation::new("splitting existing keys requires their signing history, or the validators could be slashed")
                 .help(
-                    "Stop every validator client that has these keys, export its slashing protection \
-                     (EIP-3076), and name the files with --signing-history"
+                    "Stop every validator client that has these keys, export its slashing protection data (EIP-3076), and pass the \
+                     files with --signing-history"
                 )
-                .help("Only for keys that have never signed anything, use --no-signing-history")
+                .help("Use --no-signing-history only if the keys have never signed anything")
         );
     }
     let passphrase =
         passphrase::for_keystores(directory, arguments.keystores.validator_keys_password_file.as_deref())?;
     let keys = custody::load_directory_with(directory, passphrase.as_ref())?;
     if keys.is_empty() {
-        bail!("there are no keystores (keystore-*.json) in {}", directory.display());
+        bail!("no keystores (keystore-*.json) found in {}", directory.display());
     }
     let warnings = split::examine_directory(directory, &keys, arguments.no_signing_history)?;
     terminal::warn(warnings);
@@ -134,21 +134,21 @@ fn refuse_lone_flags(arguments: &CreateCluster) -> anyhow::Result<()> {
     ] {
         if is_given && !splits {
             bail!(
-                Explanation::new(format!("{flag} is for existing keys"))
-                    .help("add --split-existing-keys, or leave it out")
+                Explanation::new(format!("{flag} only applies to existing keys"))
+                    .help("add --split-existing-keys, or remove the flag")
             );
         }
     }
     if splits && arguments.num_validators.is_some() {
         bail!(
-            Explanation::new("--num-validators is for new keys")
-                .help("leave it out. All keys in --split-keys-dir are split")
+            Explanation::new("--num-validators only applies to new keys")
+                .help("remove the flag. All keys in --split-keys-dir will be split")
         );
     }
     if splits && !arguments.deposit_amounts.is_empty() {
         bail!(
-            Explanation::new("--deposit-amounts is for new keys")
-                .help("leave it out. Existing validators have their deposit")
+            Explanation::new("--deposit-amounts only applies to new keys")
+                .help("remove the flag. Existing validators are already funded")
         );
     }
     Ok(())
@@ -174,7 +174,7 @@ fn options(arguments: &CreateCluster, network: Network) -> anyhow::Result<Option
 
 /// Returns the current time in Unix seconds.
 pub(super) fn now() -> anyhow::Result<u64> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is before 1970")?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the system clock is set before 1970")?;
     Ok(now.as_secs())
 }
 
@@ -193,8 +193,8 @@ fn initial_history(arguments: &CreateCluster, cluster: &cluster::NewCluster) -> 
     // the validator client might still be signing with the key.
     if let Some(failure) = histories::failed_deletions(files).first() {
         bail!(Explanation::new(failure.to_string()).help(
-            "Stop that client for good, export its history of all keys after that, and name the \
-             export in place of this file"
+            "Permanently stop that validator client, then export the signing history for all its keys and use that export instead of \
+             this file"
         ));
     }
     // The history must belong to the cluster's network. If we do not know the network's genesis validators root, use the one that the
@@ -237,8 +237,8 @@ fn print_result(
     let nodes = cluster.nodes.len();
     let threshold = definition.threshold;
     let mut lines = vec![
-        format!("cluster {} is in {}", cluster.lock.lock_hash, arguments.cluster_dir.display()),
-        format!("  {nodes} nodes, {threshold} of which make a signature"),
+        format!("Created cluster {} in {}", cluster.lock.lock_hash, arguments.cluster_dir.display()),
+        format!("  {nodes} nodes, {threshold} needed to sign"),
         format!("  {}.", diagnosis::tolerance::tolerance_of(definition)),
     ];
     let all_have_same_addresses =
@@ -254,8 +254,7 @@ fn print_result(
         }
     }
     lines.push(recipients(definition));
-    let advice_to_move =
-        "Move each node directory to its machine and delete it here: together they are the whole keys.";
+    let advice_to_move = "Move each node directory to its own machine and delete it here. Together they contain the full validator keys.";
     lines.push(advice_to_move.to_owned());
     // If existing keys were split, warn the user never to run the original keys again. If the keys are new, warn the user not to deposit
     // yet.

@@ -17,23 +17,23 @@ use crate::terminal;
 /// Writes the definition of a key ceremony.
 pub(crate) fn run(arguments: CreateDkg) -> anyhow::Result<ExitCode> {
     let path = arguments.output_dir.join(names::DEFINITION);
-    if path.try_exists().with_context(|| format!("cannot look for {}", path.display()))? {
+    if path.try_exists().with_context(|| format!("cannot access {}", path.display()))? {
         bail!(
             Explanation::new(format!(
-                "{} exists already: operators may have signed it, so it is not overwritten",
+                "{} already exists and will not be overwritten, because operators may have signed it",
                 path.display()
             ))
-            .help("Name another directory with --output-dir")
+            .help("Choose another directory with --output-dir")
         );
     }
     let definition =
         cluster::new_definition(&options(&arguments)?, &definition_options(&arguments), &mut randomness())?;
     terminal::warn(burn::check_cluster(&definition)?);
     fs::create_dir_all(&arguments.output_dir)
-        .with_context(|| format!("cannot make the directory {}", arguments.output_dir.display()))?;
+        .with_context(|| format!("cannot create directory {}", arguments.output_dir.display()))?;
     directory::write_file(&path, &definition.to_json(), 0o644)?;
     terminal::say(&format!(
-        "{} is written.\n{}.\n{}\n{}",
+        "Created {}.\n{}.\n{}\n{}",
         path.display(),
         diagnosis::tolerance::tolerance_of(&definition),
         recipients(&definition),
@@ -72,13 +72,13 @@ fn definition_options(arguments: &CreateDkg) -> DefinitionOptions {
 
 fn next_step(definition: &Definition) -> String {
     let first = if definition.wallet_claims().is_empty() {
-        "Give every operator a copy."
+        "Send a copy to every operator."
     } else {
-        "Have every wallet sign it with `phalanx cluster sign`, bring the signatures together with `phalanx cluster \
-         merge`, and give every operator the result."
+        "Sign it with every wallet (`phalanx cluster sign`), merge the signatures (`phalanx cluster merge`), and send the result to \
+         every operator."
     };
     format!(
-        "{first} Then all run `phalanx dkg` at the same time. --p2p-tcp-address sets where the node listens, and \
-         --p2p-peers where the others do."
+        "{first} Then all operators run `phalanx dkg` at the same time. Use --p2p-tcp-address for your node's listen address and \
+         --p2p-peers for the other nodes' addresses."
     )
 }

@@ -66,9 +66,9 @@ fn code(report: &Report) -> ExitCode {
 }
 
 fn options(arguments: Devnet) -> anyhow::Result<Options> {
-    let program = std::env::current_exe().context("cannot find this program, to start it as nodes")?;
+    let program = std::env::current_exe().context("cannot find the phalanx executable to start the nodes")?;
     let mut options = Options::new(program);
-    options.nodes = arguments.nodes.parse().context("--nodes is a number")?;
+    options.nodes = arguments.nodes.parse().context("--nodes must be a number")?;
     options.validators = arguments.validators.unwrap_or(options.validators);
     options.slots = arguments.slots.unwrap_or(options.slots);
     options.preset = match arguments.preset {

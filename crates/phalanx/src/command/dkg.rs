@@ -22,7 +22,7 @@ pub(crate) fn run(arguments: Dkg) -> anyhow::Result<ExitCode> {
     start_log(&terminal_log(&arguments.log))?;
     let output = arguments.output_dir.clone();
     let lock = ceremony::take_part(options(&arguments)?, &arguments.ceremony.keymanager, |_| {})?;
-    print_result(&lock.context("a new cluster has a lock")?, &output, &arguments)?;
+    print_result(&lock.context("the key ceremony produced no cluster lock")?, &output, &arguments)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -33,16 +33,16 @@ fn options(arguments: &Dkg) -> anyhow::Result<Options> {
     arguments.wallets.testnet.require_genesis()?;
     if definition.dkg_algorithm == "pedersen" {
         eprintln!(
-            "WARNING: the definition asks for keys made by Pedersen's algorithm. In the form that Charon uses, a few \
-             operators who work together (two of four) can choose the keys and learn them. FROST does not have that \
-             weakness."
+            "WARNING: the cluster definition specifies the Pedersen DKG algorithm. In the variant Charon uses, a few colluding \
+             operators (two of four) can choose and learn the validator keys. FROST does not have this weakness."
         );
     }
     let network = ceremony::network(definition.fork_version, &arguments.wallets.testnet)?;
     let key = cluster_files::load_key(&arguments.data_dir.join(names::PRIVATE_KEY))?;
-    eprintln!("The cluster is for {}.\n{}", terminal::one_line(&network.name), recipients(&definition));
+    eprintln!("Network: {}\n{}", terminal::one_line(&network.name), recipients(&definition));
     terminal::warn(burn::check_cluster(&definition)?);
-    let plan = Plan::new(definition, network, key).context("this node cannot take part in the DKG")?;
+    let plan =
+        Plan::new(definition, network, key).context("this node cannot take part in the key ceremony")?;
     let journal = ceremony::journal(&arguments.ceremony, arguments.data_dir.join(names::CEREMONY_JOURNAL));
     let options = ceremony::options(plan, journal, arguments.output_dir.to_path_buf(), &arguments.ceremony)?;
     Ok(Options { passphrase: arguments.keystores.passphrase()?, ..options })
@@ -66,8 +66,8 @@ fn print_result(lock: &Lock, directory: &Path, arguments: &Dkg) -> anyhow::Resul
     let place = directory.display();
     let nodes = definition.operators.len();
     let mut lines = vec![
-        format!("cluster {} is made; this node's part is in {place}", lock.lock_hash),
-        format!("  {nodes} nodes, {} of which make a signature", definition.threshold),
+        format!("Created cluster {}; this node's files are in {place}", lock.lock_hash),
+        format!("  {nodes} nodes, {} needed to sign", definition.threshold),
         format!("  {}.", diagnosis::tolerance::tolerance_of(definition)),
     ];
     lines.extend(lock.validators.iter().map(|validator| format!("  validator {}", validator.group_key)));

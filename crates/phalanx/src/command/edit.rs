@@ -43,27 +43,25 @@ pub(crate) fn run(edit: Edit) -> anyhow::Result<ExitCode> {
     let is_begun = journal(common).metadata().is_ok_and(|journal| journal.len() > 0);
     anyhow::ensure!(
         is_begun || common.node.data().node_state().wait.is_none(),
-        Explanation::new("this node still watches whether another client signs with the validators' keys")
+        Explanation::new("this node is still running its doppelganger check")
             .help(
-                "Stop that client for good, let the node run until it attests, and change the cluster \
-                 then"
+                "Permanently stop any other client that has these keys, let the node run until it attests, then change the cluster"
             )
     );
     anyhow::ensure!(
         is_begun || !store::ledger_setup::awaits_doppelganger_check(&common.node.data())?,
         Explanation::new(
-            "these keys were split, and this node has not watched yet whether another client signs \
-             with them"
+            "these keys were split from existing keys, and this node has not run its doppelganger check yet"
         )
-        .help("Let it run until it attests, and change the cluster then")
+        .help("Let the node run until it attests, then change the cluster")
         .help(format!(
-            "If Charon has run with these key shares, delete the file {} beside the lock",
+            "If Charon has already run with these key shares, delete the {} file next to the cluster lock",
             names::KEYS_SPLIT
         ))
     );
     let lock = common.node.lock()?;
     lock.verify_all_but_wallets()
-        .with_context(|| format!("the cluster lock {}", common.node.lock_file.display()))?;
+        .with_context(|| format!("invalid cluster lock {}", common.node.lock_file.display()))?;
     terminal::warn(Payouts::read(&lock, &common.node.lock_file, &common.node.overrides()).warnings());
     let change = change(&edit, &lock)?;
     let options = options(common, lock, change)?;
@@ -134,15 +132,16 @@ fn one_each(flag: &str, given: &[eth::Address], validators: usize) -> anyhow::Re
         each if each.len() == validators => Ok(each.to_vec()),
         _ => anyhow::bail!(
             Explanation::new(format!("{flag}: {} addresses for {validators} new validators", given.len()))
-                .help("Name one for all, or one for each")
+                .help("Give one address for all validators, or one per validator")
         ),
     }
 }
 
 /// The position of the operator with the key of this record.
 fn position(lock: &Lock, record: &Enr) -> anyhow::Result<PeerIndex> {
-    let share =
-        lock.share_index(&record.public_key).context("the record is of no operator of the cluster lock")?;
+    let share = lock
+        .share_index(&record.public_key)
+        .context("the ENR does not belong to any operator in the cluster lock")?;
     Ok(PeerIndex(share.number() - 1))
 }
 
@@ -188,28 +187,28 @@ fn options(common: &EditFlags, lock: Lock, change: Change) -> anyhow::Result<Opt
 fn print_result(made: Option<&Lock>, plan: &Plan, common: &EditFlags) -> anyhow::Result<()> {
     let Some(lock) = made else {
         return terminal::say(
-            "the cluster has changed, and this operator is no longer part of it. Its node continues until the new \
-             shares begin; then stop it. Keep its key shares until all other operators sign with their new ones and have a backup \
-             of them, and delete them then",
+            "The cluster has changed, and you are no longer one of its operators. Keep your node running until the new key shares take \
+             effect, then stop it. Keep your key shares until all other operators are signing with their new ones and have backed them \
+             up, then delete yours",
         );
     };
     let place = common.output_dir.display();
-    let mut lines = vec![format!("cluster {} is made; this node's part is in {place}", lock.lock_hash)];
+    let mut lines = vec![format!("Created cluster {}; this node's files are in {place}", lock.lock_hash)];
     if plan.is_reshare() && plan.has_handover() {
         lines.push(handover(&common.output_dir)?);
     } else if plan.is_reshare() {
         lines.push(
-            "Stop all nodes and validator clients of the old cluster. Start the new ones after two epochs, not earlier, \
-             each with the signing history of the old ledger (phalanx slashing export and import). They may \
-             watch the chain for two more epochs, which --doppelganger-epochs 0 skips."
+            "Stop all nodes and validator clients in the old cluster. Wait at least two epochs, then start the new nodes, each with \
+             the signing history from its old slashing protection database (phalanx slashing export and import). They may run a \
+             doppelganger check for two more epochs; --doppelganger-epochs 0 skips it."
                 .to_owned(),
         );
     } else {
         lines.push(not_yet(&lock.definition));
         lines.push(format!(
-            "Its old validators keep their ledger. Stop the node and its validator client, move {} into {place}, and \
-             start them there. Give the node the same flags as before, except for these{}. Restart one node after the \
-             other, so that the cluster continues.\n {}",
+            "The existing validators keep their slashing protection database. Stop the node and its validator client, move {} into \
+             {place}, and start them from there. Restart one node at a time to keep the cluster online. Use the same flags as before, \
+             except for these{}:\n {}",
             common.node.ledger().display(),
             ceremony::signing_hint(&common.ceremony.keymanager),
             ceremony::node_flags(&common.output_dir, &common.ceremony.keymanager)
@@ -246,11 +245,11 @@ fn renumbered(lock: &Lock, plan: &Plan, flags: &PeerFlags) -> PeerFlags {
 /// The handover, as the signing history of the new node contains it.
 fn handover(directory: &Path) -> anyhow::Result<String> {
     let last = store::lock_rotation::last_old_epoch(&directory.join(names::SIGNING_HISTORY))?;
-    let last = last.context("the new shares begin with an epoch")?;
+    let last = last.context("the first epoch for the new key shares is missing")?;
     let first = last.0 + 1;
     Ok(format!(
-        "The old shares sign until the end of epoch {last}, the new ones from epoch {first} on. Before that, start \
-         the new node next to the old one, on other ports. If a validator client or a remote signer signs, leave out \
-         --validator-keys-dir and give the new node its own. Stop the old node afterwards."
+        "The old key shares sign through epoch {last}, and the new ones from epoch {first}. Before then, start the new node alongside \
+         the old one, on different ports. If you sign with a validator client or remote signer, omit --validator-keys-dir and give the \
+         new node its own client or signer. Stop the old node after the key rotation."
     ))
 }

@@ -19,16 +19,16 @@ pub(crate) fn create(arguments: &arguments::Enr) -> anyhow::Result<ExitCode> {
 /// Creates the key of a node in its directory.
 pub(super) fn create_key(data_dir: &Path) -> anyhow::Result<NodeKey> {
     let path = data_dir.join(names::PRIVATE_KEY);
-    if path.try_exists().with_context(|| format!("cannot look for {}", path.display()))? {
+    if path.try_exists().with_context(|| format!("cannot access {}", path.display()))? {
         bail!(
-            "{} exists already: a node's key is never overwritten. Show its record with `phalanx enr`",
+            "{} already exists, and a node key is never overwritten. Run `phalanx enr` to show its ENR",
             path.display()
         );
     }
     let mut randomness = super::create_cluster::randomness();
-    let key = NodeKey::generate(&mut randomness).context("cannot make a key")?;
+    let key = NodeKey::generate(&mut randomness).context("failed to generate a key")?;
     std::fs::create_dir_all(data_dir)
-        .with_context(|| format!("cannot make the directory {}", data_dir.display()))?;
+        .with_context(|| format!("cannot create directory {}", data_dir.display()))?;
     directory::write_file(&path, key.to_text().as_bytes(), 0o600)?;
     Ok(key)
 }
@@ -43,7 +43,10 @@ pub(crate) fn show(node: &arguments::NodeFiles) -> anyhow::Result<ExitCode> {
         Some(lock.definition.operators.get(position)?.enr.clone())
     });
     if let Some(other) = in_lock.filter(|other| *other != record) {
-        eprintln!("The cluster lock has another record with the same key:\n{}", terminal::one_line(&other));
+        eprintln!(
+            "The cluster lock contains a different ENR for the same key:\n{}",
+            terminal::one_line(&other)
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

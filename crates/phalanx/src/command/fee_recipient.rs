@@ -73,8 +73,8 @@ impl PartialRegistrations {
         let all = partials::read(path, store::formats::Format::PARTIAL_FEES, MAX_BYTES)?;
         let several = |_| {
             anyhow::anyhow!(
-                Explanation::new(format!("{} holds several files", path.display()))
-                    .help("give each of them its own")
+                Explanation::new(format!("{} contains more than one document", path.display()))
+                    .help("save each document in its own file")
             )
         };
         <[PartialRegistrations; 1]>::try_from(all).map(|[only]| only).map_err(several)

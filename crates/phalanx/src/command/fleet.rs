@@ -65,7 +65,7 @@ fn targets(fleet_dir: &Path, file: Option<&Path>) -> anyhow::Result<ExitCode> {
     let json = serde_json::to_string_pretty(&targets)?;
     match file {
         Some(file) => {
-            require_replaceable(file, "targets for Prometheus", has_targets)?;
+            require_replaceable(file, "Prometheus targets", has_targets)?;
             store::directory::replace_file(file, json.as_bytes(), 0o644)?
         }
         None => terminal::say(&json)?,
@@ -85,8 +85,8 @@ fn require_replaceable(path: &Path, kind: &str, is_of_kind: impl Fn(&Path) -> bo
     let is_free = path.metadata().map_or(true, |file| file.is_file() && file.len() == 0);
     ensure!(
         is_free || is_of_kind(path),
-        Explanation::new(format!("{} exists, and is no file of {kind}", path.display()))
-            .help("Name a new file")
+        Explanation::new(format!("{} already exists and is not a list of {kind}", path.display()))
+            .help("Choose a new file name")
     );
     Ok(())
 }

@@ -55,13 +55,14 @@ pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
             if !status.eq_ignore_ascii_case("error") {
                 let path = path.display();
                 terminal::warn([format!(
-                    "{path} says that the validator client never had key {number} of the request. Stop the one that has it"
+                    "{path} shows that the validator client never had key {number} in the request. Stop the client that does have it"
                 )]);
                 continue;
             }
             let why: String = message.unwrap_or_default().chars().take(200).collect();
             failures.push(format!(
-                "{} says that the validator client could not delete key {number} of the request ({why:?}), so it may still sign with it",
+                "{} shows that the validator client failed to delete key {number} in the request ({why:?}), so it may still be signing \
+                 with that key",
                 path.display()
             ));
         }
@@ -88,7 +89,7 @@ pub(super) fn names(named: &[PathBuf]) -> String {
 /// Warns of signatures that contradict each other.
 pub(super) fn warn_of(conflicts: &[Conflict]) {
     for conflict in conflicts {
-        eprintln!("warning: {}: {}. Conflicting signatures may exist already", conflict.key, conflict.why);
+        eprintln!("warning: {}: {}. Conflicting signatures may already exist", conflict.key, conflict.why);
     }
 }
 
@@ -97,27 +98,26 @@ pub(super) fn confirm_never_signed(keys: &[GroupKey], is_confirmed: bool) -> any
     if keys.is_empty() {
         return Ok(());
     }
-    let silent = format!("the signing history has no signature of these validators:\n{}", list(keys));
+    let silent = format!("the signing history contains no signatures for these validators:\n{}", list(keys));
     if is_confirmed {
-        eprintln!("{silent}\nThey count as validators that have never signed anything.");
+        eprintln!("{silent}\nThey will be treated as never having signed anything.");
         return Ok(());
     }
-    let why = "Some clients export empty lists for validators that have signed, and validators were slashed because of \
-         that.";
+    let why =
+        "Some clients export empty histories for validators that have signed, and this has caused slashings.";
     eprintln!("{silent}\n{why}");
     if std::io::stdin().is_terminal() {
         return terminal::confirm(
-            "Is it certain that none of them has ever signed anything?",
+            "Are you certain that none of these validators has ever signed anything?",
             "never signed",
         );
     }
     bail!(
-        Explanation::new("the history lacks these validators")
+        Explanation::new("these validators are missing from the signing history")
             .help(
-                "Export it again, and name the files of all clients that have had their keys, comma \
-                 separated"
+                "Export the history again, and pass the files from every client that has had these keys, comma-separated"
             )
-            .help("Only if they have never signed anything, add --others-never-signed")
+            .help("Add --others-never-signed only if they have never signed anything")
     )
 }
 

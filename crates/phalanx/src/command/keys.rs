@@ -74,8 +74,8 @@ fn protect(
 /// Tells the operator to convert this directory of former keystores first, in a separate run.
 fn convert_separately_hint(directory: &Path) -> String {
     format!(
-        "the present keystores are unchanged, because the former ones cannot be converted with them. Convert those first, with \
-         --validator-keys-dir {}",
+        "the current keystores were not changed, because the old keystores could not be converted along with them. Convert the old \
+         ones first with --validator-keys-dir {}",
         directory.display()
     )
 }
@@ -89,7 +89,7 @@ fn convert_former_keystores(
 ) -> anyhow::Result<()> {
     for directory in former::directories(&place.node)? {
         convert(&directory, old, new).with_context(|| convert_separately_hint(&directory))?;
-        eprintln!("The former keystores in {} have the new protection.", directory.display());
+        eprintln!("Converted the old keystores in {}.", directory.display());
     }
     Ok(())
 }
@@ -99,20 +99,23 @@ fn print_result(place: &KeysPlace, count: usize, new: Option<&Passphrase>) -> an
     let from = &place.validator_keys_dir;
     let to = place.output_dir.as_deref().unwrap_or(from).display();
     let mut text = match new {
-        None => format!("The keystores in {to} ({count} in all) have their passwords beside them."),
+        None => {
+            format!("The keystores in {to} ({count} total) now have unencrypted password files next to them.")
+        }
         Some(new) => format!(
-            "The keystores in {to} ({count} in all) are encrypted under the passphrase {}. Keep a copy of it: without it these key \
-             shares are lost.\nFrom its next start on, the node needs it: from --validator-keys-password-file, from the systemd \
-             credential validator-keys-password, or typed. With validator-keys-password-file in the node's phalanx.toml, every \
-             command has it. A validator client that read the password files cannot open these keystores any more. Older \
-             copies of the keystores still open with their old passwords.",
-            new.file().map_or("that you typed".to_owned(), |file| format!("in {}", file.display()))
+            "The keystores in {to} ({count} total) are now encrypted with the passphrase {}. Keep a copy of the passphrase: without \
+             it, these key shares are lost.\nThe node will need the passphrase every time it starts, from \
+             --validator-keys-password-file, the systemd credential validator-keys-password, or a prompt. Set \
+             validator-keys-password-file in the node's phalanx.toml to make it available to every command. A validator client that \
+             used the password files can no longer open these keystores. Older copies of the keystores can still be opened with their \
+             old passwords.",
+            new.file().map_or("you entered".to_owned(), |file| format!("in {}", file.display()))
         ),
     };
     if place.output_dir.is_some() {
         text.push_str(&format!("\nThe keystores in {} are unchanged.", from.display()));
     } else {
-        text.push_str("\nIf the node runs, adapt its settings and restart it now, so that you see that its keystores open.");
+        text.push_str("\nIf the node is running, update its settings and restart it now to confirm that it can open the keystores.");
     }
     terminal::say(&text)
 }
@@ -143,7 +146,7 @@ fn new_passphrase(
 /// Re-encrypts a directory's keystores in place, with a progress bar. Returns the number of keystores.
 fn convert(directory: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>) -> anyhow::Result<usize> {
     let style = ProgressStyle::with_template("converting keystores {bar:40} {percent}%")
-        .context("the progress bar")?;
+        .context("cannot create the progress bar")?;
     let bar = ProgressBar::new(1).with_style(style);
     bar.tick();
     let converted = custody::convert_directory(directory, old, new, |done, all| {
@@ -156,7 +159,7 @@ fn convert(directory: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>)
 
 /// Writes re-encrypted copies of the keystores to `to`, and checks them by reading them back. Returns the number of keystores.
 fn copy(from: &Path, to: &Path, old: Option<&Passphrase>, new: Option<&Passphrase>) -> anyhow::Result<usize> {
-    let spinner = ProgressBar::new_spinner().with_message("copying keystores; each may take a second");
+    let spinner = ProgressBar::new_spinner().with_message("copying keystores (up to a second each)");
     spinner.enable_steady_tick(std::time::Duration::from_millis(200));
     let keys: Vec<_> =
         custody::load_directory_with(from, old)?.into_iter().map(|loaded| loaded.secret).collect();
@@ -167,7 +170,7 @@ fn copy(from: &Path, to: &Path, old: Option<&Passphrase>, new: Option<&Passphras
     anyhow::ensure!(
         is_same,
         Explanation::new(format!(
-            "the keystores in {} were not read back as they were written",
+            "verification of the keystores in {} failed: the data read back differs from what was written",
             to.display()
         ))
         .help("check the disk")

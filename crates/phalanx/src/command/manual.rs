@@ -19,6 +19,6 @@ pub(crate) fn completions(shell: clap_complete::Shell) -> anyhow::Result<ExitCod
 pub(crate) fn write(directory: &Path) -> anyhow::Result<ExitCode> {
     std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(help::command(false), directory))
-        .with_context(|| format!("cannot write the manual into {}", directory.display()))?;
+        .with_context(|| format!("cannot write the man pages to {}", directory.display()))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -15,12 +15,12 @@ pub(crate) fn test(arguments: &NotifyTest) -> anyhow::Result<ExitCode> {
     let own_file = arguments.node.data_dir.join(store::names::CONFIGURATION);
     ensure!(
         !config.receivers.is_empty() || !config.heartbeats.is_empty(),
-        Explanation::new("no receiver is set, so the node sends no alerts")
-            .help(format!("Name one with --notify URL, or as notify = [\"URL\"] in {}", own_file.display()))
+        Explanation::new("no alert destination is configured, so the node will not send alerts")
+            .help(format!("Add one with --notify URL, or with notify = [\"URL\"] in {}", own_file.display()))
             .about_file(&own_file)
     );
     let outcomes = runtime()?.block_on(terminal::waiting_for(
-        "the receivers",
+        "the alert destinations",
         telemetry::alerts::try_all(&config, "phalanx notify test"),
     ));
     for (receiver, outcome) in &outcomes {

@@ -49,7 +49,7 @@ pub(super) fn write(path: &Path, content: &impl Serialize) -> anyhow::Result<()>
 
 /// The content of a file that an operator names.
 pub(super) fn bytes(path: &Path, max_bytes: usize) -> anyhow::Result<Vec<u8>> {
-    Ok(store::cluster_files::read("the file", path, "Check its path", max_bytes)?)
+    Ok(store::cluster_files::read("the file", path, "Check the path", max_bytes)?)
 }
 
 /// The documents of this format in a file.
@@ -74,7 +74,8 @@ pub(super) fn gather<M: Ord>(
     keys: &KeyTable,
     to_sign: impl Fn(&M) -> (GroupKey, Root),
 ) -> anyhow::Result<()> {
-    let share = ShareIndex::new(share).with_context(|| format!("{}: there is no share 0", path.display()))?;
+    let share =
+        ShareIndex::new(share).with_context(|| format!("{}: invalid share index 0", path.display()))?;
     let claim = |(message, signature): &(M, SignatureBytes)| {
         let (key, signing_root) = to_sign(message);
         Verify { key, share: Some(share), signing_root, signature: *signature }
@@ -82,7 +83,7 @@ pub(super) fn gather<M: Ord>(
     let verdicts = keys.verify(&signed.iter().map(claim).collect::<Vec<_>>());
     if let Some(((message, _), _)) = signed.iter().zip(verdicts).find(|(_, is_good)| !is_good) {
         bail!(
-            "{}: the signature is not by {} for {}. That operator must sign again with the key shares of this cluster",
+            "{}: not a valid signature by {} for {}. That operator must sign again with this cluster's key shares",
             path.display(),
             OperatorName::of_share(share.number()),
             to_sign(message).0
@@ -99,7 +100,7 @@ pub(super) fn missing(partials: &BTreeMap<ShareIndex, SignatureBytes>, threshold
     let missing = threshold.checked_sub(partials.len()).filter(|missing| *missing > 0)?;
     let signed: Vec<String> =
         partials.keys().map(|share| OperatorName::of_share(share.number()).to_string()).collect();
-    Some(format!("{} must sign, after {}", count(missing, "more operator"), signed.join(", ")))
+    Some(format!("{} must sign (signed so far: {})", count(missing, "more operator"), signed.join(", ")))
 }
 
 /// Combines the signatures of each message, of which none may be [`missing`].
@@ -116,7 +117,7 @@ pub(super) fn combine<M: Copy>(
     let complete = |(message, combination): (M, duty::Combination)| {
         let signature = combination.signature;
         let key = to_sign(&message).0;
-        Ok((message, signature.with_context(|| format!("{key}: the signatures do not combine"))?))
+        Ok((message, signature.with_context(|| format!("{key}: failed to combine the signatures"))?))
     };
     gathered.into_keys().zip(combined).map(complete).collect()
 }

@@ -69,9 +69,9 @@ pub(super) fn payment(file: &str, data: &Path) -> String {
 async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<ExitCode> {
     let stop = CancellationToken::new();
     tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
-    let chain = Chain::start(config)
-        .await
-        .map_err(|why| anyhow::anyhow!(Explanation::new(why.to_string()).help("Name another --address")))?;
+    let chain = Chain::start(config).await.map_err(|why| {
+        anyhow::anyhow!(Explanation::new(why.to_string()).help("Choose a different --address"))
+    })?;
     let spec = chain.spec();
     let mut told = Verdict::default();
     let mut beacon_nodes = Vec::new();
@@ -104,11 +104,12 @@ impl Entry {
     /// Checks what the launchpad and the deposit contract would. The chain checks the signature.
     fn deposit(&self) -> anyhow::Result<DepositData> {
         fn hex<T: std::str::FromStr>(field: &str, digits: &str) -> anyhow::Result<T> {
-            digits.parse().ok().with_context(|| format!("its {field} is damaged"))
+            digits.parse().ok().with_context(|| format!("invalid {field}"))
         }
         ensure!(
             hex::<Version>("fork_version", &self.fork_version)? == REHEARSAL.genesis_fork_version,
-            Explanation::new("it is for another network").help("Make the cluster with --network rehearsal")
+            Explanation::new("it is for a different network")
+                .help("Create the cluster with --network rehearsal")
         );
         let deposit = DepositData {
             pubkey: hex("pubkey", &self.pubkey)?,
@@ -117,7 +118,10 @@ impl Entry {
             signature: hex("signature", &self.signature)?,
         };
         let root: Root = hex("deposit_data_root", &self.deposit_data_root)?;
-        ensure!(root == deposit.root(), "it does not match its deposit_data_root, so the file was changed");
+        ensure!(
+            root == deposit.root(),
+            "it does not match its deposit_data_root, so the file has been modified"
+        );
         Ok(deposit)
     }
 }
@@ -136,29 +140,29 @@ async fn send(file: &Path, chain: SocketAddr) -> anyhow::Result<ExitCode> {
         devnet::rehearsal::send(chain, transaction).await.with_context(stopped)?;
     }
     let sent = words::count(transactions.len(), "transaction");
-    terminal::say(&format!("The chain has taken {sent}. `phalanx validators` shows what comes next."))?;
+    terminal::say(&format!("Sent {sent}. Follow the progress with `phalanx validators`."))?;
     Ok(ExitCode::SUCCESS)
 }
 
 async fn deposit(file: &Path, chain: SocketAddr) -> anyhow::Result<ExitCode> {
     let entries: Vec<Entry> = partials::read(file, Format::DEPOSITS, MAX_BYTES)?;
     let read = |(entry, number): (&Entry, usize)| {
-        entry
-            .deposit()
-            .with_context(|| format!("nothing is paid, because of deposit {number} in {}", file.display()))
+        entry.deposit().with_context(|| {
+            format!("nothing was deposited: deposit {number} in {} is invalid", file.display())
+        })
     };
     let deposits = entries.iter().zip(1..).map(read).collect::<anyhow::Result<Vec<_>>>()?;
-    let top_ups = devnet::rehearsal::deposit(chain, &deposits).await.context("nothing is paid")?;
+    let top_ups = devnet::rehearsal::deposit(chain, &deposits).await.context("nothing was deposited")?;
     let gwei = deposits.iter().fold(0, |sum: u64, deposit| sum.saturating_add(deposit.amount));
     terminal::say(&format!(
-        "The chain has queued {} with {} ETH. `phalanx validators` shows what comes next.",
+        "Queued {} totalling {} ETH. Follow the progress with `phalanx validators`.",
         words::count(deposits.len(), "deposit"),
         words::eth(gwei)
     ))?;
     if top_ups > 0 {
         let known = words::count(top_ups, "deposit");
         terminal::say(&format!(
-            "For {known} the key was paid before. As on a real chain, that only adds to its balance."
+            "{known} went to an already funded key. As on a real chain, this only tops up the balance."
         ))?;
     }
     Ok(ExitCode::SUCCESS)

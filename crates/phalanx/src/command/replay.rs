@@ -46,8 +46,10 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
 
     let lost_blocks = if reads_history { lost_blocks(&history) } else { Vec::new() };
     if files.is_empty() && lost_blocks.is_empty() {
-        let cause =
-            format!("{} holds no recording; a node makes them unless --record-minutes is 0", path.display());
+        let cause = format!(
+            "no recordings found in {}; the node writes them unless --record-minutes is 0",
+            path.display()
+        );
         bail!(remedy::Explanation::new(cause).about_file(&path));
     }
     let mut others = files.len().saturating_sub(1);
@@ -66,7 +68,7 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
         match replayed {
             // A node that lost its power may leave a file that was only just begun.
             Err(error @ ReplayError::Line { line: 1, .. }) if others > 0 => {
-                eprintln!("left out: {error}");
+                eprintln!("skipped: {error}");
                 others -= 1;
             }
             replayed => replayed?,
@@ -83,14 +85,14 @@ fn lost_blocks(history: &std::path::Path) -> Vec<String> {
     let read = earnings::Reader::open(history, store::clock::unix_now())
         .and_then(|reader| reader.steps_of_lost_blocks());
     let blocks = read.unwrap_or_else(|error| {
-        eprintln!("left out: {}: {error}", history.display());
+        eprintln!("skipped {}: {error}", history.display());
         Vec::new()
     });
     blocks
         .iter()
         .take(SHOWN_BLOCKS)
         .rev()
-        .map(|steps| format!("The block of slot {} was lost.\n  {}", steps.slot, steps.text()))
+        .map(|steps| format!("Missed the block at slot {}.\n  {}", steps.slot, steps.text()))
         .collect()
 }
 
@@ -101,7 +103,7 @@ fn duty(text: &str) -> anyhow::Result<Duty> {
     let known = DutyKind::ALL.into_iter().find(|known| known.name() == kind);
     match (slot.parse().map(Slot), known) {
         (Ok(slot), Some(kind)) => Ok(Duty::new(slot, kind)),
-        _ => bail!("--duty: {text:?} is not SLOT/KIND; the kinds are {}", kinds.join(", ")),
+        _ => bail!("--duty: expected SLOT/KIND, got {text:?}; KIND is one of {}", kinds.join(", ")),
     }
 }
 
@@ -158,10 +160,10 @@ fn time(step: &Step<'_>) -> String {
 
 fn missed_duty(report: &DutyReport) -> String {
     let DutyReport { duty, key, missed, refusal, absent, .. } = report;
-    let Some(reason) = missed else { return format!("{duty} of {key} is done") };
+    let Some(reason) = missed else { return format!("{duty} for {key} completed") };
     let absent = peers(absent);
     format!(
-        "MISSED {duty} of {key}\n  stopped at: {}\n  reason: {}{}\n  no partial signature of: {absent}\n  {}",
+        "MISSED {duty} for {key}\n  stopped at: {}\n  reason: {}{}\n  missing partial signatures: {absent}\n  {}",
         reason.step().name(),
         reason.code(),
         said_by_ledger(refusal.as_ref()),
@@ -171,7 +173,7 @@ fn missed_duty(report: &DutyReport) -> String {
 
 fn peers(peers: &[PeerIndex]) -> String {
     let numbers: Vec<String> = peers.iter().map(|peer| peer.0.to_string()).collect();
-    if numbers.is_empty() { "nobody".to_owned() } else { format!("peers {}", numbers.join(", ")) }
+    if numbers.is_empty() { "none".to_owned() } else { format!("peers {}", numbers.join(", ")) }
 }
 
 /// What the ledger said, to put behind a reason.
@@ -182,34 +184,36 @@ fn said_by_ledger(refusal: Option<&slashing::Refusal>) -> String {
 /// Describes an output of the engine in one line. None for outputs that explain no duty.
 fn line(output: &Output, is_fast: bool) -> Option<String> {
     Some(match output {
-        Output::Resolve(epoch) => format!("ask for the duties of epoch {epoch}"),
+        Output::Resolve(epoch) => format!("request duties for epoch {epoch}"),
         Output::Register(epoch) => format!("register with builders for epoch {epoch}"),
         Output::Subscribe(aggregators) => {
-            format!("have the beacon nodes collect attestations for {} aggregators", aggregators.len())
+            format!("subscribe to attestation subnets for {} aggregators", aggregators.len())
         }
-        Output::Fetch { duty, source: None, .. } => format!("{duty}: ask the beacon node what to sign"),
+        Output::Fetch { duty, source: None, .. } => {
+            format!("{duty}: fetch the data to sign from the beacon node")
+        }
         Output::Fetch { duty, source: Some(source), .. } => {
-            format!("{duty}: ask beacon node {} what to sign", source.0)
+            format!("{duty}: fetch the data to sign from beacon node {}", source.0)
         }
         Output::Survey { source, slot } => {
-            format!("ask beacon node {} for its checkpoints in slot {slot}", source.0)
+            format!("request checkpoints from beacon node {} for slot {slot}", source.0)
         }
         Output::FollowHead { source, head } => {
-            format!("follow the head of slot {} of beacon node {}", head.slot, source.0)
+            format!("follow the head at slot {} from beacon node {}", head.slot, source.0)
         }
         Output::RankBeaconNodes(Ranking { preferred, reserve, needs_spares, .. }) => {
             let numbers = |ids: &[BeaconNodeId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
-            let spares = if *needs_spares { "; the spares are needed" } else { "" };
+            let spares = if *needs_spares { "; spare beacon nodes needed" } else { "" };
             format!(
                 "prefer beacon nodes {:?}, and keep {:?} in reserve{spares}",
                 numbers(preferred),
                 numbers(reserve)
             )
         }
-        Output::CheckBlock { duty, block } => format!("{duty}: ask whether block {block} is known"),
+        Output::CheckBlock { duty, block } => format!("{duty}: check whether block {block} is known"),
         Output::Publish { duty, seats, .. } => format!("{duty}: publish for {} validators", seats.len()),
         Output::Send { to, duty, draft, .. } => {
-            format!("{duty}: send {:?} of round {} to {}", draft.kind, draft.round, recipient(*to))
+            format!("{duty}: send {:?} for round {} to {}", draft.kind, draft.round, recipient(*to))
         }
         Output::SendMessage { message: PeerMessage::Status(_), .. } => return None,
         Output::SendMessage { to, message } => shown_message(message, &format!("to {}", recipient(*to))),
@@ -218,36 +222,36 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         }
         Output::Answer { request, answer } => {
             let answer = format!("{answer:?}");
-            format!("answer request {}: {}", request.0, answer.chars().take(100).collect::<String>())
+            format!("respond to request {}: {}", request.0, answer.chars().take(100).collect::<String>())
         }
-        Output::Consult { duty, .. } => format!("{duty}: ask the ledger whether it would permit the value"),
+        Output::Consult { duty, .. } => format!("{duty}: check the value against the slashing DB"),
         Output::Permit { duty, request } => {
-            format!("{duty}: ask the ledger's permit for {} validators", request.items.len())
+            format!("{duty}: request slashing DB approval for {} validators", request.items.len())
         }
         Output::Verify { job, items } => format!("job {}: verify {} signatures", job.0, items.len()),
         Output::Combine { job, items } => {
-            format!("job {}: combine the signatures of {} validators", job.0, items.len())
+            format!("job {}: combine signatures for {} validators", job.0, items.len())
         }
         Output::WatermarkQuery { to, query } => {
-            format!("start the rollback check with peer {}; ask for its watermarks: {}", to.0, query.asks)
+            format!("start the rollback check with peer {}; request watermarks: {}", to.0, query.asks)
         }
         Output::WatermarkReply { reply, .. } => {
             let marks = reply.seen.as_ref().map_or(0, duty::Watermarks::len);
             format!(
-                "answer the rollback check: {marks} watermarks, duplicate node: {}",
+                "respond to the rollback check: {marks} watermarks, duplicate node: {}",
                 reply.duplicate.is_some()
             )
         }
         Output::FastForward(floors) => {
-            format!("move the ledger above what peers have seen of {} validators", floors.len())
+            format!("advance the slashing DB past the peer watermarks for {} validators", floors.len())
         }
         Output::Notice(notice) => return describe(notice, is_fast),
-        Output::CheckLiveness(epoch) => format!("ask which validators have attested in epoch {epoch}"),
+        Output::CheckLiveness(epoch) => format!("check which validators attested in epoch {epoch}"),
         Output::ExchangePriorities { slot, .. } => format!("exchange priorities for slot {slot}"),
         Output::AnnounceHead(head) => format!("announce the peers' head {} to validator clients", head.root),
         Output::TakeUpWallTime { ahead_ns } => format!("move the clock {} ms forward", ahead_ns / 1_000_000),
-        Output::MeasureClocks => "measure the peers' clocks".to_owned(),
-        Output::Restart => "restart, to set the node's clock".to_owned(),
+        Output::MeasureClocks => "measure peer clock offsets".to_owned(),
+        Output::Restart => "restart to reset the node's clock".to_owned(),
         Output::StoreBrake(_)
         | Output::StoreWatermarks(_)
         | Output::StoreSelections { .. }
@@ -285,13 +289,13 @@ fn recipient(to: To) -> String {
 fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
     let led = |duty: &Duty, round: &Round, leader: &PeerIndex, is_fast| {
         let leader = protocol::leader_of(*duty, *round, *leader, is_fast);
-        leader.map_or("without a leader".to_owned(), |leader| format!("of leader {}", leader.0))
+        leader.map_or("(no leader)".to_owned(), |leader| format!("(leader {})", leader.0))
     };
     Some(match notice {
-        Notice::Brake(slashed) if slashed.is_empty() => "the brake is released".to_owned(),
-        Notice::Brake(slashed) => format!("the brake holds for {} slashed validators", slashed.len()),
-        Notice::BlockChosen { duty, leader } => format!("{duty}: the block is that of peer {}", leader.0),
-        Notice::Started(duty) => format!("{duty}: begins"),
+        Notice::Brake(slashed) if slashed.is_empty() => "slashing brake released".to_owned(),
+        Notice::Brake(slashed) => format!("slashing brake engaged for {} slashed validators", slashed.len()),
+        Notice::BlockChosen { duty, leader } => format!("{duty}: chose the block from peer {}", leader.0),
+        Notice::Started(duty) => format!("{duty}: started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             format!(
                 "{duty}: round {round} {} timed out; missing: {missing:?}",
@@ -315,54 +319,56 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
         }
         Notice::ValueRefused { duty, round, leader, reason, refusal } => {
             let ledger = said_by_ledger(refusal.as_ref());
-            format!("{duty}: value {} refused: {reason}{ledger}", led(duty, round, leader, is_fast))
+            format!("{duty}: value {} rejected: {reason}{ledger}", led(duty, round, leader, is_fast))
         }
         Notice::BlockOptimistic { duty, block } => {
-            format!("{duty}: the value waits, block {block} is not verified")
+            format!("{duty}: value on hold, block {block} is not verified yet")
         }
         Notice::OwnValueOptimistic { duty, block } => {
-            format!("{duty}: the beacon node's value is dropped, block {block} is not verified")
+            format!("{duty}: dropped the beacon node's value, block {block} is not verified yet")
         }
         Notice::ValueMissing { duty, senders, .. } => {
-            format!("{duty}: a value has not arrived; asked in vain: {}", peers(senders))
+            format!("{duty}: value not received; requested from: {}", peers(senders))
         }
         Notice::BlockLed { duty, lead } => {
-            format!("{duty}: peer {} has led in the turn of peer {}", lead.leader.0, lead.turn.0)
+            format!("{duty}: peer {} led in place of peer {}", lead.leader.0, lead.turn.0)
         }
         Notice::BlockCopied { duty, to } => {
-            format!("{duty}: peers lack the block, and peer {} gets a copy", to.0)
+            format!("{duty}: peers are missing the block; sent a copy to peer {}", to.0)
         }
         Notice::DoppelgangerFound { epoch, validators, .. } => {
-            format!("another client has attested for {} validators in epoch {epoch}", validators.len())
+            format!("another client attested for {} validators in epoch {epoch}", validators.len())
         }
-        Notice::DoppelgangerCheckEnded(why) => format!("the doppelganger check has ended: {why:?}"),
-        Notice::SigningRefused { duty, refusal, .. } => format!("{duty}: the ledger refused: {refusal}"),
+        Notice::DoppelgangerCheckEnded(why) => format!("doppelganger check finished: {why:?}"),
+        Notice::SigningRefused { duty, refusal, .. } => {
+            format!("{duty}: blocked by slashing protection: {refusal}")
+        }
         Notice::Fault { peer, duty, why } => format!("{duty}: peer {} {why}", peer.0),
-        Notice::Aggregated { duty, count, .. } => format!("{duty}: {count} signatures are complete"),
+        Notice::Aggregated { duty, count, .. } => format!("{duty}: {count} signatures aggregated"),
         Notice::HeadsDiffered { duty, heads } => {
             format!("{duty}: validator clients signed {heads} different heads")
         }
-        Notice::LedgerTrusted(reason) => format!("the ledger is trusted: {reason:?}"),
+        Notice::LedgerTrusted(reason) => format!("slashing DB trusted: {reason:?}"),
         Notice::LedgerBehind { validators, peers, .. } => {
-            format!("the ledger was behind for {validators} validators, according to peers {peers:?}")
+            format!("slashing DB was behind for {validators} validators, according to peers {peers:?}")
         }
         Notice::FalseWatermarks(peer) => format!("peer {} sent impossible watermarks", peer.0),
         Notice::RunsTwice { status, peers, .. } => {
-            format!("a duplicate node runs, according to peers {peers:?}: {status:?}")
+            format!("duplicate node running, according to peers {peers:?}: {status:?}")
         }
-        Notice::PeerRunsTwice { peer, .. } => format!("peer {}: a duplicate node runs", peer.0),
-        Notice::PeerRunsOnce(peer) => format!("peer {}: the duplicate node has stopped", peer.0),
-        Notice::ExitSigned(key, ..) => format!("a share has signed an exit of {key}"),
+        Notice::PeerRunsTwice { peer, .. } => format!("peer {}: duplicate node running", peer.0),
+        Notice::PeerRunsOnce(peer) => format!("peer {}: duplicate node stopped", peer.0),
+        Notice::ExitSigned(key, ..) => format!("received a partial exit signature for {key}"),
         Notice::PrioritiesAgreed { duty, common } => {
-            format!("{duty}: {} nodes have told what they prefer", common.reports.len())
+            format!("{duty}: {} nodes reported their priorities", common.reports.len())
         }
         Notice::BeaconNode { source, condition } => {
             format!("beacon node {} is {}", source.0, beacon_nodes::condition(*condition))
         }
-        Notice::Split(sides) if sides.is_empty() => "the split of the beacon nodes is over".to_owned(),
+        Notice::Split(sides) if sides.is_empty() => "beacon nodes agree again".to_owned(),
         // `review` shows these, because they need each other.
         Notice::BeaconNodes(_) | Notice::Split(_) | Notice::Exposure(_) => return None,
-        Notice::Undecided(duty) => format!("{duty}: over, and not decided"),
+        Notice::Undecided(duty) => format!("{duty}: expired without consensus"),
         Notice::PartialsStored { .. } | Notice::Expected { .. } | Notice::Over(_) | Notice::Closed(_) => {
             return None;
         }
@@ -415,11 +421,11 @@ mod tests {
                 .chain(review(&outputs))
                 .collect::<Vec<_>>(),
             [
-                "ask beacon node 1 for its checkpoints in slot 12",
-                "prefer beacon nodes [0], and keep [1] in reserve; the spares are needed",
-                "beacon node 1 is on another fork",
-                "the split of the beacon nodes is over",
-                "No bug in one client can stop this cluster or bind it to a wrong fork.",
+                "request checkpoints from beacon node 1 for slot 12",
+                "prefer beacon nodes [0], and keep [1] in reserve; spare beacon nodes needed",
+                "beacon node 1 is on a different fork",
+                "beacon nodes agree again",
+                "No single client bug can stop this cluster or lock it onto an invalid fork.",
             ]
         );
         assert!(review(&outputs[..4]).is_empty());
@@ -430,7 +436,7 @@ mod tests {
         let (duty, round, leader) = (Duty::new(Slot(12), DutyKind::Attester), Round::FIRST, PeerIndex(2));
         let (value, send) = (qbft::Hash([1; 32]), |message| Output::SendMessage { to: To::All, message });
         let decided = Notice::Decided { duty, value, round, leader, duration_ns: None };
-        assert_eq!(describe(&decided, false).expect("a line"), "12/attester: decided in round 1 of leader 2");
+        assert_eq!(describe(&decided, false).expect("a line"), "12/attester: decided in round 1 (leader 2)");
         let status = duty::PeerStatus {
             votes_from: None,
             failed: Vec::new(),
@@ -453,11 +459,11 @@ mod tests {
             outputs.iter().filter_map(|output| line(output, true)).collect::<Vec<_>>(),
             [
                 "the cluster uses the fast protocol.",
-                "12/attester: round 1 without a leader should be skipped: views_differ",
+                "12/attester: round 1 (no leader) should be skipped: views_differ",
                 "12/attester: request to skip to round 2 to all",
-                "12/attester: decided in round 1 without a leader",
+                "12/attester: decided in round 1 (no leader)",
                 "12/attester: request for value 01010101 to all",
-                "12/attester: a value has not arrived; asked in vain: peers 2",
+                "12/attester: value not received; requested from: peers 2",
             ]
         );
     }

@@ -23,15 +23,15 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     let first = arguments.from.unwrap_or(last.back(29));
     ensure!(
         first <= last,
-        Explanation::new(format!("--from {first} is after the last day, {last}"))
-            .help("name an earlier day, or a later one with --to")
+        Explanation::new(format!("--from {first} is after the end date, {last}"))
+            .help("choose an earlier --from or a later --to")
     );
     let path = arguments.node.data().path(names::EARNINGS);
-    let unreadable = || format!("cannot read the history of earnings in {}", path.display());
+    let unreadable = || format!("cannot read the earnings history in {}", path.display());
     ensure!(
         path.try_exists().with_context(unreadable)?,
         Explanation::new(format!(
-            "there is no history of earnings in {}: a node begins it when it runs",
+            "no earnings history found at {}: the node creates it when it runs",
             path.display()
         ))
         .about_file(&path)
@@ -46,8 +46,8 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     let in_words = |error: FileError| {
         if error.is_damage() {
             anyhow!(
-                "it is empty or damaged. The node begins a new history when it starts; for the time before, ask another operator \
-                 for a report"
+                "the file is empty or corrupt. The node will start a new history when it next starts; ask another operator for a \
+                 report that covers the time before"
             )
         } else {
             error.into()
@@ -118,7 +118,7 @@ fn csv(
 fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     let mut lines = vec![format!("Earnings from {first} to {last} (UTC), in ETH")];
     if report.days.is_empty() {
-        lines.push("Nothing is known of these days. The history begins when a validator is active, and is kept for a year.".to_owned());
+        lines.push("No data for this period. The history starts when a validator becomes active and is kept for a year.".to_owned());
         lines.extend(fees(report));
         lines.extend(missing_parts(report));
         append_sections(&mut lines, [bids_from_stake(report), promises(report)]);
@@ -127,7 +127,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     let total = report.total.totals;
     let mut sections = Vec::new();
     lines.push(format!(
-        "Earned {} of {} possible ({}): {} by attestations, {} by sync committees, {} by blocks.",
+        "Earned {} of a possible {} (reward efficiency {}): attestations {}, sync committees {}, blocks {}.",
         eth(total.earned_gwei),
         eth(total.possible_gwei),
         percent(total.earned_percent()),
@@ -140,14 +140,14 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
             report.proposals.iter().filter(|it| !it.is_missed && it.execution_gwei.is_none()).count();
         let all = total.execution_reported_gwei.saturating_add(total.execution_estimated_gwei);
         lines.push(format!(
-            "Execution rewards come on top: {} verified, ~{} unverified, {} unknown.",
+            "Additional execution rewards: {} verified, ~{} unverified, {} unknown.",
             eth(total.verified_fees_gwei),
             eth(all.saturating_sub(total.verified_fees_gwei)),
             count(unknown, "block"),
         ));
     }
     if total.lost_fees_gwei > 0 {
-        lines.push(format!("Blocks have paid the fee recipient {} too little.", eth(total.lost_fees_gwei)));
+        lines.push(format!("Blocks underpaid the fee recipient by {}.", eth(total.lost_fees_gwei)));
     }
     lines.extend(fees(report));
     lines.extend(missing_parts(report));
@@ -157,7 +157,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         .iter()
         .map(|day| [sums(&day.date, &day.period.totals), vec![day.period.gap_epochs.to_string()]].concat());
     sections.push(table(
-        "Day|Earned|Possible|Share|Included|Correct head|Blocks|Gap epochs",
+        "Day|Earned|Possible|Efficiency|Included|Correct head|Blocks|Gap epochs",
         1,
         days.collect(),
         None,
@@ -170,7 +170,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
     }
     let validators = validators.iter().map(|it| sums(&it.index.to_string(), &it.totals)).collect();
     sections.push(table(
-        &format!("{title}|Earned|Possible|Share|Included|Correct head|Blocks"),
+        &format!("{title}|Earned|Possible|Efficiency|Included|Correct head|Blocks"),
         1,
         validators,
         Some("validators"),
@@ -210,9 +210,9 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         ]
     });
     let mut operators =
-        table("Operator|Participation|Signed|Missing in losses", 1, operators.collect(), None);
-    operators.push("Participation is this node's view: of the attestations that a quorum signed while it ran, those that the".to_owned());
-    let rest = "operator signed within an epoch. Speed does not count. Compare the reports of several nodes before you pay.";
+        table("Operator|Participation|Signed|Absent in missed duties", 1, operators.collect(), None);
+    operators.push("Participation is the share of the cluster's attestations that each operator signed within an epoch, as seen by".to_owned());
+    let rest = "this node while it was running. Speed is not counted. Compare reports from several nodes before paying operators.";
     operators.push(rest.to_owned());
     sections.push(operators);
 
@@ -221,7 +221,7 @@ fn text(report: &Report, first: Date, last: Date) -> Vec<String> {
         .iter()
         .rev()
         .map(|it| vec![utc_time(it.time), it.epoch.to_string(), it.epochs.to_string()]);
-    sections.push(table("Gap|First epoch|Epochs", 1, gaps.collect(), Some("")));
+    sections.push(table("Data gap|First epoch|Epochs", 1, gaps.collect(), Some("")));
     append_sections(&mut lines, sections);
     lines
 }
@@ -246,13 +246,13 @@ fn fees(report: &Report) -> Vec<String> {
         vec![format!("{} paid the fee recipient", count(with(FeeOutcome::Paid).count(), "block"))];
     let faults: Vec<_> = report.fees.iter().filter(|fee| fee.outcome.is_fault()).collect();
     if !faults.is_empty() {
-        parts.push(format!("{} DID NOT, or too little", faults.len()));
+        parts.push(format!("{} DID NOT pay, or underpaid", faults.len()));
     }
     let unknown = unchecked + with(FeeOutcome::Unknown).count();
     if unknown > 0 {
         parts.push(format!("{unknown} could not be checked"));
     }
-    let mut lines = vec![format!("On the chain, {}.", parts.join("; "))];
+    let mut lines = vec![format!("Fee check: {}.", parts.join("; "))];
     lines.extend(
         faults
             .iter()
@@ -267,7 +267,7 @@ fn fees(report: &Report) -> Vec<String> {
         *reasons.entry(reason).or_insert(0_usize) += 1;
     }
     for (reason, blocks) in reasons {
-        lines.push(format!("  {}, unknown: {}", count(blocks, "block"), reason.text()));
+        lines.push(format!("  {} not checked: {}", count(blocks, "block"), reason.text()));
     }
     lines
 }
@@ -277,7 +277,7 @@ fn missed_blocks(report: &Report) -> Vec<String> {
     let missed = report.proposals.iter().filter(|it| it.is_missed).filter_map(|it| it.steps.as_ref());
     missed
         .take(ROWS)
-        .map(|steps| format!("The block of slot {} was missed. {}", steps.slot, steps.text()))
+        .map(|steps| format!("Missed the block at slot {}. {}", steps.slot, steps.text()))
         .collect()
 }
 
@@ -331,14 +331,14 @@ fn promises(report: &Report) -> Vec<String> {
 fn missing_parts(report: &Report) -> Vec<String> {
     let late = report.history_begins.map(|time| {
         format!(
-            "This node's history begins at {}. If validators were active before, another operator may have the rest.",
+            "This node's history starts at {}. If the validators were active before then, another operator may have the earlier data.",
             utc_time(time)
         )
     });
     let gaps = report.total.gap_epochs;
     let known = report.total.known_epochs;
     let gaps = if gaps > 0 {
-        Some(format!("The sums are incomplete: gaps take {gaps} of {}.", count(gaps + known, "epoch")))
+        Some(format!("Totals are incomplete: no data for {gaps} of {}.", count(gaps + known, "epoch")))
     } else {
         None
     };
@@ -353,7 +353,7 @@ fn losses(report: &Report) -> Vec<String> {
         let missing = if it.missing.is_empty() { "-".to_owned() } else { it.missing.join(", ") };
         vec![it.what.clone(), it.reason.clone(), missing, Date::at(it.time).to_string(), eth(it.lost_gwei)]
     });
-    let mut lines = table("Loss|Reason|Missing|Last on|Lost", 4, rows.collect(), Some("losses"));
+    let mut lines = table("Missed duty|Reason|Absent|Last seen|Lost", 4, rows.collect(), Some("losses"));
     let reasons: BTreeMap<_, _> = causes.iter().take(ROWS).map(|cause| (&cause.reason, cause.why)).collect();
     lines.extend(reasons.into_iter().map(|(reason, text)| format!("{reason}: {text}")));
     lines
@@ -407,5 +407,5 @@ fn eth(gwei: i64) -> String {
 
 /// It is rounded down, so that only a perfect result reads 100 %.
 fn percent(share: Option<f64>) -> String {
-    share.map_or("-".to_owned(), |share| format!("{:.2} %", (share * 100.0 + 1e-9).floor() / 100.0))
+    share.map_or("-".to_owned(), |share| format!("{}%", (share * 100.0 + 1e-9).floor() / 100.0))
 }

@@ -38,7 +38,7 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     if let Some((file, declared)) = &declared
         && directory::is_empty_history(declared)
     {
-        bail!("{} declares that already, and the next start imports it", file.display());
+        bail!("{} already declares this, and will be imported at the next start", file.display());
     }
     let lock = arguments.node.lock()?;
     let mut undeclared = undeclared(&arguments.node, &lock)?;
@@ -48,8 +48,8 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     }
     if undeclared.is_empty() {
         bail!(
-            "{} or the declared signing history knows all validators of the lock, so there is nothing to declare. A \
-             ledger is never overwritten",
+            "nothing to declare: {} or the declared signing history already covers every validator in the cluster lock. A slashing \
+             protection database is never overwritten",
             data.ledger().display()
         );
     }
@@ -61,7 +61,7 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
         whole.add_never_signed(undeclared.into_iter().map(|key| key.0));
     }
     ledger_setup::declare(&data, &whole)?;
-    terminal::say(&format!("declared: {count} that never signed. The next start imports it"))?;
+    terminal::say(&format!("Declared {count} as never having signed. This takes effect at the next start"))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -71,19 +71,18 @@ fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     if let Some(trace) = ledger_setup::trace_of_phalanx(&file.data())? {
         bail!(
             Explanation::new(format!(
-                "{} shows that Phalanx has run here, so this is not a directory of Charon",
+                "{} shows that Phalanx has already run here, so this is not a Charon directory",
                 trace.display()
             ))
             .help(
-                "If the slashing ledger was lost, see \"The ledger is lost\" in \
-                 docs/operate/slashing-ledger.md"
+                "If you lost the slashing protection database, see the recovery steps in docs/operate/slashing-ledger.md"
             )
         );
     }
     ledger_setup::declare_after_charon(&file.data())?;
     terminal::say(&format!(
-        "declared: {} that signed with Charon until now. The next start creates the ledger. It signs blocks after a \
-         slot or two and attestations from the next epoch on. In a cluster of two or three it waits two epochs",
+        "Declared {} as previously run by Charon. The next start will create the slashing protection database. The node will sign \
+         blocks after a slot or two, and attestations from the next epoch. In a cluster of two or three nodes, it will wait two epochs",
         count(lock.validators.len(), "validator")
     ))?;
     Ok(ExitCode::SUCCESS)
@@ -110,7 +109,7 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     let history = by_group_key(history, &lock);
     let validators = || lock.validators.iter().map(|validator| validator.group_key);
     for key in history.keys().into_iter().filter(|key| validators().all(|known| known.0 != *key)) {
-        eprintln!("warning: {key} is not in this cluster; its history was left out");
+        eprintln!("warning: {key} is not in this cluster; skipped its history");
     }
     let path = arguments.node.ledger();
     let genesis_validators_root = network(&arguments.node, &lock, &history)?;
@@ -133,8 +132,8 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
         let now = known_spec(&lock, &data)?.map(|spec| EpochClock::of(&spec).current_epoch());
         if ledger_setup::begin_doppelganger_check_at_import(&data, last, now)? {
             eprintln!(
-                "note: the whole keys have signed this history. At its first start the node watches whether another client still \
-                 attests with them (--doppelganger-epochs)"
+                "note: this history was signed with the full validator keys. On its first start, the node will run a doppelganger \
+                 check to see whether another client is still attesting with them (--doppelganger-epochs)"
             );
         }
     }
@@ -144,24 +143,23 @@ pub(crate) fn import(arguments: &SlashingImport) -> anyhow::Result<ExitCode> {
     let count = count(outcome.imported.validators.len(), "validator");
     if !outcome.missing.is_empty() {
         eprintln!(
-            "warning: the signing history of these validators is still unknown:\n{}\nThe node starts when it is \
-             complete: import the histories of all clients that have had these keys. Empty lists do not count, \
-             because some clients export them for validators that have signed. Only if the validators have never \
-             signed anything, run `phalanx slashing init --no-signing-history`",
+            "warning: the signing history is still missing for these validators:\n{}\nThe node will not start until the history is \
+             complete. Import it from every client that has had these keys. Empty histories do not count, because some clients export \
+             them for validators that have signed. Run `phalanx slashing init --no-signing-history` only if the validators have never \
+             signed anything",
             histories::list(&outcome.missing)
         );
-        terminal::say(&format!("the history of {count} is kept for {}", path.display()))?;
+        terminal::say(&format!("Saved the history of {count} for later import into {}", path.display()))?;
         return Ok(ExitCode::SUCCESS);
     }
     if is_new {
         eprintln!(
-            "warning: a new ledger does not know of earlier changes of the cluster. If a change has given the \
-             cluster new key shares or other operators, do not start this node with the old lock again: its old key \
-             shares have expired"
+            "warning: a new slashing protection database has no record of earlier cluster changes. If the cluster has reshared its \
+             keys or changed operators, do not start this node with the previous cluster lock: the old key shares have expired"
         );
     }
-    let made = if is_new { ", newly made" } else { "" };
-    terminal::say(&format!("the history of {count} is in {}{made}", path.display()))?;
+    let made = if is_new { " (newly created)" } else { "" };
+    terminal::say(&format!("Imported the history of {count} into {}{made}", path.display()))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -191,9 +189,8 @@ fn require_past(history: &Interchange, lock: &Lock, data: &DataDirectory) -> any
         if last.0 > present.0.saturating_add(EPOCHS_AHEAD) {
             bail!(
                 Explanation::new(format!(
-                    "the history says that {} has signed in epoch {last}, but it is only epoch \
-                     {present}. The validator could sign nothing until then, so nothing was \
-                     imported",
+                    "nothing was imported: the history shows that {} signed in epoch {last}, but the current epoch is only {present}. \
+                     The validator would be unable to sign until then",
                     validator.pubkey
                 ))
                 .help("Check the file and this machine's clock")
@@ -215,10 +212,9 @@ fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Resu
     let root = known.and_then(|network| network.genesis_validators_root()).unwrap_or(told);
     if root.is_zero() {
         bail!(
-            Explanation::new("the history names no network, and the cluster lock is for an unknown one")
+            Explanation::new("the signing history does not identify its network, and the cluster lock is for an unknown network")
                 .help(
-                    "put the network's genesis_validators_root into the file (any beacon node returns \
-                     it at /eth/v1/beacon/genesis)"
+                    "add the network's genesis_validators_root to the file (any beacon node returns it at /eth/v1/beacon/genesis)"
                 )
         );
     }
@@ -278,8 +274,8 @@ pub(crate) fn export(arguments: &SlashingExport) -> anyhow::Result<ExitCode> {
     let json = ledger.history.to_json();
     if ledger.is_node_running {
         eprintln!(
-            "warning: the node runs, so this export lacks what it signs from now on. To move its validators to another client, stop \
-             it for good and export again"
+            "warning: the node is running, so this export will not include anything it signs from now on. To move the validators to \
+             another client, permanently stop the node and export again"
         );
     }
     if *arguments.output == *Path::new("-") {
@@ -288,9 +284,12 @@ pub(crate) fn export(arguments: &SlashingExport) -> anyhow::Result<ExitCode> {
     }
     let path = PathToWrite::new_file(Some(&arguments.output), "slashing-protection.json", "after `export`")?;
     directory::write_file(&path, json.as_bytes(), 0o644)?;
-    let advice =
-        if ledger.is_node_running { "" } else { ". Stop this node for good before another one uses it" };
-    eprintln!("written to {}{advice}", path.display());
+    let advice = if ledger.is_node_running {
+        ""
+    } else {
+        ". Permanently stop this node before you use the export elsewhere"
+    };
+    eprintln!("Exported to {}{advice}", path.display());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -315,7 +314,7 @@ fn as_table(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> St
         format!("{:<98}  {source:>8}  {target:>8}  {block:>10}", key.to_string())
     };
     let end =
-        ledger.handover.map(|handover| format!("its key shares stop after epoch {}", handover.last_epoch));
+        ledger.handover.map(|handover| format!("key shares expire after epoch {}", handover.last_epoch));
     let lines: Vec<String> =
         [root].into_iter().chain(end).chain([heading]).chain(validators.iter().map(row)).collect();
     lines.join("\n")
@@ -363,5 +362,5 @@ fn open(file: &NodeFiles) -> anyhow::Result<Ledger<SqliteStore>> {
 }
 
 fn exists(path: &Path) -> anyhow::Result<bool> {
-    path.try_exists().with_context(|| format!("cannot look for {}", path.display()))
+    path.try_exists().with_context(|| format!("cannot access {}", path.display()))
 }

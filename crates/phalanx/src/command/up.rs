@@ -56,7 +56,7 @@ pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitC
     node::check_settings(&config)?;
     flags::warn_of_foreign_terms(&arguments, settings);
     settings.print_warnings();
-    let program = std::env::current_exe().context("cannot find this program")?;
+    let program = std::env::current_exe().context("cannot find the phalanx executable")?;
     start_log(&terminal_log(&arguments.run.log))?;
     // Until the flag takes the signals, they end the program: also while it waits for an invitation to be pasted.
     let network = if settings.given("network").is_some() && !arguments.new {
@@ -72,7 +72,7 @@ pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitC
         mapping
     });
     if stopped.load(Ordering::Relaxed) {
-        eprintln!("stopped: the same command goes on");
+        eprintln!("stopped: run the same command to resume");
         return Ok(ExitCode::SUCCESS);
     }
     match prepared {
@@ -85,7 +85,7 @@ pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitC
     }
     // The ceremony counts as a success if only others still need this node.
     if stopped.load(Ordering::Relaxed) {
-        eprintln!("stopped: the same command goes on");
+        eprintln!("stopped: run the same command to resume");
         return Ok(ExitCode::SUCCESS);
     }
     newcomer::note_first_epoch(&arguments, &place)?;

@@ -17,5 +17,5 @@ pub(crate) fn run() -> anyhow::Result<ExitCode> {
 }
 
 pub(super) fn log() {
-    tracing::info!(topic = "app", version = VERSION, commit = COMMIT, "Phalanx starts");
+    tracing::info!(topic = "app", version = VERSION, commit = COMMIT, "Starting Phalanx");
 }

@@ -20,8 +20,10 @@ use crate::terminal;
 pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&approver.node)?;
     let none = match PendingInvitation::unused(&pending_changes.stored) {
-        Some(_) => "the newcomer has not used its invitation yet, and no other suggestion waits for you",
-        None => "no suggestion waits for you",
+        Some(_) => {
+            "the joining operator has not used the invitation yet, and no other suggestion needs your approval"
+        }
+        None => "no suggestion needs your approval",
     };
     let entry = pending_changes.choose(chosen, |board, entry| board.waits_for_me(entry, unix_now()), none)?;
     let now = unix_now();
@@ -29,7 +31,7 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
     require_open(&entry)?;
     if entry.has_consent() && entry.approved().contains(&me) {
         terminal::say(&format!(
-            "You have approved {} already. {}",
+            "You have already approved {}. {}",
             entry.id,
             consent::describe_next_steps(&pending_changes, &entry)
         ))?;
@@ -91,7 +93,7 @@ pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
         let me = board.me();
         screen::is_open(entry) && entry.needed.operators.contains(&me) && !entry.against().contains(&me)
     };
-    let entry = pending_changes.choose(&arguments.chosen, fits, "no suggestion waits for you")?;
+    let entry = pending_changes.choose(&arguments.chosen, fits, "no suggestion needs your approval")?;
     say_no(&mut pending_changes, &entry, arguments)
 }
 
@@ -106,19 +108,21 @@ pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
         let _claim = pending_changes.claim()?;
         let unused = PendingInvitation::unused(&pending_changes.stored);
         unused
-            .context("no invitation waits")
-            .help("If it was used, withdraw the suggestion that `phalanx changes` lists")?;
+            .context("there is no pending invitation")
+            .help("If the invitation has been used, retract the suggestion shown by `phalanx changes`")?;
         PendingInvitation::remove(&pending_changes.stored)?;
-        terminal::say("The invitation is withdrawn, and does not work any more.")?;
+        terminal::say("Invitation retracted. It can no longer be used.")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let none =
-        "no suggestion of yours waits. This command moves no ETH: for that, see `phalanx validators --help`";
+    let none = "you have no open suggestion to retract. To withdraw ETH, see `phalanx validators --help`";
     let entry = pending_changes.choose(chosen, fits, none)?;
     ensure!(
         entry.author == pending_changes.board().me(),
-        Explanation::new(format!("only its author, {}, can withdraw it", OperatorName::at(entry.author.0)))
-            .help(format!("You can decline it: `phalanx decline {}`", entry.id))
+        Explanation::new(format!(
+            "only the author, {}, can retract this suggestion",
+            OperatorName::at(entry.author.0)
+        ))
+        .help(format!("To decline it, run `phalanx decline {}`", entry.id))
     );
     say_no(&mut pending_changes, &entry, arguments)
 }
@@ -132,14 +136,14 @@ fn say_no(
     let id = entry.id;
     let me = pending_changes.board().me();
     if entry.said(Kind::Decline).contains(&me) {
-        terminal::say(&format!("You have declined {id} already."))?;
+        terminal::say(&format!("You have already declined {id}."))?;
         return Ok(ExitCode::SUCCESS);
     }
     require_open(entry)?;
     let (verb, question) = if entry.author == me {
-        ("withdraw", "Withdraw it, for all operators and for good?")
+        ("retract", "Permanently retract this suggestion for all operators?")
     } else {
-        ("decline", "Decline it for good?")
+        ("decline", "Permanently decline this suggestion?")
     };
     let cannot = || format!("cannot {verb} {id}");
     pending_changes.board().clone().decline(id, unix_now()).with_context(cannot)?;
@@ -157,15 +161,15 @@ fn say_no(
     pending_changes.stored.store(&decline)?;
     pending_changes.stored.drop_held_signatures(id);
     drop(claim);
-    let after = pending_changes.board().entry(id).context("the suggestion is gone")?;
+    let after = pending_changes.board().entry(id).context("the suggestion no longer exists")?;
     terminal::say(&if screen::is_open(after) {
-        "\nYou have declined it, and this node signs nothing for it. Enough others can still carry it out."
+        "\nDeclined. This node will not sign anything for this suggestion, but it can still go ahead if enough other operators approve."
             .to_owned()
     } else if after.needed.count > after.said(Kind::Approval).len() {
-        format!("\nIt is {}.", after.state_text(unix_now()))
+        format!("\nSuggestion status: {}.", after.state_text(unix_now()))
     } else {
         format!(
-            "\nIt is {}, but it had enough approvals, so the nodes may complete it all the same. See `phalanx changes`.",
+            "\nSuggestion status: {}. It already had enough approvals, so the nodes may still complete it. See `phalanx changes`.",
             after.state_text(unix_now())
         )
     })?;
@@ -175,7 +179,7 @@ fn say_no(
 
 fn require_open(entry: &Entry) -> anyhow::Result<()> {
     if !screen::is_open(entry) {
-        bail!("suggestion {} waits no more: {}", entry.id, entry.state_text(unix_now()));
+        bail!("suggestion {} is no longer open: {}", entry.id, entry.state_text(unix_now()));
     }
     Ok(())
 }

@@ -25,12 +25,12 @@ pub(super) fn review(present: &BuilderList, new: &BuilderList) -> anyhow::Result
     let lines = suggestion::builders(present, new);
     let notes = if new.builders.is_empty() {
         vec![
-            "From Gloas on, a node with --builder-api takes only bids from the chain's network and from its own --builder-urls.",
+            "After the Gloas fork, a node with --builder-api will only accept bids from the P2P network and from its own --builder-urls.",
         ]
     } else {
         vec![
-            "From Gloas on, every node's beacon node asks these builders for bids, also without --builder-api.",
-            "If a validator client signs for your node, list the same builders in it, because it signs the requests.",
+            "After the Gloas fork, every operator's beacon node will request bids from these builders, even without --builder-api.",
+            "If you sign with a validator client, configure the same builders there, because it signs the bid requests.",
         ]
     };
     let notes = notes.into_iter().map(str::to_owned).collect();
@@ -44,7 +44,7 @@ fn require_one_trust_for_each_key(list: &BuilderList) -> anyhow::Result<()> {
             let share_a_key = first.keys.iter().any(|key| second.keys.contains(key));
             ensure!(
                 !share_a_key || first.trusted_gwei == second.trusted_gwei,
-                "{} and {} have the same key, so they need the same trust",
+                "{} and {} use the same key, so they need the same trust limit",
                 first.name(),
                 second.name()
             );
@@ -84,12 +84,12 @@ mod tests {
         };
         let Review { lines, warnings, .. } = review(&present, &new).expect("it is later");
         let headings: Vec<_> = lines.iter().filter_map(|text| text.lines().next()).collect();
-        assert_eq!(headings, ["a stays as it is:", "b changes:", "d is new:", "c is removed"]);
+        assert_eq!(headings, ["a is unchanged:", "b changes:", "d is new:", "c is removed"]);
         let key = "ab".repeat(48);
         assert_eq!(
             lines[1],
             format!(
-                "b changes:\n  address  https://b\n  key      0x{key}\n  trust    up to 0.5 ETH in each block"
+                "b changes:\n  address  https://b\n  key      0x{key}\n  trust    up to 0.5 ETH per block"
             )
         );
         assert!(

@@ -199,10 +199,11 @@ impl CheckedChange {
         let signer = Some(signer(pending_changes, approver, &keys)?);
         let lines = exits.iter().map(|(key, exit)| format!("  {}  {key}", exit.validator_index)).collect();
         let notes = [
-            "Nothing is published now. The author alone gets a complete exit of each of these validators, as a file.",
-            "WHOEVER HAS SUCH A FILE CAN EXIT ITS VALIDATOR AT ANY TIME, without the cluster. The stake then goes to its withdrawal address.",
-            "A file cannot be recalled. It stays valid through every change of the cluster, also after its author has left.",
-            "So confirm the suggestion with its author outside Phalanx.",
+            "Nothing is broadcast now. Only the author receives a signed exit file for each of these validators.",
+            "ANYONE WITH AN EXIT FILE CAN EXIT THAT VALIDATOR AT ANY TIME, without the cluster. The stake then goes to the withdrawal \
+             address.",
+            "An exit file cannot be revoked. It stays valid through every cluster change, even after the author has left.",
+            "Confirm this suggestion with its author outside Phalanx before you approve.",
         ];
         Ok(CheckedChange {
             lines,
@@ -225,7 +226,7 @@ impl CheckedChange {
         let is_participant = needed_approvals.operators.contains(&me);
         if is_participant {
             require_ready_for_ceremony(pending_changes, approver)
-                .context("this node cannot take part in the DKG")?;
+                .context("this node cannot take part in the key ceremony")?;
         }
         let mut checked = CheckedChange::new(pending_changes, approver);
         if let Content::Validators(groups) = content {
@@ -236,7 +237,8 @@ impl CheckedChange {
         // After the approval, the node runs without its sandbox until the change is over. So ask the operator to check that the suggestion
         // is genuine.
         checked.notes.push(
-            "Your node restarts, and runs without its sandbox until the change ends. So agree on it first, by phone or face to face."
+            "Your node will restart and run without its sandbox until the change is finished. Confirm the change with the other \
+             operators first, by phone or in person."
                 .to_owned(),
         );
         let last_note =
@@ -263,13 +265,14 @@ impl CheckedChange {
         let holds_exit_files = !exit_file_record.validators_of(me).is_empty();
         if holds_exit_files {
             self.notes.push(
-                "You collect exit files. Repeat `phalanx suggest exit-files` after the deposits.".to_owned(),
+                "You hold exit files. Run `phalanx suggest exit-files` again after the deposits.".to_owned(),
             );
         }
-        self.notes.push("The nodes make the keys, and then restart in turns, an epoch apart.".to_owned());
+        self.notes
+            .push("The nodes will generate the keys, then restart one at a time, an epoch apart.".to_owned());
         let withdrawals = groups.iter().map(|group| group.withdrawal);
         if !withdrawals.clone().all(lido::is_vault) {
-            self.notes.push("Nobody should pay a deposit before `phalanx deposit check` says so.".to_owned());
+            self.notes.push("Do not deposit until `phalanx deposit check` tells you to.".to_owned());
         }
         self.notes.extend(lido::deposit_notice(withdrawals).map(str::to_owned));
         Ok(())
@@ -282,7 +285,8 @@ impl CheckedChange {
         content: &Content,
     ) -> anyhow::Result<()> {
         let lock = &pending_changes.lock;
-        let after = content.new_definition(lock)?.context("the change makes no lock")?;
+        let after =
+            content.new_definition(lock)?.context("this change does not produce a new cluster lock")?;
         let whole_key_warnings = screen::whole_keys(&lock.definition, &after);
         self.exposes_whole_keys = !whole_key_warnings.is_empty();
         self.warnings = whole_key_warnings;
@@ -302,12 +306,13 @@ impl CheckedChange {
         self.warnings.extend(signed_exits(lock, content, me, &record, || partial_exits.by_validator()));
 
         if matches!(content, Content::NewShares) {
-            let caveat = "New shares do not help against a stolen disk or backup: for that, run `phalanx suggest replace-operator`.";
+            let caveat = "Resharing does not protect against a stolen disk or backup. In that case, run `phalanx suggest replace-operator`.";
             self.notes.push(caveat.to_owned());
         }
         let delay = describe_notice_period(pending_changes);
         self.notes.push(format!(
-            "The nodes make new key shares, which begin {delay} later. The old ones are kept until the new ones are safe."
+            "The nodes will generate new key shares, which take effect {delay} later. The old key shares are kept until the new ones \
+             are safe."
         ));
         Ok(())
     }
@@ -372,18 +377,19 @@ impl CheckedChange {
                 // The operator has answered no at the prompt. That does not close a stored suggestion, so explain how to close it.
                 let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
                 bail!(
-                    Explanation::new("you have not approved it, and it stays open")
-                        .help(format!("To end that: phalanx {verb} {}", entry.id))
+                    Explanation::new("not approved; the suggestion is still open")
+                        .help(format!("To close it, run `phalanx {verb} {}`", entry.id))
                 );
             }
             return Err(error);
         }
         self.sign_and_store(pending_changes, entry, new_suggestion)?;
-        let updated_entry = pending_changes.board().entry(entry.id).context("the suggestion is gone")?;
+        let updated_entry =
+            pending_changes.board().entry(entry.id).context("the suggestion no longer exists")?;
         let done = if needs_our_approval {
-            "You have approved it."
+            "You have approved this change."
         } else {
-            "It is suggested, and does not need your approval."
+            "Suggestion created. It does not need your approval."
         };
         terminal::say(&format!("\n{done} {}", describe_next_steps(pending_changes, updated_entry)))?;
         pending_changes.warn_unless_running();
@@ -407,10 +413,10 @@ impl CheckedChange {
         // afterwards.
         let board = &mut pending_changes.stored.board;
         if let Some(suggestion) = &new_suggestion {
-            board.take(suggestion.clone(), now).context("cannot suggest this")?;
+            board.take(suggestion.clone(), now).context("cannot suggest this change")?;
         }
         let approval = if needs_our_approval {
-            Some(board.approve(entry.id, now).context("cannot approve")?)
+            Some(board.approve(entry.id, now).context("cannot approve this suggestion")?)
         } else {
             None
         };
@@ -471,8 +477,8 @@ impl CheckedChange {
         // can read the signatures.
         let Some(author_key) = content.recipient() else { return Ok(signatures) };
         EnvelopeKey::seal(author_key, &signatures)
-            .context("the suggestion's key for the signatures is not valid")
-            .help("decline it")
+            .context("the suggestion contains an invalid encryption key")
+            .help("decline the suggestion")
     }
 }
 
@@ -492,8 +498,8 @@ pub(in crate::command) fn print_for_decision(text: &str, will_ask: bool) -> anyh
 pub(in crate::command) fn warn_if_short(digits: &str) {
     if digits.trim_start_matches("0x").len() < SAFE_DIGITS {
         eprintln!(
-            "warning: an intruder in this node could make another suggestion with the same few digits. With --yes, give the \
-             {SAFE_DIGITS} digits that its author's screen has shown"
+            "warning: an attacker with access to this node could forge a suggestion with the same short ID. With --yes, use the \
+             {SAFE_DIGITS}-digit ID shown on the author's screen"
         );
     }
 }
@@ -513,20 +519,21 @@ fn ask_for_confirmation(
         (Some(expected), Some(typed)) if terminal::plain(expected) != terminal::plain(typed) => {
             bail!(
                 Explanation::new(
-                    "--number is not the number of this suggestion. Somebody else may have used the \
-                     invitation"
+                    "--number does not match this suggestion's verification code. Someone else may have used the invitation"
                 )
                 .help("do not approve")
             )
         }
         // The operator passed `--number`, but this suggestion has no number. The operator probably means another suggestion.
         (None, Some(_)) => {
-            bail!("--number: this suggestion has no newcomer and no number, so you may mean another one")
+            bail!(
+                "--number was given, but this suggestion adds no operator and has no verification code. You may have the wrong suggestion"
+            )
         }
         (Some(_), None) if given.yes => {
             bail!(
-                Explanation::new("with a newcomer, --yes needs the number that all have compared")
-                    .help("add it with --number")
+                Explanation::new("to approve a joining operator with --yes, you need the verification code that all operators compared")
+                    .help("pass the code with --number")
             )
         }
         _ => {}
@@ -535,11 +542,11 @@ fn ask_for_confirmation(
         return Ok(());
     }
     let question = if expected_number.is_some() {
-        "Do all operators and the newcomer see this number, and do you approve?"
+        "Do all operators, including the joining one, see this verification code, and do you approve?"
     } else if needs_our_approval {
         "Approve?"
     } else {
-        "Suggest it?"
+        "Suggest this change?"
     };
     terminal::confirm(question, word)
 }
@@ -560,10 +567,10 @@ fn signer(
     ensure!(
         signer.index() == pending_changes.lock.share_index(&pending_changes.key.public_key())?,
         Explanation::new(format!(
-            "the key shares are those of {}, and not this node's",
+            "these key shares belong to {}, not to this node",
             cluster::OperatorName::of_share(signer.index().number())
         ))
-        .help("name its own with --validator-keys-dir")
+        .help("set this node's keystore directory with --validator-keys-dir")
     );
     Ok(signer)
 }
@@ -578,10 +585,11 @@ fn require_ready_for_ceremony(
     // waits.
     ensure!(
         !node.data().node_state().waits_after_restore(),
-        "it was restored, and has not yet made sure that its key shares have not expired. `phalanx status` says what it waits for"
+        "it was restored from a backup and has not yet confirmed that its key shares are current. `phalanx status` shows what it is \
+         waiting for"
     );
     eprintln!(
-        "checking this node's key shares of {}",
+        "checking this node's key shares for {}",
         count(pending_changes.lock.validators.len(), "validator")
     );
     let sources = signing.sources(node, &pending_changes.lock)?;

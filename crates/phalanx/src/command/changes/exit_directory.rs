@@ -42,7 +42,7 @@ pub(super) fn held(
     let refusal = |key: &GroupKey| {
         let path = directory.join(file_name(key));
         format!(
-            "{} is no valid exit of that validator. Move it away, and repeat this command",
+            "{} is not a valid exit for that validator. Move the file aside and run this command again",
             path.display()
         )
     };
@@ -68,7 +68,7 @@ pub(super) fn held(
     let unchecked = held.len() - claims.len();
     if unchecked > 0 {
         eprintln!(
-            "note: encrypted files and those of other users stay unchecked: {}",
+            "note: cannot verify {} (encrypted, or owned by another user)",
             count(unchecked, "exit file")
         );
     }
@@ -81,8 +81,8 @@ fn look_at(path: &Path) -> anyhow::Result<Found> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Found::Nothing),
         Err(error) => {
             return Err(error)
-                .with_context(|| format!("cannot look for {}", path.display()))
-                .help("Name a directory that this user can enter and write to");
+                .with_context(|| format!("cannot access {}", path.display()))
+                .help("Choose a directory that this user can read and write");
         }
     }
     if !path.is_file() {

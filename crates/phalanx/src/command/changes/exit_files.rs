@@ -47,8 +47,7 @@ pub(in crate::command) enum Next<'a> {
 }
 
 /// What an operator is told when it has got exit files.
-pub(in crate::command) const KEEP_SAFE: &str =
-    "Nothing was published. Whoever has such a file can exit its validator: keep it like a key.";
+pub(in crate::command) const KEEP_SAFE: &str = "Nothing was broadcast. Anyone with an exit file can exit that validator, so protect it like a private key.";
 
 /// Suggests exit files unless that is done, and waits for them.
 pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
@@ -56,18 +55,21 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
     loop {
         let Progress { written, next } = collect_or_draft(arguments)?;
         if written > 0 {
-            terminal::say(&format!("{directory} has {}. {KEEP_SAFE}", count(written, "new exit file")))?;
+            terminal::say(&format!(
+                "{directory} now contains {}. {KEEP_SAFE}",
+                count(written, "new exit file")
+            ))?;
         }
         let id = match next {
             Next::Nothing { .. } if written > 0 => return Ok(()),
             Next::Nothing { held } => {
                 let files = count(held, "exit file");
                 return terminal::say(&format!(
-                    "{directory} has {files} of this cluster, and no other validator can get one now."
+                    "{directory} contains {files} for this cluster. No other validator is eligible for one right now."
                 ));
             }
             Next::Wait { id, text } => {
-                terminal::say(&format!("Suggestion {id} waits. {text}"))?;
+                terminal::say(&format!("Suggestion {id} is still open. {text}"))?;
                 id
             }
             Next::Approve(proposal) => {
@@ -81,9 +83,11 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
             }
         };
         if arguments.no_wait {
-            return terminal::say("Repeat this command when the others have approved.");
+            return terminal::say("Run this command again once the other operators have approved.");
         }
-        eprintln!("Waiting for their signatures. After Ctrl-C, the same command goes on.");
+        eprintln!(
+            "Waiting for the other operators' signatures. If you press Ctrl-C, run the same command to resume."
+        );
         wait_for_signatures(&mut PendingChanges::open(&arguments.common.approver.node)?, id)?;
     }
 }
@@ -93,8 +97,12 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
     let mut tried = None;
     loop {
         drop(pending_changes.claim()?);
-        let entry = pending_changes.board().entry(id).context("the suggestion is gone")?.clone();
-        ensure!(screen::is_open(&entry), "suggestion {id} waits no more: {}", entry.state_text(unix_now()));
+        let entry = pending_changes.board().entry(id).context("the suggestion no longer exists")?.clone();
+        ensure!(
+            screen::is_open(&entry),
+            "suggestion {id} is no longer open: {}",
+            entry.state_text(unix_now())
+        );
         let released = Some(entry.signatures().count());
         if tried != released && combine(pending_changes, &entry)?.is_some() {
             return Ok(());
@@ -139,7 +147,7 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     if unpaid > 0 {
         let validators = count(unpaid, "validator");
         terminal::warn([format!(
-            "the chain has no index yet for {validators}. Repeat this command after their deposits"
+            "no validator index yet for {validators}. Run this command again after the deposits are processed"
         )]);
     }
     let mut validators = Vec::new();
@@ -187,11 +195,10 @@ fn require_same_request(
     ensure!(
         exits.iter().all(|(key, _)| wanted.contains(key)),
         Explanation::new(format!(
-            "your suggestion {id} waits, and is for other validators than you have named now"
+            "your suggestion {id} is still open and covers different validators"
         ))
         .help(format!(
-            "Repeat its command until it has written its files, or end it with `phalanx retract \
-             {id}`"
+            "Rerun the original command until it has written its files, or cancel it with `phalanx retract {id}`"
         ))
     );
     Ok(())
@@ -207,8 +214,8 @@ fn combine(
     let secret = own_key(pending_changes)?;
     if entry.content().recipient() != Some(&secret.recipient()) {
         bail!(
-            Explanation::new(format!("the key of suggestion {id} is lost"))
-                .help(format!("Run `phalanx retract {id}`, and then this command again"))
+            Explanation::new(format!("the decryption key for suggestion {id} is missing"))
+                .help(format!("Run `phalanx retract {id}`, then run this command again"))
         );
     }
     if entry.signatures().count() + 1 < entry.needed.count {
@@ -239,10 +246,10 @@ fn combine(
     terminal::warn(
         wrong
             .iter()
-            .map(|share| format!("{} has sent wrong signatures", OperatorName::of_share(share.number()))),
+            .map(|share| format!("{} sent invalid signatures", OperatorName::of_share(share.number()))),
     );
     let Some(signatures) = combined.iter().map(|one| one.signature).collect::<Option<Vec<_>>>() else {
-        eprintln!("The signatures do not combine, so one more operator has to approve {id}.");
+        eprintln!("The signatures could not be combined, so one more operator needs to approve {id}.");
         return Ok(None);
     };
     let complete = exits.into_iter().zip(signatures);
@@ -281,14 +288,14 @@ fn own_key(pending_changes: &PendingChanges<'_>) -> anyhow::Result<EnvelopeKey> 
         directory::give_to_owner_of_parent(&path);
     }
     EnvelopeKey::parse(Passphrase::read(&path)?.expose())
-        .with_context(|| format!("{} is damaged", path.display()))
-        .help("delete it")
+        .with_context(|| format!("{} is corrupt", path.display()))
+        .help("delete the file")
 }
 
 fn spec(pending_changes: &PendingChanges<'_>) -> anyhow::Result<Spec> {
     let known =
         ChainFile::of(&pending_changes.node.data()).known(pending_changes.lock.definition.fork_version)?;
-    Ok(known.context("the node has not stored its chain yet").help("start it")?.spec)
+    Ok(known.context("the node has not saved the chain configuration yet").help("start the node")?.spec)
 }
 
 fn key_table(pending_changes: &PendingChanges<'_>) -> anyhow::Result<KeyTable> {

@@ -31,14 +31,17 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
         if let Some(gain) =
             after.and_then(|after| setup::suggestion::new_tolerance(&pending_changes.lock.definition, &after))
         {
-            terminal::say(&format!("Before you invite somebody, know what that gives. {gain}\n"))?;
+            terminal::say(&format!(
+                "Before you invite anyone, check how this affects fault tolerance. {gain}\n"
+            ))?;
         }
         terminal::say(&invitation(line, pending.expires, flags.qr))?;
         if flags.no_wait {
-            return terminal::say("When the newcomer has joined, run `phalanx approve`.");
+            return terminal::say("Once the new operator has joined, run `phalanx approve`.");
         }
         eprintln!(
-            "waiting for the newcomer. After Ctrl-C the invitation stays valid, and `phalanx approve` goes on later"
+            "waiting for the joining operator. If you press Ctrl-C, the invitation stays valid and you can continue later with \
+             `phalanx approve`"
         );
     }
     let entry = joined(&mut pending_changes, &pending, &example)?;
@@ -67,12 +70,12 @@ impl<'a> Invited<'a> {
         let approver = &flags.common.approver;
         ensure!(
             !flags.common.yes,
-            Explanation::new("--yes cannot approve a newcomer that is not known yet")
-                .help("Use --no-wait, and later `phalanx approve` with --yes and --number")
+            Explanation::new("--yes cannot approve an operator who has not joined yet")
+                .help("Use --no-wait now, then `phalanx approve` with --yes and --number")
         );
         ensure!(
             flags.invitation_validity.as_secs() <= LIFETIME_S,
-            "--invitation-validity: an invitation is valid for {} at most",
+            "--invitation-validity cannot be longer than {}",
             words::duration(LIFETIME_S)
         );
         let mut pending_changes = PendingChanges::open(&approver.node)?;
@@ -86,16 +89,16 @@ impl<'a> Invited<'a> {
                 .board()
                 .clone()
                 .suggest(example.clone(), unix_now(), fresh.lifetime_s)
-                .context("cannot suggest this")?;
+                .context("cannot suggest this change")?;
             pending_changes
                 .board()
                 .check_conflicts(&example, None, unix_now())
-                .context("cannot suggest this")?;
+                .context("cannot suggest this change")?;
         }
         ensure!(
             pending_changes.is_node_running(),
-            Explanation::new("the newcomer joins through this operator's node, which does not run")
-                .help("start it")
+            Explanation::new("your node is not running, and the new operator needs it to join")
+                .help("start the node")
         );
         // The operator learns now if this node cannot take part. The approval checks the real change.
         CheckedChange::of(&pending_changes, approver, &example)?;
@@ -135,9 +138,9 @@ fn waiting(
     ensure!(
         pending.as_ref().is_none_or(|pending| pending.replaces == replaces),
         Explanation::new(
-            "you have invited a newcomer for another place, and the cluster takes one at a time"
+            "you already have a pending invitation for a different change, and only one operator can join at a time"
         )
-        .help("wait for it, or run `phalanx retract`")
+        .help("wait for that operator to join, or run `phalanx retract`")
     );
     Ok(pending)
 }
@@ -147,7 +150,7 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
     let until = Instant::now() + OPENING;
     loop {
         let pending =
-            PendingInvitation::load(&pending_changes.stored)?.context("the invitation was withdrawn")?;
+            PendingInvitation::load(&pending_changes.stored)?.context("the invitation was retracted")?;
         let why = match &pending.obstacle {
             _ if pending.line.is_some() => return Ok(pending),
             Some(why) => why,
@@ -156,7 +159,7 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
                 continue;
             }
             None => {
-                "the node does not take up the invitation. If it runs an earlier release, restart it with this one"
+                "the node has not picked up the invitation. If it is running an older version, restart it with this one"
             }
         };
         let _claim = pending_changes.claim()?;
@@ -181,24 +184,27 @@ fn joined(
     loop {
         let latest =
             PendingInvitation::load(&pending_changes.stored)?.filter(|latest| latest.line == pending.line);
-        let latest = latest.context("the invitation was withdrawn, or the cluster has changed")?;
+        let latest = latest.context("the invitation was retracted, or the cluster has changed")?;
         pending_changes.stored.refresh(unix_now())?;
         if let Some(entry) = latest.suggestion.and_then(|id| pending_changes.board().entry(id)) {
-            ensure!(screen::is_open(entry), "the suggestion waits no more: {}", entry.state_text(unix_now()));
+            ensure!(
+                screen::is_open(entry),
+                "the suggestion is no longer open: {}",
+                entry.state_text(unix_now())
+            );
             ensure!(
                 is_alike(entry.content(), example),
                 Explanation::new(format!(
-                    "the node names another change than the one that you have invited a newcomer \
-                     for: {}",
+                    "the node reports a different change from the one you sent the invitation for: {}",
                     entry.content().title()
                 ))
-                .help("Do not approve it, and run `phalanx retract`")
+                .help("Do not approve it. Run `phalanx retract`")
             );
             return Ok(entry.clone());
         }
         ensure!(
             unix_now() < u64::from(latest.expires),
-            Explanation::new("the invitation has expired").help("run the same command for a new one")
+            Explanation::new("the invitation has expired").help("run the same command to create a new one")
         );
         std::thread::sleep(PAUSE);
     }
@@ -207,8 +213,8 @@ fn joined(
 fn invitation(line: &str, expires: u32, has_picture: bool) -> String {
     let picture = if has_picture { terminal::qr_code(line) } else { None };
     format!(
-        "{}The invitation:\n{line}\n\nSend it to the newcomer, in a way that nobody else reads. It serves one machine, and expires \
-         at {}.\nKeep your node running. The newcomer pastes the invitation into:\n  phalanx up --beacon-node http://…",
+        "{}Invitation:\n{line}\n\nSend it to the joining operator over a private channel. It works for one machine and expires at \
+         {}.\nKeep your node running. The joining operator pastes the invitation into:\n  phalanx up --beacon-node http://…",
         picture.unwrap_or_default(),
         utc_time(expires.into())
     )

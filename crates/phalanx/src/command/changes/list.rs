@@ -25,7 +25,7 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
             entries.iter().map(|entry| in_json(&pending_changes, entry, numbers.get(&entry.id))).collect();
         terminal::say(&serde_json::to_string_pretty(&all)?)?;
     } else {
-        let none = "There is no suggestion for this cluster lock. `phalanx suggest` makes one.";
+        let none = "No suggested changes for the current cluster lock. Create one with `phalanx suggest`.";
         terminal::say(&if entries.is_empty() {
             none.to_owned()
         } else {
@@ -37,7 +37,7 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
         if let Some(pending) = PendingInvitation::unused(&pending_changes.stored) {
             let until = utc_time(pending.expires.into());
             terminal::say(&format!(
-                "An invitation waits for its newcomer until {until}. `phalanx retract invitation` ends it."
+                "An unused invitation is valid until {until}. To cancel it, run `phalanx retract invitation`."
             ))?;
         }
     }

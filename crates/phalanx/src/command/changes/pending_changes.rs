@@ -32,7 +32,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(250);
 const DIGITS: (usize, usize) = (4, 8);
 
 const NOT_RUNNING: &str =
-    "This operator's node does not run, so it neither gets nor passes on suggestions and answers: start it";
+    "Your node is not running, so it cannot send or receive suggestions and approvals. Start the node";
 
 /// What holds by the node's files. Only the running node knows which validators leave.
 fn in_effect(node: &NodeFiles, board: &Board) -> InEffect {
@@ -63,7 +63,7 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn open(node: &'a NodeFiles) -> anyhow::Result<PendingChanges<'a>> {
         let lock = Arc::new(node.lock()?);
         let key = cluster_files::load_key(&node.private_key_file)?;
-        ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left its cluster");
+        ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left the cluster");
 
         let mut stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
         // The node closes these too, but it may be stopped, or a second behind.
@@ -156,8 +156,8 @@ impl<'a> PendingChanges<'a> {
             |entry: &&Entry| entry.content().changes_lock() && entry.state(unix_now()) == State::Done;
         let Some(made) = self.board().entries().into_iter().find(is_made) else { return Ok(()) };
         bail!(
-            Explanation::new(format!("suggestion {} has made a new lock, which ends all others", made.id))
-                .help("Suggest the change when the nodes run with that lock: `phalanx status` says when")
+            Explanation::new(format!("suggestion {} produced a new cluster lock, which cancels all other suggestions", made.id))
+                .help("Suggest the change once the nodes are running the new cluster lock. `phalanx status` shows when that will be")
         )
     }
 
@@ -170,7 +170,7 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn claim(&mut self) -> anyhow::Result<Claim> {
         ensure!(
             self.node.lock()?.lock_hash == self.lock.lock_hash,
-            "nothing was done: the cluster has got a new lock meanwhile, which ends all suggestions for the former one"
+            "nothing was changed: the cluster lock has just been replaced, which cancels all suggestions for the previous one"
         );
         Ok(self.stored.claim(unix_now())?)
     }
@@ -184,7 +184,7 @@ impl<'a> PendingChanges<'a> {
     ) -> anyhow::Result<Entry> {
         ensure!(
             !chosen.yes || chosen.id.is_some(),
-            "--yes needs the suggestion's digits, so that it answers no other one. `phalanx changes` lists them"
+            "--yes requires a suggestion ID, so that it cannot apply to the wrong suggestion. `phalanx changes` lists the IDs"
         );
         let prefix = chosen.id.as_deref().map(|id| prefix(id, chosen.yes)).transpose()?;
         let absence = self.absence();
@@ -199,15 +199,15 @@ impl<'a> PendingChanges<'a> {
                 ([only], _) => return Ok((*only).clone()),
                 ([], _) if Instant::now() < until => std::thread::sleep(PAUSE),
                 ([], _) => {
-                    let unknown = prefix.map(|prefix| format!("this node knows no suggestion {prefix}"));
-                    let remedy = absence.as_deref().unwrap_or("`phalanx changes` lists all");
+                    let unknown = prefix.map(|prefix| format!("suggestion {prefix} not found on this node"));
+                    let remedy = absence.as_deref().unwrap_or("`phalanx changes` lists all suggestions");
                     bail!(Explanation::new(unknown.as_deref().unwrap_or(none)).help(remedy));
                 }
                 (several, _) => {
                     terminal::say(&super::screen::table(self.board(), several))?;
                     bail!(
-                        Explanation::new(format!("{} suggestions fit", several.len()))
-                            .help("name one of them by its digits")
+                        Explanation::new(format!("{} suggestions match", several.len()))
+                            .help("specify one by its ID")
                     );
                 }
             }
@@ -234,14 +234,14 @@ fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result
             return Ok(number);
         }
         [] if lines.is_empty() => {
-            "is not known, since nicknames count only while the node runs, and not with --yes"
+            "is unknown: nicknames only work while the node is running, and not with --yes"
         }
-        [] => "is not known",
-        _ => "fits several operators",
+        [] => "is unknown",
+        _ => "matches more than one operator",
     };
     bail!(
         Explanation::new(format!("the name {name:?} {why}"))
-            .help(format!("Write the operator's number: {}", all().map(line).collect::<Vec<_>>().join("; ")))
+            .help(format!("Use the operator's number: {}", all().map(line).collect::<Vec<_>>().join("; ")))
     )
 }
 
@@ -249,7 +249,7 @@ fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result
 pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String> {
     let shares = node.data().node_state().unused_shares(node.lock().ok()?.lock_hash)?;
     Some(format!(
-        "This node's key shares begin with epoch {}, and until then it only waits. Keep it running: its log says the time",
+        "This node's key shares take effect at epoch {}, and it is idle until then. Keep it running. The log shows the exact time",
         shares.first_epoch
     ))
 }
@@ -260,7 +260,7 @@ pub(in crate::command) fn prefix(id: &str, is_unattended: bool) -> anyhow::Resul
     let least = if is_unattended { DIGITS.1 } else { DIGITS.0 };
     ensure!(
         (least..=64).contains(&prefix.len()) && prefix.bytes().all(|digit| digit.is_ascii_hexdigit()),
-        "name the suggestion by at least {least} of its hex digits, as `phalanx changes` lists them"
+        "give at least {least} hex digits of the suggestion ID, as shown by `phalanx changes`"
     );
     Ok(prefix)
 }
@@ -280,13 +280,13 @@ mod tests {
         let number =
             |name| number_of(name, &by_keys, &lines.map(str::to_owned)).map_err(|error| error.to_string());
         assert_eq!(["anna", "iron-horse", "bob", "red-fox"].map(number), [0, 0, 1, 2].map(Ok));
-        assert!(number("calm-lake").expect_err("two have it").contains("fits several"));
+        assert!(number("calm-lake").expect_err("two have it").contains("matches more than one"));
         assert!(number("ann").expect_err("none has it").contains("number: operator 0 (Anna, iron-horse); "));
         assert!(
             number_of("anna", &by_keys, &[])
                 .expect_err("no node tells it")
                 .to_string()
-                .contains("while the node runs")
+                .contains("while the node is running")
         );
     }
 }

@@ -36,7 +36,7 @@ pub(super) fn head(board: &Board, entry: &Entry, operators: &[String]) -> String
         ("approved", entry.approved()),
         ("declined", entry.said(Kind::Decline)),
         ("failed", entry.said(Kind::Failure)),
-        ("missing", entry.missing()),
+        ("waiting for", entry.missing()),
     ];
     rows.extend(answers.iter().filter(|(_, who)| !who.is_empty()).map(|(what, who)| (*what, names(who))));
     rows.push(("you are", name(board.me())));
@@ -94,18 +94,18 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
         let mut state = entry.state_text(now);
         if entry.state(now) == State::Open {
             let left = terminal::time_left(entry.suggestion.expires - now);
-            state.push_str(&format!("; no answer from {}; expires in {left}", names(&entry.missing())));
+            state.push_str(&format!("; waiting for {}; expires in {left}", names(&entry.missing())));
         }
         if entry.state(now) == State::Done && entry.content().changes_lock() {
-            state.push_str("; `phalanx status` says when this node goes over to the new lock");
+            state.push_str("; `phalanx status` shows when this node will switch to the new cluster lock");
         }
         if board.is_in_ceremony_of(entry) && !is_open(entry) && entry.state(now) != State::Done {
             state.push_str(
-                "; but this node has not ended its DKG, so its key shares may still expire. `phalanx status` says what to do",
+                "; but this node has not finished the key ceremony, so its key shares may still expire. `phalanx status` shows what to do",
             );
         }
         if board.waits_for_me(entry, now) {
-            state.push_str(&format!("\n  it waits for you: phalanx approve {id}"));
+            state.push_str(&format!("\n  needs your approval: phalanx approve {id}"));
         }
         format!("{id}  {}, by {}\n  {state}", entry.content().title(), OperatorName::at(entry.author.0))
     };
@@ -120,7 +120,7 @@ pub(super) fn number(lock: &Lock, entry: &Entry) -> Option<String> {
 /// The number, with what to do with it.
 pub(in crate::command) fn comparison(number: &str) -> String {
     format!(
-        "This number stands for the cluster, the change and the newcomer's key. All operators and the newcomer compare it,\nby \
-         phone or face to face and not the way that the invitation came:\n\n    {number}\n"
+        "This verification code covers the cluster, the change and the joining operator's key. All operators, including the joining \
+         one,\nmust compare it by phone or in person, not over the channel that carried the invitation:\n\n    {number}\n"
     )
 }

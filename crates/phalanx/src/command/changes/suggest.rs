@@ -58,9 +58,9 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
         }
         Suggest::NewShares(common) => checked(common, |_| Ok(Content::NewShares)),
         Suggest::ReplaceOperator { .. } | Suggest::AddOperator(_) => {
-            bail!("a newcomer has to use an invitation first")
+            bail!("the joining operator must use an invitation first")
         }
-        Suggest::ExitFiles(_) => bail!("exit files may need no new suggestion"),
+        Suggest::ExitFiles(_) => bail!("exit files may not need a new suggestion"),
         Suggest::RemoveOperator { leaving, helping, common } => checked(common, |pending_changes| {
             Ok(fewer_operators(
                 pending_changes,
@@ -104,7 +104,7 @@ fn go_on_with<'a>(
         });
     }
     // The earlier command was interrupted before it had stored the approval, or the node has been restored since.
-    pending_changes.board().check_approval(entry.id, now).context("cannot suggest this")?;
+    pending_changes.board().check_approval(entry.id, now).context("cannot suggest this change")?;
     let checked = CheckedChange::of(&pending_changes, &flags.approver, entry.content())?;
     Ok(Draft::Approve(Box::new(CheckedSuggestion { pending_changes, entry, new: None, checked })))
 }
@@ -119,9 +119,10 @@ pub(super) fn submit<'a>(
     pending_changes.require_current_lock_for(&content)?;
     let mut draft = pending_changes.board().clone();
     let now = unix_now();
-    let suggestion = draft.suggest(content, now, flags.valid_for.as_secs()).context("cannot suggest this")?;
-    let entry = draft.entry(suggestion.id()).context("the suggestion is gone")?;
-    draft.check_conflicts(entry.content(), Some(entry.id), now).context("cannot suggest this")?;
+    let suggestion =
+        draft.suggest(content, now, flags.valid_for.as_secs()).context("cannot suggest this change")?;
+    let entry = draft.entry(suggestion.id()).context("the suggestion no longer exists")?;
+    draft.check_conflicts(entry.content(), Some(entry.id), now).context("cannot suggest this change")?;
     let checked = check(&pending_changes, entry.content())?;
     Ok(CheckedSuggestion { pending_changes, entry: entry.clone(), new: Some(suggestion), checked })
 }
@@ -202,12 +203,12 @@ pub(super) fn keys(
     let key = |named: &Named| match *named {
         Named::Key(key) if positions.contains_key(&key) => Ok(key),
         Named::Key(key) => {
-            bail!("{key} is no validator of this cluster; `phalanx validators` lists them")
+            bail!("{key} is not a validator in this cluster; see `phalanx validators`")
         }
         Named::Index(index) => {
             let found = chain.and_then(|chain| chain.validators.iter().find(|(_, one)| one.index == index));
             found.map(|(key, _)| *key).with_context(|| {
-                format!("no validator of this cluster has the index {index} on the chain; `phalanx validators` lists them")
+                format!("no validator in this cluster has index {index}; see `phalanx validators`")
             })
         }
     };
@@ -235,13 +236,12 @@ fn more_validators(
     let mut pairs: BTreeSet<_> = pending_changes.lock.validators.iter().enumerate().map(pair).collect();
     let only = if pairs.len() == 1 { pairs.pop_first().flatten() } else { None };
     let only = only.context(
-        "the cluster's validators have different addresses, so name those of the new ones with --withdrawal-address and \
-         --fee-recipient-address",
+        "the cluster's validators use different addresses, so set --withdrawal-address and --fee-recipient-address for the new ones",
     )?;
     // Stake of another owner should not pay its fees to the present one by default.
     ensure!(
         withdrawal.is_none_or(|address| address == only.0),
-        "with another withdrawal address than the cluster's, also name who gets the fees with --fee-recipient-address. Now it is {}",
+        "a different withdrawal address also requires --fee-recipient-address. The cluster's current fee recipient is {}",
         shown_address(only.1)
     );
     // New Lido validators must not inherit a fee recipient that Lido penalises.

@@ -58,7 +58,7 @@ pub(crate) fn merge(arguments: &ClusterMerge) -> anyhow::Result<ExitCode> {
     let network = wallets::network(&definition, &arguments.testnet)?;
     let mut taken = Vec::new();
     for path in &arguments.copies {
-        let explain = || format!("cannot take signatures from {}", path.display());
+        let explain = || format!("cannot merge signatures from {}", path.display());
         taken.extend(definition.merge(&read(path)?, &network).with_context(explain)?);
     }
     write(&arguments.file, definition, &taken, &WalletVerifier::of_keys(network))
@@ -84,14 +84,14 @@ fn write(
     let definition = definition.with_hashes()?;
     directory::replace_file(path, &definition.to_json(), 0o644)?;
     let names: Vec<String> = signed.iter().map(ToString::to_string).collect();
-    let added = if names.is_empty() { "nothing new".to_owned() } else { names.join(", ") };
+    let added = if names.is_empty() { "no new signatures".to_owned() } else { names.join(", ") };
     let claims = definition.wallet_claims();
     let missing = claims.iter().filter(|claim| claim.signature.is_empty());
     let mut wallets: Vec<String> = missing.filter_map(|claim| Some(claim.wallet?.to_string())).collect();
     wallets.sort();
     wallets.dedup();
     let rest = match wallets.as_slice() {
-        [] => "all have signed; `phalanx cluster verify` checks it".to_owned(),
+        [] => "all wallets have signed; verify the file with `phalanx cluster verify`".to_owned(),
         wallets => format!("still to sign: {}", wallets.join(", ")),
     };
     terminal::say(&format!("{}: {added} on {}\n{rest}", path.display(), verifier.network.name))?;
@@ -99,7 +99,7 @@ fn write(
 }
 
 fn wallet(path: &Path) -> anyhow::Result<NodeKey> {
-    Ok(cluster_files::load_secret_key("wallet's key", path, "Name the file with --wallet-key-file")?)
+    Ok(cluster_files::load_secret_key("wallet key", path, "Set the file with --wallet-key-file")?)
 }
 
 fn sign_with(
@@ -123,13 +123,14 @@ async fn put_in(
 ) -> anyhow::Result<Vec<WalletSignature>> {
     let mut placed = Vec::new();
     for text in signatures {
-        let signature = const_hex::decode(text).with_context(|| format!("{text} is no signature in hex"))?;
+        let signature =
+            const_hex::decode(text).with_context(|| format!("{text} is not a hex-encoded signature"))?;
         let places = places_of(definition, verifier, &signature).await?;
         if places.is_empty() {
             bail!(
                 Explanation::new(format!(
-                    "the signature {}… matches nothing that a wallet of this definition has to \
-                     sign. `phalanx cluster typed-data` prints the documents to sign",
+                    "signature {}… does not match any message that this definition's wallets need to sign. `phalanx cluster \
+                     typed-data` prints those messages",
                     text.chars().take(12).collect::<String>()
                 ))
                 .help("For a smart-contract wallet, add --execution-client-rpc-endpoint")
@@ -161,10 +162,9 @@ fn nothing_to_sign(claims: &[WalletClaim<'_>]) -> String {
     wallets.dedup();
     match wallets.as_slice() {
         [] => {
-            "no wallet has to sign this definition. For a definition with wallets, run `phalanx create dkg \
-            --creator-address`"
+            "this definition needs no wallet signatures. To create one that does, run `phalanx create dkg --creator-address`"
                 .to_owned()
         }
-        wallets => format!("the definition has to be signed by {}", wallets.join(", ")),
+        wallets => format!("the definition must be signed by {}", wallets.join(", ")),
     }
 }

@@ -20,8 +20,8 @@ pub(super) fn of_definition(definition: &Definition) -> String {
     let count = usize::try_from(definition.validator_count).unwrap_or(usize::MAX);
     let listed = (0..count.min(MAX_LISTED)).filter_map(|position| definition.addresses_of(position));
     lines.push(match count {
-        1 => "1 validator, which has no key yet".to_owned(),
-        _ => format!("{count} validators, which have no keys yet"),
+        1 => "1 validator (key not generated yet)".to_owned(),
+        _ => format!("{count} validators (keys not generated yet)"),
     });
     lines.extend(listed.zip(0..).map(|(addresses, position)| format!("  {position}  {}", paid(addresses))));
     lines.extend(rest(count));
@@ -47,16 +47,16 @@ pub(super) fn of_lock(lock: &Lock) -> String {
 }
 
 fn head(kind: &str, definition: &Definition) -> Vec<String> {
-    let network = definition.network().map_or_else(|| "not known by name".into(), |network| network.name);
-    let name = if definition.name.is_empty() { "without a name" } else { &definition.name };
+    let network = definition.network().map_or_else(|| "unknown".into(), |network| network.name);
+    let name = if definition.name.is_empty() { "unnamed" } else { &definition.name };
     let operators = definition.operators.len();
     let mut lines = vec![
         format!("{kind} {}: {}", definition.version, printable(name)),
         row("network", format!("{network} (fork version {})", definition.fork_version)),
-        row("made", printable(&definition.timestamp)),
-        row("threshold", format!("{} of {operators} operators make a signature", definition.threshold)),
+        row("created", printable(&definition.timestamp)),
+        row("threshold", format!("{} of {operators} operators needed to sign", definition.threshold)),
         row("tolerance", diagnosis::tolerance::tolerance_of(definition)),
-        row("keys made by", printable(&definition.dkg_algorithm)),
+        row("key generation", printable(&definition.dkg_algorithm)),
     ];
     if let Ok(amounts) = definition.deposits_to_sign() {
         let amounts: Vec<String> = amounts.into_iter().map(eth).collect();
@@ -93,7 +93,7 @@ fn operator(name: &OperatorName, operator: &OperatorEntry) -> Vec<String> {
 
 /// Only says whether there is a signature; `verify` checks it.
 fn signed(signature: &[u8]) -> &'static str {
-    if signature.is_empty() { "has not signed" } else { "signed" }
+    if signature.is_empty() { "not signed" } else { "signed" }
 }
 
 /// Where one validator's money goes.
@@ -101,14 +101,18 @@ pub(in crate::command) fn paid(addresses: &ValidatorAddresses) -> String {
     let text = |address: &AddressText| {
         address.address().map_or_else(|| "no address".to_owned(), cluster::shown_address)
     };
-    format!("fees to {}, stake to {}", text(&addresses.fee_recipient), text(&addresses.withdrawal))
+    format!(
+        "fee recipient {}, withdrawal address {}",
+        text(&addresses.fee_recipient),
+        text(&addresses.withdrawal)
+    )
 }
 
 fn rest(count: usize) -> Option<String> {
     if count <= MAX_LISTED {
         return None;
     }
-    Some(format!("  and {} more; --json has them all", count - MAX_LISTED))
+    Some(format!("  and {} more; use --json to see all", count - MAX_LISTED))
 }
 
 fn row(what: &str, value: impl Display) -> String {
@@ -129,11 +133,7 @@ fn printable(text: &str) -> String {
 /// All fee recipients and withdrawal addresses of a definition. The stake comes last, where it does not scroll away.
 pub(in crate::command) fn recipients(definition: &Definition) -> String {
     let fees = counted(definition, |addresses| &addresses.fee_recipient);
-    format!(
-        "{}\n{}",
-        listed("The fees go to", ["fee recipient", "fee recipients"], fees),
-        withdrawal_addresses(definition)
-    )
+    format!("{}\n{}", listed(["Fee recipient", "Fee recipients"], fees), withdrawal_addresses(definition))
 }
 
 /// All withdrawal addresses of a definition.
@@ -143,7 +143,7 @@ pub(in crate::command) fn withdrawal_addresses(definition: &Definition) -> Strin
 
 /// Withdrawal addresses, each with a number of validators.
 pub(in crate::command) fn stakes(addresses: impl IntoIterator<Item = (Option<Address>, u64)>) -> String {
-    listed("The stake goes to", ["withdrawal address", "withdrawal addresses"], addresses)
+    listed(["Withdrawal address", "Withdrawal addresses"], addresses)
 }
 
 fn counted(
@@ -162,24 +162,20 @@ fn vault_label(address: Address) -> Option<String> {
     Some(format!("  (Lido's {kind} vault on {})", vaults.network))
 }
 
-fn listed(
-    heading: &str,
-    [one, many]: [&str; 2],
-    addresses: impl IntoIterator<Item = (Option<Address>, u64)>,
-) -> String {
+fn listed([one, many]: [&str; 2], addresses: impl IntoIterator<Item = (Option<Address>, u64)>) -> String {
     let mut distinct: BTreeMap<Option<Address>, u64> = BTreeMap::new();
     for (address, validators) in addresses {
         *distinct.entry(address).or_default() += validators;
     }
     let count = distinct.len();
-    let mut lines = vec![format!("{heading} {count} {}:", if count == 1 { one } else { many })];
+    let mut lines = vec![format!("{}:", if count == 1 { one } else { many })];
     lines.extend(distinct.into_iter().map(|(address, validators)| {
         let label = address.and_then(vault_label).unwrap_or_default();
         let address = address.map_or_else(|| "no address".to_owned(), cluster::shown_address);
         format!("  {address}  {validators} validator{}{label}", if validators == 1 { "" } else { "s" })
     }));
     if count > 1 {
-        lines.push(format!("  These are {count} different {many}: check each of them."));
+        lines.push(format!("  There are {count} different addresses. Check each one."));
     }
     lines.join("\n")
 }

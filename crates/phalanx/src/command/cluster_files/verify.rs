@@ -35,8 +35,8 @@ pub(crate) fn verify(arguments: &ClusterVerify) -> anyhow::Result<ExitCode> {
     findings.extend(runtime.block_on(of_wallets(file.definition(), &arguments.wallets)));
     let wrong = findings.iter().filter(|(_, found)| found.is_err()).count();
     let lines = findings.into_iter().map(|(check, found)| match found {
-        Ok(()) => format!("ok     {check}"),
-        Err(why) => format!("WRONG  {check}: {why}"),
+        Ok(()) => format!("OK    {check}"),
+        Err(why) => format!("FAIL  {check}: {why}"),
     });
     terminal::say(&lines.chain([verdict(&file, wrong)]).collect::<Vec<_>>().join("\n"))?;
     terminal::warn(super::address_warnings(&file, arguments.source.as_ref(), &arguments.node));
@@ -49,7 +49,7 @@ fn verdict(file: &ClusterFile, wrong: usize) -> String {
         ClusterFile::Lock(lock) => ("lock", lock.lock_hash),
     };
     let verdict = match wrong {
-        0 => "all is right".to_owned(),
+        0 => "all checks passed".to_owned(),
         1 => "1 check failed".to_owned(),
         many => format!("{many} checks failed"),
     };
@@ -64,9 +64,9 @@ fn of_definition(definition: &Definition) -> Vec<Finding> {
 fn of_lock(lock: &Lock) -> Vec<Finding> {
     let checks = [
         ("hashes", Check::Hashes),
-        ("shares of the keys", Check::Shares),
-        ("signatures of all shares", Check::SignatureAggregate),
-        ("signatures of all nodes", Check::NodeSignatures),
+        ("key shares", Check::Shares),
+        ("aggregate signature", Check::SignatureAggregate),
+        ("node signatures", Check::NodeSignatures),
         ("builder registrations", Check::Registrations),
     ];
     let definition = [DefinitionCheck::Operators, DefinitionCheck::Threshold, DefinitionCheck::Addresses];
@@ -78,7 +78,7 @@ fn of_lock(lock: &Lock) -> Vec<Finding> {
 fn definition_check(definition: &Definition, check: DefinitionCheck) -> Finding {
     let name = match check {
         DefinitionCheck::Hashes => "hashes",
-        DefinitionCheck::Operators => "node records",
+        DefinitionCheck::Operators => "operator ENRs",
         DefinitionCheck::Threshold => "threshold",
         DefinitionCheck::Addresses => "addresses",
         DefinitionCheck::Deposits => "deposit amounts",
@@ -95,11 +95,11 @@ fn finding(name: &str, found: Result<(), Error>) -> Finding {
 async fn of_wallets(definition: &Definition, wallets: &Wallets) -> Vec<Finding> {
     let claims = definition.wallet_claims();
     if claims.is_empty() {
-        return vec![("wallets: none has to sign".to_owned(), Ok(()))];
+        return vec![("wallet signatures: none required".to_owned(), Ok(()))];
     }
     let verifier = match WalletVerifier::new(definition, wallets).await {
         Ok(verifier) => verifier,
-        Err(error) => return vec![("wallets' signatures".to_owned(), Err(crate::errors::in_full(&error)))],
+        Err(error) => return vec![("wallet signatures".to_owned(), Err(crate::errors::in_full(&error)))],
     };
     let mut findings = Vec::with_capacity(claims.len());
     for claim in &claims {

@@ -44,14 +44,16 @@ impl WalletVerifier {
 
     /// What to do about a signature that was not accepted.
     pub(super) fn remedy(&self, claim: &WalletClaim<'_>) -> String {
-        let name = |wallet: Address| format!("have {wallet} sign");
-        let sign = claim.wallet.map_or_else(|| "the definition names no wallet for it".to_owned(), name);
+        let name = |wallet: Address| format!("sign it with {wallet}");
+        let sign = claim.wallet.map_or_else(|| "the definition specifies no wallet for it".to_owned(), name);
         match &self.contracts {
             _ if claim.signature.is_empty() => format!("is missing; {sign}"),
-            Some(_) => format!("is neither by the wallet's key nor accepted by a contract there; {sign}"),
+            Some(_) => format!(
+                "was not made by the wallet's key, and no contract at that address accepts it; {sign}"
+            ),
             None => format!(
-                "is not by the wallet's key; {sign}. If it is a smart-contract wallet, only its contract can tell: \
-                 add --execution-client-rpc-endpoint with an execution node"
+                "was not made by the wallet's key; {sign}. To verify a smart-contract wallet, add --execution-client-rpc-endpoint with \
+                 the URL of an execution client"
             ),
         }
     }
@@ -82,5 +84,5 @@ pub(in crate::command) fn network(definition: &Definition, testnet: &Testnet) ->
     let told = testnet.network().filter(|network| network.genesis_fork_version == definition.fork_version);
     told.or_else(|| definition.network())
         .ok_or(Error::UnknownNetwork(definition.fork_version).into())
-        .help("describe it with --testnet-fork-version and --testnet-chain-id")
+        .help("define the network with --testnet-fork-version and --testnet-chain-id")
 }

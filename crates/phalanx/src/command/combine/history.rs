@@ -52,9 +52,9 @@ fn warn_of_unseen(lock: &Lock, ledgers: usize) -> anyhow::Result<()> {
     let missing = (nodes + 1).saturating_sub(threshold + ledgers);
     if missing > 0 {
         eprintln!(
-            "WARNING: the slashing ledgers of only {ledgers} of {nodes} nodes are here, so the keys may have signed \
-             more than these contain. Unless no node has ever started: add the directories of {missing} more nodes \
-             that ran, or wait for two epochs after the last node stopped before a key signs anything."
+            "WARNING: found slashing protection databases for only {ledgers} of {nodes} nodes, so the signing history may be \
+             incomplete. Unless no node has ever started, add the directories of {missing} more nodes that ran, or wait two epochs \
+             after the last node stopped before you sign anything with these keys."
         );
     }
     Ok(())
@@ -68,7 +68,9 @@ fn highest(lock: &Lock, mut known: Vec<Interchange>) -> anyhow::Result<Option<In
     let roots = known.iter().map(|history| history.metadata.genesis_validators_root);
     let networks: BTreeSet<Root> = roots.filter(|root| !root.is_zero()).collect();
     if networks.len() > 1 {
-        bail!("the nodes' histories are of different networks, so these nodes do not belong to one cluster");
+        bail!(
+            "the signing histories are for different networks, so these nodes are not from the same cluster"
+        );
     }
     let network = networks.first().copied().unwrap_or(Root::ZERO);
     let mut ledger = Ledger::open(MemoryStore::new(network))?;

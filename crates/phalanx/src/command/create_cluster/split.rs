@@ -17,10 +17,11 @@ use store::{cluster_files, names};
 use crate::errors::Help;
 
 /// The instructions that are printed after a split.
-pub(super) const AFTERWARDS: &str = "A split does not change a validator's withdrawal address: the one on the chain holds, whatever \
-    this lock says.\nNever run the split keys anywhere else again. When `phalanx validators` shows them on the chain, delete the keystores \
-    that stand after \"from\" above and their copies, except for a backup that nothing can run from. Keep those that were left out.\nStart \
-    this cluster only after two epochs of silence. If you start over, delete its directory first: two clusters with one key are slashed.";
+pub(super) const AFTERWARDS: &str = "Splitting a key does not change the validator's withdrawal address. The on-chain address applies, whatever the cluster lock \
+     says.\nNever run the original keys anywhere again. Once `phalanx validators` shows the validators on chain, delete the keystores \
+     listed after \"from\" above and all copies, except for a backup that nothing can run from. Keep any keystores that were \
+     skipped.\nWait until the keys have been offline for two epochs before you start this cluster. If you start over, delete this \
+     cluster's directory first: running one key in two clusters gets it slashed.";
 
 /// Only files up to this size are examined as possible keystores. A real keystore has about a thousand bytes.
 const MAX_KEYSTORE_BYTES: usize = 64 << 10;
@@ -36,19 +37,20 @@ const FRESH_EPOCHS: u64 = 225;
 /// Returns the warning that a keystore was skipped because of its file name or location.
 fn not_split_warning(keystore: &Path) -> String {
     format!(
-        "{} is left out for its name or its place. Keep its key, or put it beside the others under a name like theirs and start over",
+        "skipped {} because of its file name or location. Keep this keystore, or move it next to the others, name it like them and \
+         start over",
         keystore.display()
     )
 }
 
 /// Returns the warning that a keystore is skipped as a duplicate: another keystore holds the same key.
 fn duplicate_key_warning(keystore: &Path) -> String {
-    format!("{} is left out: it names a key that is split from another file", keystore.display())
+    format!("skipped {}: the same key is being split from another file", keystore.display())
 }
 
 /// Returns the warning that a directory was not searched completely. Keystores in it may have been missed, and those will not be split.
 fn incomplete_search_warning(directory: &Path) -> String {
-    format!("the search for keystores that are left out ends at {}: look there yourself", directory.display())
+    format!("could not search all of {} for skipped keystores: check it manually", directory.display())
 }
 
 /// Checks the directory that holds the keystores to be split. Fails if the keystores are already key shares of a cluster.
@@ -85,7 +87,8 @@ pub(super) fn examine_directory(
             || [names::SIGNING_HISTORY, "validator.db", "validator-db"].contains(&&*name);
         if is_never_signed && is_protection {
             warnings.push(format!(
-                "--no-signing-history: {} looks like slashing protection. If these keys have signed, start over with --signing-history",
+                "--no-signing-history was given, but {} looks like slashing protection data. If these keys have ever signed, start \
+                 over with --signing-history",
                 path.display()
             ));
         }
@@ -110,19 +113,21 @@ pub(super) fn examine_history(history: &Interchange, cluster: &NewCluster) -> Ve
     let mut warnings = Vec::new();
     for (key, last_target) in last_targets {
         if !cluster_keys.contains(&key) {
-            warnings.push(format!("the history also has {key}, which is not split: keep its keystore"));
+            warnings.push(format!(
+                "the signing history also includes {key}, which is not being split: keep its keystore"
+            ));
             continue;
         }
         let (Some(last), Some(now)) = (last_target, current_epoch) else { continue };
         if last > now + 1 {
             warnings.push(format!(
-                "the history of {key} reaches epoch {last}, which is in the future: it is epoch {now}. The cluster does not attest for it \
-                 until then"
+                "the signing history for {key} extends to future epoch {last} (the current epoch is {now}). The cluster will not \
+                 attest for this validator until then"
             ));
         } else if last + FRESH_EPOCHS < now {
             warnings.push(format!(
-                "the history of {key} ends in epoch {last}, {} epochs ago. If it has signed since, stop its client, export again and \
-                 start over",
+                "the signing history for {key} ends at epoch {last}, {} epochs ago. If the key has signed since, stop its validator \
+                 client, export the history again and start over",
                 now - last
             ));
         }
@@ -137,22 +142,21 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
     }
     // The keystores might hold key shares of this cluster lock. Only the lock can rule that out, so an unreadable lock is an error.
     let lock = cluster_files::load_lock(path)
-        .context("these keystores may be key shares of a cluster")
-        .help("If they are whole keys, move them away from this lock")?;
+        .context("these keystores may be key shares from a cluster")
+        .help("If they are full validator keys, move them away from this cluster lock")?;
     for validator in &lock.validators {
         // Skip a share that equals the whole key, as in a single-operator cluster. Such a key may be split.
         let mut shares = validator.shares.iter().filter(|share| share.0 != validator.group_key.0);
         if let Some(keystore) = shares.find_map(|share| keys.get(&share.0)) {
             bail!(
                 Explanation::new(format!(
-                    "{} is no whole key, but a key share of validator {} in {}",
+                    "{} is not a full validator key: it is a key share for validator {} in {}",
                     keystore.display(),
                     validator.group_key,
                     path.display()
                 ))
                 .help(
-                    "Keep it. `phalanx suggest` changes the operators of that cluster, and `phalanx \
-                     combine` ends it"
+                    "Keep the file. Use `phalanx suggest` to change that cluster's operators, or `phalanx combine` to dissolve it"
                 )
             );
         }

@@ -18,8 +18,7 @@ use crate::command::cluster_files::{eth, withdrawal_addresses};
 use crate::terminal;
 
 /// Whoever pays past a pool's contract may never get the money back.
-pub(super) const POOLS: &str =
-    "If a pool or a contract makes the deposits, pay nothing yourself: see docs/operate/pools.md.\n";
+pub(super) const POOLS: &str = "If a pool or contract makes the deposits, do not deposit anything yourself. See docs/operate/pools.md.\n";
 
 /// The directory, among the remaining deposits, for the file of the Lido validators in a cluster that has others too.
 const LIDO_DIRECTORY: &str = "lido";
@@ -38,9 +37,9 @@ pub(in crate::command) enum Reader {
 /// What a command that writes deposit files says about them.
 pub(in crate::command) fn not_yet(definition: &Definition) -> String {
     let text = if lido::withdrawal_addresses(definition).all(lido::is_vault) {
-        "When the nodes run, `phalanx deposit check` says when to upload the keys to Lido."
+        "Once the nodes are running, `phalanx deposit check` will tell you when to upload the keys to Lido."
     } else {
-        "Make no deposit yet. When the nodes run, `phalanx deposit check` looks at the chain and says what to pay."
+        "Do not deposit yet. Once the nodes are running, `phalanx deposit check` will check the chain and tell you what to deposit."
     };
     with_lido_notice(definition, text.to_owned())
 }
@@ -72,20 +71,24 @@ pub(in crate::command) fn advice_text(
     let mut lines = vec![nodes_text(nodes)];
     if advice.queued > 0 {
         lines.push(format!(
-            "The deposits of {} of {} wait in the chain's queue, which can take weeks. Do not make them again.",
+            "Deposits for {} of {} are in the deposit queue, which can take weeks. Do not deposit again.",
             advice.queued,
             cluster::words::count(lock.validators.len(), "validator")
         ));
     }
     lines.extend(advice.dropped.iter().map(|key| {
-        format!("A queued deposit for validator {key} does not count: the chain will drop it for its invalid signature.")
+        format!(
+            "A queued deposit for validator {key} has an invalid signature, so the chain will discard it."
+        )
     }));
     lines.extend(other_credentials(advice));
     if !advice.asks_for_payment() {
         if nodes.iter().all(|node| matches!(node, NodeState::Able | NodeState::Untold)) {
-            lines.push("All deposits are made: nobody has anything to do.".to_owned());
+            lines.push("All deposits have been made. No action needed.".to_owned());
         } else {
-            lines.push("All deposits are made. Have the nodes that cannot sign repaired now.".to_owned());
+            lines.push(
+                "All deposits have been made. The nodes that cannot sign need to be fixed now.".to_owned(),
+            );
         }
         return Ok(lines.join("\n"));
     }
@@ -94,9 +97,12 @@ pub(in crate::command) fn advice_text(
     let split = Split::of(advice, lock);
     lines.extend(stranded(&split));
     if split.has_next_step() && reader == Reader::OtherOperator {
-        let task =
-            if split.own.asks_for_payment() { "makes the deposits" } else { "uploads the keys to Lido" };
-        lines.push(format!("Operator 0 {task}. You have nothing to do: let this node run."));
+        let task = if split.own.asks_for_payment() {
+            "will make the deposits"
+        } else {
+            "will upload the keys to Lido"
+        };
+        lines.push(format!("Operator 0 {task}. You only need to keep this node running."));
     } else if split.has_next_step() {
         lines.extend(untold_nodes(nodes, &split));
         lines.extend(problems_text(problems));
@@ -106,7 +112,7 @@ pub(in crate::command) fn advice_text(
             lines.extend(first_deposits(&split.own, lock, reader, data)?);
         }
         lines.extend(uploads(&split, lock, data)?);
-        lines.push("The other operators have nothing to do.".to_owned());
+        lines.push("The other operators do not need to do anything.".to_owned());
     }
     Ok(with_lido_notice(&lock.definition, lines.join("\n")))
 }
@@ -137,8 +143,8 @@ fn uploads(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Vec<String
     }
     let place = provide_files(&split.uploads, lock, data, remaining)?;
     let mut lines = vec![format!(
-        "\nThe cluster is ready for Lido to fund {}. Unless that is done already, one operator uploads this file to Lido:\n  {}\n\
-         Then keep the nodes running until Lido's queue reaches the keys.",
+        "\nThe cluster is ready for Lido to fund {}. If nobody has done so yet, one operator should upload this file to Lido:\n  \
+         {}\nThen keep the nodes running until the keys reach the front of Lido's queue.",
         cluster::words::count(split.to_upload, "validator"),
         place.join(cluster::deposit_file_name(cluster::FULL_DEPOSIT)).display()
     )];
@@ -153,8 +159,8 @@ fn uploads(split: &Split, lock: &Lock, data: &Path) -> anyhow::Result<Vec<String
 
 fn no_file_for_lido(split: &Split) -> String {
     format!(
-        "Lido needs a deposit file of 32 ETH per validator to fund {}. Make it with `phalanx deposit sign --deposit-amounts 32` and \
-         `phalanx deposit combine`, and upload it to Lido.",
+        "Lido needs a deposit file with 32 ETH per validator to fund {}. Create it with `phalanx deposit sign --deposit-amounts 32` \
+         and `phalanx deposit combine`, then upload it to Lido.",
         cluster::words::count(split.to_upload, "validator")
     )
 }
@@ -173,9 +179,10 @@ pub(in crate::command) fn backups_first(
         return None;
     }
     Some(format!(
-        "{}\nBACKUPS FIRST: pay nothing until every operator has a backup of its key shares, or failed disks can lose the validators' keys.\n\
-         None is known of {}. `phalanx backup` makes one, and `phalanx deposit check` sees it within a minute.\n\
-         If the key shares are backed up in another way, as in a remote signer, ask `phalanx deposit check --without-backups`.",
+        "{}\nBACKUPS FIRST: do not deposit until every operator has backed up their key shares. Otherwise disk failures could destroy \
+         the validator keys.\nNo backup reported by {}. Run `phalanx backup` to make one; `phalanx deposit check` will see it within a \
+         minute.\nIf the key shares are backed up another way, such as in a remote signer, run `phalanx deposit check \
+         --without-backups`.",
         nodes_text(nodes),
         setup::joining::listed(lacking)
     ))
@@ -188,7 +195,7 @@ pub(in crate::command) fn untold_backups(
 ) -> String {
     if allows_payment(advised) && !untold.is_empty() {
         format!(
-            "Before anybody pays, have {} confirm a backup of the key shares.\n",
+            "Before anyone deposits, ask {} to confirm that their key shares are backed up.\n",
             setup::joining::listed(untold)
         )
     } else {
@@ -205,13 +212,13 @@ fn burned_stakes(advice: &Advice, lock: &Lock) -> anyhow::Result<Vec<String>> {
     let addresses =
         positions.filter_map(|(position, _)| lock.definition.addresses_of(position)?.withdrawal.address());
     burn::check(lock.definition.fork_version, addresses.map(|address| (Money::Stake, address)))
-        .context("pay nothing, and make new validators")
+        .context("do not deposit; create new validators instead")
 }
 
 fn other_credentials(advice: &Advice) -> Vec<String> {
     let line = |(key, to): (&GroupKey, &Hash32)| {
         format!(
-            "Validator {key} needs no payment. Its stake goes to {}, and not to the address in the cluster lock.",
+            "Validator {key} does not need a deposit. It withdraws to {}, not to the address in the cluster lock.",
             recipient(to)
         )
     };
@@ -219,11 +226,11 @@ fn other_credentials(advice: &Advice) -> Vec<String> {
 }
 
 fn untold_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
-    let act = if split.own.asks_for_payment() { "Pay" } else { "Upload the keys" };
+    let act = if split.own.asks_for_payment() { "Deposit" } else { "Upload the keys" };
     let line = |(operator, _): (usize, &NodeState)| {
         format!(
-            "The program of operator {operator} does not tell whether it is ready to sign. {act} only when that operator has \
-             confirmed that its /readyz answers \"ok\", and that the validator client runs and has loaded all keystores."
+            "The node run by operator {operator} does not report whether it is ready to sign. {act} only after that operator confirms \
+             that /readyz returns \"ok\" and that their validator client is running with all keystores loaded."
         )
     };
     nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Untold).map(line).collect()
@@ -235,7 +242,7 @@ fn problems_text(problems: &[String]) -> Option<String> {
         return None;
     }
     Some(format!(
-        "Not all beacon nodes have confirmed this ({}). Unless you trust the others, fix that and ask again.",
+        "Not all beacon nodes confirmed this ({}). Unless you trust the remaining ones, fix the problem and check again.",
         terminal::one_line(&problems.join("; "))
     ))
 }
@@ -243,9 +250,13 @@ fn problems_text(problems: &[String]) -> Option<String> {
 /// What to do if all is in order except for the deposits of the lock.
 fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
     let advice = &split.own;
-    let allowed = if advice.asks_for_payment() { " The chain and the nodes allow a payment." } else { "" };
+    let allowed = if advice.asks_for_payment() {
+        " The chain and the nodes are otherwise ready for a deposit."
+    } else {
+        ""
+    };
     let mut lines = vec![
-        format!("Pay none of the cluster lock's deposits: it lacks a valid one.{allowed}"),
+        format!("Do not use any deposit in the cluster lock: a valid deposit is missing.{allowed}"),
         nodes_text(nodes),
     ];
     lines.extend(other_credentials(advice));
@@ -263,9 +274,9 @@ fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> S
     lines.push(format!("{pools}Each of these validators needs {}:", amounts.join(", then ")));
     lines.extend(advice.unpaid.iter().map(|key| format!("  {key}")));
     lines.push(
-        "`phalanx deposit sign` and `phalanx deposit combine` make such deposits. Unless somebody has just done so, one \
-         operator may pay them now, once, from combined files with exactly these validators and amounts, and with the right \
-         withdrawal address."
+        "Create these deposits with `phalanx deposit sign` and `phalanx deposit combine`. Unless someone has just done so, one \
+         operator can then send them, once only. Check that the combined files contain exactly these validators and amounts, and the \
+         correct withdrawal address."
             .to_owned(),
     );
     lines.join("\n")
@@ -275,12 +286,13 @@ fn top_ups(advice: &Advice) -> Vec<String> {
     let mut lines = Vec::new();
     for top_up in &advice.top_ups {
         let when = if top_up.is_registered {
-            "Unless somebody has just done so"
+            "Unless someone has just done so"
         } else {
-            "When its first deposit has left the queue"
+            "Once its first deposit has left the queue"
         };
         lines.push(format!(
-            "Validator {} has {} ETH with what is queued, which is not sure to activate it. {when}, add {} ETH in one deposit.",
+            "Validator {} has {} ETH including queued deposits, which may not be enough to activate it. {when}, add {} ETH in a single \
+             deposit.",
             top_up.key,
             eth(top_up.paid),
             eth(top_up.missing)
@@ -289,13 +301,13 @@ fn top_ups(advice: &Advice) -> Vec<String> {
     if advice.top_ups.iter().any(|top_up| top_up.paid.saturating_add(top_up.missing) > cluster::FULL_DEPOSIT)
     {
         lines.push(
-            "Less may not do: the chain raises an effective balance only when the balance is well above it."
+            "A smaller amount may not be enough, because the effective balance only increases once the balance is well above it."
                 .to_owned(),
         );
     }
     if !lines.is_empty() {
         lines.push(format!(
-            "{POOLS}Add funds on the launchpad's page \"Validator actions\". That needs no file and no signature."
+            "{POOLS}Add funds on the launchpad's \"Validator actions\" page. No deposit file or signature is needed."
         ));
     }
     lines
@@ -305,35 +317,36 @@ fn first_deposits(advice: &Advice, lock: &Lock, reader: Reader, data: &Path) -> 
     let place = provide_files(&advice.deposits, lock, data, data.join(names::REMAINING_DEPOSITS))?;
     let count = advice.unpaid.len();
     let file = |gwei: u64| place.join(cluster::deposit_file_name(gwei)).display().to_string();
-    let network = lock.definition.network().map_or_else(|| "the chain".into(), |network| network.name);
+    let network = lock.definition.network().map_or_else(|| "this network".into(), |network| network.name);
     let launchpad = lock.definition.network().and_then(|network| network.launchpad());
     let launchpad = launchpad.map(|site| format!(" ({site})")).unwrap_or_default();
     let who = match reader {
         Reader::FirstOperator => {
-            "Unless you have just sent them, you, operator 0, make the deposits now, once"
+            "As operator 0, you can make the deposits now. Send them only once, and skip this if you just did"
         }
-        _ => "Unless somebody has just sent them, one operator can make the deposits now, once",
+        _ => "One operator can make the deposits now. Send them only once, and skip this if someone just did",
     };
-    let (first, further) = advice.amounts.split_first().context("no deposit activates a validator")?;
+    let (first, further) =
+        advice.amounts.split_first().context("none of the deposits would activate a validator")?;
     let (pools, how) = if network == cluster::network::REHEARSAL.name {
         ("", format!("run `{}`", crate::command::rehearsal::payment(&file(*first), data)))
     } else {
-        (POOLS, format!("give {} to the launchpad of {network}{launchpad}", file(*first)))
+        (POOLS, format!("upload {} to the launchpad for {network}{launchpad}", file(*first)))
     };
     let whom = if count == 1 { "1 validator".to_owned() } else { format!("each of {count} validators") };
-    let mut lines = vec![format!("\n{pools}{who}:\n{how}.\nIt pays {} ETH for {whom}.", eth(*first))];
+    let mut lines = vec![format!("\n{pools}{who}:\n{how}.\nThis deposits {} ETH for {whom}.", eth(*first))];
     if further.is_empty() {
-        lines.push("Pay no other deposit file.".to_owned());
+        lines.push("Do not use any other deposit file.".to_owned());
         return Ok(lines);
     }
     lines.push(
-        "Then each needs these deposits, in this order, because a small last one may not activate it:"
+        "Each validator then needs these deposits. Keep this order, because a small final deposit may not activate it:"
             .to_owned(),
     );
     lines.extend(further.iter().map(|gwei| format!("  {} ETH: {}", eth(*gwei), file(*gwei))));
     lines.push(
-        "The launchpad takes only one file for a validator. Send the further ones to the deposit contract with another \
-         tool, or add these amounts on its page \"Validator actions\" when the validators are on the chain."
+        "The launchpad accepts only one deposit file per validator. Send the rest to the deposit contract with another tool, or add \
+         these amounts on the launchpad's \"Validator actions\" page once the validators are on chain."
             .to_owned(),
     );
     Ok(lines)
@@ -364,7 +377,7 @@ fn provide_files(
         return Ok(data.to_owned());
     }
     fs::create_dir_all(&remaining)
-        .with_context(|| format!("cannot make the directory {}", remaining.display()))?;
+        .with_context(|| format!("cannot create directory {}", remaining.display()))?;
     for file in files {
         directory::replace_file(&remaining.join(&file.path), &file.bytes, 0o644)?;
     }
@@ -382,16 +395,16 @@ fn payments_in(json: &[u8]) -> Option<Vec<[Value; 5]>> {
 pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
     let trouble = |(operator, node): (usize, &NodeState)| {
         let what = match node {
-            NodeState::Absent => "is not connected",
-            NodeState::OtherLock => "runs another cluster lock",
-            NodeState::Unable => "is not ready, or lacks key shares (`phalanx check` there says why)",
+            NodeState::Absent => "is offline",
+            NodeState::OtherLock => "is running a different cluster lock",
+            NodeState::Unable => "is not ready or is missing key shares (run `phalanx check` on that node)",
             NodeState::Untold | NodeState::Able => return None,
         };
-        Some(format!("the node of operator {operator} {what}"))
+        Some(format!("operator {operator} {what}"))
     };
     let troubles: Vec<String> = nodes.iter().enumerate().filter_map(trouble).collect();
     if troubles.is_empty() {
-        return format!("All {} nodes run and are connected, with the same cluster lock.", nodes.len());
+        return format!("All {} nodes are online and running the same cluster lock.", nodes.len());
     }
     format!(
         "Only {} of {} nodes can sign: {}.",
@@ -413,31 +426,30 @@ pub(in crate::command) fn obstacle_text(
         Obstacle::ForeignCredentials(validators) => {
             let named = validators.iter().map(|(key, to)| format!("  validator {key}: {}\n", recipient(to)));
             format!(
-                "WARNING: pay nothing. The stake of these validators does not go to the address in the cluster lock:\n{}The \
-                 chain keeps the withdrawal credentials of a validator's first valid deposit, whatever later ones say. Unless \
-                 you chose them, somebody else can sign with the cluster's keys: make a new cluster.{}",
+                "WARNING: do not deposit. These validators do not withdraw to the address in the cluster lock:\n{}A validator's first \
+                 valid deposit sets its withdrawal credentials, and later deposits cannot change them. If you did not choose these \
+                 credentials, someone else can sign with the cluster's keys: create a new cluster.{}",
                 named.collect::<String>(),
                 problems_text(problems).map(|text| format!("\n{text}")).unwrap_or_default()
             )
         }
         Obstacle::NoFreshHead => format!(
-            "Make no deposit yet: no beacon node is at the head of the chain ({listed}). Wait until one is, and check this \
-             machine's clock."
+            "Do not deposit yet: no beacon node is synced ({listed}). Wait for one to sync, and check this machine's clock."
         ),
         Obstacle::Disagreement => {
-            "Make no deposit yet: the beacon nodes tell different things about the validators or their \
-             deposits. If that lasts, one of them is wrong: remove it."
+            "Do not deposit yet: the beacon nodes disagree about the validators or their deposits. If this persists, one of them is \
+             wrong and should be removed."
                 .to_owned()
         }
         Obstacle::UnknownQueue => format!(
-            "Make no deposit yet: no beacon node tells which deposits are queued ({listed}). Name one that does, or look in a \
-             block explorer whether a validator has a deposit, and with which withdrawal address."
+            "Do not deposit yet: no beacon node returned the deposit queue ({listed}). Add one that does, or use a block explorer to \
+             check each validator for existing deposits and their withdrawal address."
         ),
         Obstacle::TooFewNodes => {
-            format!("Make no deposit yet. {} That is not enough for a duty.", nodes_text(nodes))
+            format!("Do not deposit yet. {} That is not enough to perform duties.", nodes_text(nodes))
         }
         Obstacle::Amounts(error) => {
-            format!("Pay none of the cluster lock's deposits: {error}. `phalanx deposit sign` makes others.")
+            format!("Do not use any deposit in the cluster lock: {error}. Create new ones with `phalanx deposit sign`.")
         }
         Obstacle::NoDeposit(advice) => no_deposit_text(&Split::of(advice, lock), nodes, problems),
     };
@@ -447,7 +459,7 @@ pub(in crate::command) fn obstacle_text(
 fn recipient(credentials: &Hash32) -> String {
     let address = cluster::withdrawal_address(credentials);
     address.map_or_else(
-        || format!("the credentials {credentials}, which name no address"),
+        || format!("withdrawal credentials {credentials}, which contain no address"),
         |address| address.to_string(),
     )
 }

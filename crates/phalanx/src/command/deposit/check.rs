@@ -18,28 +18,31 @@ use crate::terminal;
 pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     let lock = arguments.node.lock()?;
     lock.verify_all_but_wallets()
-        .with_context(|| format!("the cluster lock {}", arguments.node.lock_file.display()))?;
+        .with_context(|| format!("invalid cluster lock {}", arguments.node.lock_file.display()))?;
     let data = &arguments.node.data_dir;
     advice::remove_remaining(data);
     terminal::warn(Payouts::read(&lock, &arguments.node.lock_file, &arguments.node.overrides()).warnings());
     let next = LockRotation::of(&arguments.node.data()).next_lock()?;
     if next.is_some_and(|next| next.lock.validators.len() > lock.validators.len()) {
         terminal::say(
-            "Pay nothing yet: this node has not taken the new validators. `phalanx status` says when it does. Ask again then.",
+            "Do not deposit yet: this node has not loaded the new validators. `phalanx status` shows when it will. Check again then.",
         )?;
         return Ok(ExitCode::FAILURE);
     }
     let runtime = runtime()?;
     let address = arguments.running.monitoring_address;
     let status: diagnosis::NodeStatus = runtime.block_on(setup::monitoring::fetch_status(address))?;
-    let no_node =
-        || setup::monitoring::Error::NoStatus { address, why: "another program answers there".to_owned() };
+    let no_node = || setup::monitoring::Error::NoStatus {
+        address,
+        why: "another program is listening on that address".to_owned(),
+    };
     let operators: Vec<String> = status.operators().iter().map(|name| terminal::one_line(name)).collect();
     let say = |text: &str| terminal::say(&diagnosis::with_nicknames(text, &operators));
     let view = ClusterView::of(status).ok_or_else(no_node)?;
     if let Some((operators, time)) = view.switching() {
         say(&format!(
-            "Pay nothing yet: the nodes restart in turns to take the new validators.\nStill to come: {}.\nAsk again after {}.",
+            "Do not deposit yet: the nodes are restarting one at a time to load the new validators.\nStill to restart: {}.\nCheck \
+             again after {}.",
             setup::joining::listed(&operators),
             cluster::utc_time(time)
         ))?;

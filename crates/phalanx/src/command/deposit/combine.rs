@@ -51,7 +51,7 @@ fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
         lock.validators.iter().map(|validator| validator.group_key.0).zip(0..).collect();
     for (key, credentials) in &signed {
         if !positions.get(key).is_some_and(|position| lock.is_withdrawal(*position, credentials)) {
-            lines.push(format!("WARNING: the address for {key} is not what the cluster lock says."));
+            lines.push(format!("WARNING: the withdrawal address for {key} does not match the cluster lock."));
         }
     }
     let withdrawals =
@@ -62,9 +62,9 @@ fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
     }
     lines.push(super::advice::POOLS.trim_end().to_owned());
     lines.push(
-        "Before you pay, run `phalanx deposit check`: the chain keeps the address of a validator's first deposit, whatever \
-         these files say. Of several amounts, pay the largest last. The launchpad takes a file only for a validator without \
-         any deposit; for others, add funds on its page \"Validator actions\"."
+        "Run `phalanx deposit check` before you deposit: a validator's first deposit sets its withdrawal address, whatever these files \
+         say. If there are several amounts, deposit the largest last. The launchpad only accepts a file for a validator's first \
+         deposit; for top-ups, use its \"Validator actions\" page."
             .to_owned(),
     );
     lines.join("\n")
@@ -76,7 +76,7 @@ fn gather(files: &[PathBuf], keys: &KeyTable, network: &Network) -> anyhow::Resu
     for path in files {
         for partial in partials::read::<PartialDeposits>(path, Format::PARTIAL_DEPOSITS, MAX_BYTES)? {
             if partial.fork_version != network.genesis_fork_version {
-                bail!("{}: these deposits are for another network than {}", path.display(), network.name);
+                bail!("{}: these deposits are not for {}", path.display(), network.name);
             }
             let signed =
                 partial.deposits.iter().map(|deposit| (deposit.message(), deposit.signature)).collect();
@@ -100,7 +100,7 @@ fn complete(
     for (message, partials) in &gathered {
         if let Some(missing) = partials::missing(partials, lock.definition.threshold as usize) {
             bail!(
-                "nothing was written: {} ETH to {}: {missing}. All must sign the same amount and withdrawal address",
+                "nothing was written: {} ETH to {}: {missing}. All operators must sign the same amount and withdrawal address",
                 message.amount as f64 / 1e9,
                 message.pubkey
             );

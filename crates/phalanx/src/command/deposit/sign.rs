@@ -66,7 +66,7 @@ fn deposit_messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<
     let kind = if compounding { "compounding" } else { "not compounding" };
     for ((_, key), address) in wanted.iter().zip(&withdrawals) {
         eprintln!(
-            "{key}: {}, {kind}, stake to {}",
+            "{key}: {}, {kind}, withdrawal address {}",
             amounts_in_eth.join(", "),
             cluster::shown_address(*address)
         );
@@ -89,7 +89,7 @@ fn selected_validators(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<V
     }
     let find = |wanted: &eth::PublicKeyBytes| {
         validators().find(|(_, key)| key.0 == *wanted).with_context(|| {
-            format!("{wanted} is no validator of this cluster; `phalanx cluster show` lists them")
+            format!("{wanted} is not a validator in this cluster; see `phalanx cluster show`")
         })
     };
     arguments.validator_public_keys.iter().map(find).collect()
@@ -119,7 +119,7 @@ fn withdrawal_addresses(
                 addresses.len(),
                 count(wanted.len(), "validator")
             ))
-            .help("Name one for all, or one for each")
+            .help("Give one address for all validators, or one per validator")
         ),
     };
     for (validator, address) in wanted.iter().zip(&given) {
@@ -129,8 +129,8 @@ fn withdrawal_addresses(
         if address_in_lock(validator).ok() != Some(*address) {
             let (_, key) = validator;
             eprintln!(
-                "WARNING: the stake of {key} would go to {address}, which is not what the cluster lock says. The \
-                 address takes effect if this is the validator's first deposit"
+                "WARNING: withdrawal address {address} for {key} does not match the cluster lock. If this is the validator's first \
+                 deposit, the stake will be withdrawn to that address"
             );
             if address_in_lock(validator)
                 .is_ok_and(|in_lock| lido::is_lido_validator(lock.definition.fork_version, in_lock))
@@ -150,8 +150,7 @@ fn print_result(path: &std::path::Path, lock: &Lock, partial: &PartialDeposits) 
     let threshold = lock.definition.threshold;
     let operator = OperatorName::of_share(partial.share_index);
     terminal::say(&format!(
-        "{}: {deposits} signed by {operator}\nFiles of {threshold} operators make them complete: `phalanx \
-         deposit combine`",
+        "{}: {deposits} signed by {operator}\nCollect the files from {threshold} operators, then run `phalanx deposit combine`",
         path.display()
     ))
 }

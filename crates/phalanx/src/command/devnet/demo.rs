@@ -29,21 +29,23 @@ pub(super) fn closing_words(report: &Report, dead: usize) -> String {
 fn outcome(nodes: usize, dead: usize, is_clean: bool) -> String {
     let threshold = qbft::quorum(nodes);
     if is_clean {
-        format!("{dead} of {nodes} nodes died, and no duty was lost, because any {threshold} nodes can sign.")
+        format!(
+            "{dead} of {nodes} nodes went down and no duties were missed, because any {threshold} nodes can sign."
+        )
     } else if nodes - dead < threshold {
         format!(
-            "{dead} of {nodes} nodes died. A signature needs {threshold} nodes, so the cluster stopped signing."
+            "{dead} of {nodes} nodes went down. Signing takes {threshold} nodes, so the cluster stopped signing."
         )
     } else {
         format!(
-            "{dead} of {nodes} nodes died, which should cost no duty. The lines with \"!\" say what went wrong."
+            "{dead} of {nodes} nodes went down, which should not cause missed duties. The lines marked \"!\" show what went wrong."
         )
     }
 }
 
 fn next_steps(program: &str) -> String {
     format!(
-        "Next, practise a cluster's life from the deposit to the exit, alone and without money:\n  {program} rehearsal start"
+        "Next, practise running a cluster from deposit to exit, on your own and with no real funds:\n  {program} rehearsal start"
     )
 }
 
@@ -55,15 +57,15 @@ mod tests {
     fn the_closing_words_claim_only_what_the_run_has_shown() {
         assert_eq!(
             outcome(4, 1, true),
-            "1 of 4 nodes died, and no duty was lost, because any 3 nodes can sign."
+            "1 of 4 nodes went down and no duties were missed, because any 3 nodes can sign."
         );
         assert_eq!(
             outcome(4, 2, false),
-            "2 of 4 nodes died. A signature needs 3 nodes, so the cluster stopped signing."
+            "2 of 4 nodes went down. Signing takes 3 nodes, so the cluster stopped signing."
         );
         assert_eq!(
             outcome(7, 2, false),
-            "2 of 7 nodes died, which should cost no duty. The lines with \"!\" say what went wrong."
+            "2 of 7 nodes went down, which should not cause missed duties. The lines marked \"!\" show what went wrong."
         );
         assert!(next_steps("cargo run --").ends_with(":\n  cargo run -- rehearsal start"));
     }

@@ -9,13 +9,13 @@ use store::{DataDirectory, directory, exit_record, names};
 pub(super) fn copy_files(lock: &Lock, old: &DataDirectory, new: &DataDirectory) {
     if let Err(error) = exits::copy_to_changed_cluster(old, new) {
         eprintln!(
-            "warning: repeat any `phalanx exit drop` in the new directory, and copy {} into it: {error}",
+            "warning: failed to copy the exits. Repeat any `phalanx exit drop` in the new directory, and copy {} there manually: {error}",
             names::COMPLETE_EXITS
         );
     }
     if !ExitStore::complete(new).by_validator().is_empty() {
         eprintln!(
-            "warning: the new node publishes the exits in {}. To drop one, run `phalanx exit drop` in both directories",
+            "warning: the new node will broadcast the exits in {}. To drop one, run `phalanx exit drop` in both directories",
             new.path(names::COMPLETE_EXITS).display()
         );
     }
@@ -26,7 +26,10 @@ pub(super) fn copy_files(lock: &Lock, old: &DataDirectory, new: &DataDirectory) 
     ];
     for (name, result) in results {
         if let Err(error) = result {
-            eprintln!("warning: copy {name} from beside the ledger into the new directory: {error}");
+            eprintln!(
+                "warning: failed to copy {name} to the new directory; copy it manually from the slashing protection database's \
+                 directory: {error}"
+            );
         }
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     let Exits { partial: partials, complete: kept } =
         file::read_all(&arguments.from, arguments.from_dir.as_deref())?;
     if partials.is_empty() && kept.is_empty() {
-        bail!("there is no partial exit. `phalanx exit sign --output-dir DIR` makes one at each operator");
+        bail!("no partial exits found. Each operator creates one with `phalanx exit sign --output-dir DIR`");
     }
     // A pattern of the shell may catch an exit that was kept for later.
     let is_among_partials =
@@ -41,12 +41,11 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     {
         bail!(
             Explanation::new(format!(
-                "nothing was published: {} is the complete exit of validator {}, among partial \
-                 exits of others",
+                "nothing was broadcast: {} is a fully signed exit for validator {}, mixed in with partial exits for other validators",
                 path.display(),
                 exit.message.validator_index
             ))
-            .help("Leave it out, or publish it in a command of its own")
+            .help("Leave that file out, or broadcast it separately")
         );
     }
     // A directory may still have the files of an exit that was dropped since. To name a file is to want its exit.
@@ -60,14 +59,11 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     {
         bail!(
             Explanation::new(format!(
-                "nothing was published: {} is for validator {}, whose exit you have dropped",
+                "nothing was broadcast: {} is for validator {}, whose exit you dropped",
                 path.display(),
                 partial.signed_exit.message.validator_index
             ))
-            .help(
-                "Take its files out of the directory, or name them with --from if you want this \
-                 exit after all"
-            )
+            .help("Remove its files from the directory, or pass them with --from if you do want this exit")
         );
     }
     let runtime = runtime()?;
@@ -95,8 +91,8 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
         }
         if refused > 0 {
             bail!(
-                Explanation::new(format!("{refused} of {count} exits are not published"))
-                    .help("Solve the cause, then run the same command again")
+                Explanation::new(format!("{refused} of {count} exits were not broadcast"))
+                    .help("Fix the problem, then run the same command again")
             );
         }
         Ok::<_, anyhow::Error>(())
@@ -119,14 +115,13 @@ fn all_or_none(
     }
     for exit in good.values() {
         eprintln!(
-            "validator {}: the exit is complete and good, but not published",
+            "validator {}: the exit is fully signed and valid, but was not broadcast",
             exit.message.validator_index
         );
     }
-    bail!(
-        Explanation::new("nothing was published")
-            .help("Solve the causes above, or name only the files of complete exits with --from")
-    )
+    bail!(Explanation::new("nothing was broadcast").help(
+        "Fix the problems above, or use --from to pass only the files for exits with enough signatures"
+    ))
 }
 
 /// Checks a complete exit from a file, and finds its validator.
@@ -139,10 +134,10 @@ fn verify(
     let index = exit.message.validator_index;
     let signing_root = Signed::Exit(exit.message).signing_root(&chain.spec);
     let Some((&key, _)) = chain.validators.iter().find(|(_, known)| known.index == index) else {
-        bail!("{}: validator {index} is not of this cluster", path.display());
+        bail!("{}: validator {index} is not in this cluster", path.display());
     };
     if keys.verify(&[Verify { key, share: None, signing_root, signature: exit.signature }]) != [true] {
-        bail!("{}: this is not the complete signature of validator {index} on this chain", path.display());
+        bail!("{}: not a valid full signature for validator {index} on this network", path.display());
     }
     Ok((key, exit))
 }
@@ -168,16 +163,16 @@ fn combine(
     let mut partials = BTreeMap::new();
     for (path, partial) in gathered {
         if partial.signed_exit.message != message {
-            eprintln!("{}: left out, since enough operators signed another exit", path.display());
+            eprintln!("{}: skipped, because enough operators signed a different exit", path.display());
             continue;
         }
         let share = ShareIndex::new(partial.share_index)
-            .with_context(|| format!("{}: there is no share 0", path.display()))?;
+            .with_context(|| format!("{}: invalid share index 0", path.display()))?;
         let signature = partial.signed_exit.signature;
         let claim = Verify { key, share: Some(share), signing_root: root, signature };
         if keys.verify(&[claim]) != [true] {
             bail!(
-                "{}: the signature is not by {} for {key}",
+                "{}: not a valid signature by {} for {key}",
                 path.display(),
                 OperatorName::of_share(share.number())
             );
@@ -189,7 +184,7 @@ fn combine(
     }
     let item = Combine { key, signing_root: root, partials: partials.into_iter().collect() };
     let complete = keys.combine(&[item]).into_iter().next().and_then(|combination| combination.signature);
-    let signature = complete.with_context(|| format!("{key}: the signatures do not combine"))?;
+    let signature = complete.with_context(|| format!("{key}: failed to combine the signatures"))?;
     Ok(SignedVoluntaryExit { message, signature })
 }
 
@@ -200,7 +195,7 @@ fn message(
     (gathered, threshold): (&Gathered, usize),
 ) -> anyhow::Result<VoluntaryExit> {
     let Some(validator) = chain.validators.get(&key) else {
-        bail!("{key} is no validator of this cluster on the chain");
+        bail!("{key} is not an on-chain validator in this cluster");
     };
     let mut messages: BTreeMap<VoluntaryExit, (&PathBuf, BTreeSet<u8>)> = BTreeMap::new();
     for (path, partial) in gathered {
@@ -216,8 +211,7 @@ fn message(
     if let Some((other, (other_path, _))) = messages.next() {
         bail!(
             Explanation::new(format!(
-                "{key}: the operators signed different exits, so they do not combine: epoch {} in \
-                 {}, epoch {} in {}",
+                "{key}: cannot combine the signatures because the operators signed different exits: epoch {} in {}, epoch {} in {}",
                 message.epoch,
                 path.display(),
                 other.epoch,
@@ -228,7 +222,7 @@ fn message(
     }
     if message.validator_index != validator.index {
         bail!(
-            "{}: {key} has index {} on the chain, not {}",
+            "{}: {key} has validator index {}, not {}",
             path.display(),
             validator.index,
             message.validator_index
@@ -251,16 +245,16 @@ async fn publish(
         }
         terminal::say(&path.display().to_string())?;
         eprintln!(
-            "warning: anyone who has this file can exit the validator, at any time. Keep it like a key"
+            "warning: anyone with this file can exit the validator at any time. Protect it like a private key"
         );
     }
     let index = exit.message.validator_index;
     if arguments.dry_run {
         return terminal::say(&format!(
-            "validator {index}: the exit is complete and good; nothing was published"
+            "validator {index}: the exit is fully signed and valid; nothing was broadcast"
         ));
     }
     let published = chain.submit_exit(&exit).await;
     published.with_context(|| format!("validator {index}: no beacon node accepted the exit"))?;
-    terminal::say(&format!("validator {index}: the exit is published"))
+    terminal::say(&format!("validator {index}: exit broadcast"))
 }

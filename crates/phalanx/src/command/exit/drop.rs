@@ -46,35 +46,35 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     let partial = &discard(copies)? | &discard(pending)?;
     let complete = discard(complete)?;
     let line = |what: &str, exit: &VoluntaryExit| {
-        format!("validator {}: {what} for epoch {} is dropped", exit.validator_index, exit.epoch)
+        format!("validator {}: dropped {what} for epoch {}", exit.validator_index, exit.epoch)
     };
-    let mut lines: Vec<String> = partial.iter().map(|exit| line("this operator's signature", exit)).collect();
-    lines.extend(complete.iter().map(|exit| line("the complete exit", exit)));
+    let mut lines: Vec<String> = partial.iter().map(|exit| line("your exit signature", exit)).collect();
+    lines.extend(complete.iter().map(|exit| line("the fully signed exit", exit)));
     if let Some(stored) = &mut board {
         lines.extend(take_back_approvals(stored, &keys)?);
     }
     for sentence in record.in_words(&lock, |key| keys.contains(key)) {
-        lines.push(format!("This cannot be taken back: {sentence}."));
+        lines.push(format!("This cannot be revoked: {sentence}."));
     }
     if !partial.is_empty() {
         lines.push(
-            "The peers keep the signatures that they have got, and can still complete the exit with them. New key shares do not add \
-             up with those: `phalanx suggest new-shares`. If this node runs, restart it, so that it forgets them too."
+            "Your peers keep the signatures they have received and can still use them to complete the exit. Signatures from new key \
+             shares cannot be combined with those, so consider `phalanx suggest new-shares`. If this node is running, restart it to \
+             clear the signatures from memory too."
                 .to_owned(),
         );
     }
     lines.push(format!(
-        "This node publishes no exit of {} until you sign or approve one again.",
+        "This node will not broadcast an exit for {} unless you sign or approve one again.",
         if keys.len() == 1 {
             "this validator".to_owned()
         } else {
             format!("these {}", count(keys.len(), "validator"))
         }
     ));
-    lines.push("A complete exit is valid for ever. Every other node that has it publishes it, unless its operator drops it too.".to_owned());
-    lines.push(
-        "A restore from an earlier backup may bring the exit back, so run `phalanx backup`.".to_owned(),
-    );
+    lines.push("A fully signed exit never expires. Any other node that has it will broadcast it, unless its operator drops it too.".to_owned());
+    lines
+        .push("Restoring an older backup could bring the exit back, so run `phalanx backup` now.".to_owned());
     terminal::say(&lines.join("\n"))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -97,7 +97,7 @@ fn named(
 ) -> anyhow::Result<BTreeSet<GroupKey>> {
     let all: BTreeSet<GroupKey> = lock.validators.iter().map(|validator| validator.group_key).collect();
     if let Some(key) = arguments.validator_public_key.map(GroupKey) {
-        ensure!(all.contains(&key), "nothing was dropped: {key} is no validator of this cluster");
+        ensure!(all.contains(&key), "nothing was dropped: {key} is not a validator in this cluster");
         return Ok([key].into());
     }
     let Some(index) = arguments.validator_index else { return Ok(all) };
@@ -109,8 +109,8 @@ fn named(
     }
     let unknown = || {
         format!(
-            "nothing was dropped: this node keeps no such exit, and no beacon node tells which validator has the index {index}. Use \
-             --validator-public-key or --all, or name a beacon node with --beacon-node"
+            "nothing was dropped: this node has no such exit, and validator index {index} could not be looked up on a beacon node. Use \
+             --validator-public-key or --all, or set --beacon-node"
         )
     };
     let endpoints = arguments.beacon.endpoints();
@@ -119,7 +119,7 @@ fn named(
     let fetch = terminal::asking_chain(ChainView::fetch(endpoints, lock, &data));
     let chain = runtime()?.block_on(fetch).with_context(unknown)?;
     let key = chain.validators.iter().find(|(_, validator)| validator.index == index).map(|(key, _)| *key);
-    Ok([key.with_context(|| format!("nothing was dropped: validator {index} is not of this cluster"))?]
+    Ok([key.with_context(|| format!("nothing was dropped: validator {index} is not in this cluster"))?]
         .into())
 }
 
@@ -138,7 +138,7 @@ fn take_back_approvals(stored: &mut StoredBoard, keys: &BTreeSet<GroupKey>) -> a
         if let Ok(decline) = stored.board.decline(id, unix_now()) {
             stored.store(&decline)?;
             stored.drop_held_signatures(id);
-            lines.push(format!("suggestion {id}: your approval is taken back"));
+            lines.push(format!("suggestion {id}: your approval has been revoked"));
         }
     }
     Ok(lines)

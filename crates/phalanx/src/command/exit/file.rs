@@ -17,7 +17,8 @@ use crate::errors::Help;
 const MAX_BYTES: usize = 64 << 20;
 
 /// A complete exit may be kept in a directory for later, so it is published only if it is named.
-const KEPT_FOR_LATER: &str = "it is a complete exit, which `phalanx exit broadcast --from FILE` publishes";
+const KEPT_FOR_LATER: &str =
+    "it is a fully signed exit; broadcast it with `phalanx exit broadcast --from FILE`";
 
 /// One operator's signature for an exit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,14 +43,14 @@ impl PartialExit {
             .message_of_same_share(&path)
             .with_context(|| {
                 format!(
-                    "{} exists, and is no partial exit of this key share that you can read",
+                    "{} already exists and is not a readable partial exit for this key share",
                     path.display()
                 )
             })
-            .help("Move it away")?;
+            .help("Move the file aside")?;
         if older != self.signed_exit.message {
             eprintln!(
-                "warning: this replaces the file for validator {} and epoch {}, whose copies stay valid",
+                "warning: replacing the file for validator {} and epoch {}; any copies of it remain valid",
                 older.validator_index, older.epoch
             );
         }
@@ -80,10 +81,10 @@ pub(super) fn write_complete(
         ensure!(
             is_of_validator,
             Explanation::new(format!(
-                "{} exists, and is no exit of this validator that you can read",
+                "{} already exists and is not a readable exit for this validator",
                 path.display()
             ))
-            .help("Name another directory")
+            .help("Choose another directory")
         );
     }
     write(directory, &name, exit)
@@ -96,13 +97,13 @@ pub(in crate::command) fn write(
     content: &impl Serialize,
 ) -> anyhow::Result<PathBuf> {
     fs::create_dir_all(directory)
-        .with_context(|| format!("cannot make the directory {}", directory.display()))
-        .help("name one that you can write to")?;
+        .with_context(|| format!("cannot create directory {}", directory.display()))
+        .help("choose a directory that you can write to")?;
     let path = directory.join(name);
     let json = serde_json::to_vec_pretty(content).context("cannot write JSON")?;
     store::directory::replace_file(&path, &json, 0o600)?;
     if path.metadata().is_ok_and(|file| file.uid() == 0) && crate::ownership::nearest_user(&path).is_some() {
-        eprintln!("warning: only root can read {}: pass it on with `chown`", path.display());
+        eprintln!("warning: only root can read {}; change its owner with `chown`", path.display());
     }
     Ok(path)
 }
@@ -142,7 +143,7 @@ pub(super) fn read_all(files: &[PathBuf], directory: Option<&Path>) -> anyhow::R
             } else {
                 "partial exits are named exit-*-share*.json"
             };
-            eprintln!("{}", crate::terminal::one_line(&format!("{} is left out: {why}", path.display())));
+            eprintln!("{}", crate::terminal::one_line(&format!("skipping {}: {why}", path.display())));
         }
         paths.extend(found);
     }

@@ -72,7 +72,9 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
     if arguments.from_dir.is_none() {
         match runtime.block_on(fetch_exits(arguments.running.monitoring_address)) {
             Ok(known) => exits = known,
-            Err(error) => eprintln!("warning: only the running node knows who has signed: {error}"),
+            Err(error) => {
+                eprintln!("warning: cannot show who has signed unless the node is running: {error}")
+            }
         }
     }
     let facts = if chain.validators.len() < lock.validators.len() {
@@ -172,19 +174,20 @@ fn table(rows: &[Row], threshold: u64) -> String {
         let signers = row.exit.signers_text();
         remarks.extend(match row.outcome {
             _ if row.stage > Stage::Active => None,
-            Some(Outcome::Published) => Some(format!("Validator {index}: the exit is published, and waits for a block")),
-            Some(Outcome::Waiting) => Some(format!("Validator {index}: no beacon node takes the exit yet, and the node tries on; its log says why")),
-            Some(Outcome::Refused) => Some(format!("Validator {index}: the beacon nodes have refused the exit, and the node tries on; its log says why")),
-            Some(Outcome::Dropped) => Some(format!("Validator {index}: the exit is complete, but you have dropped it; only other nodes may publish it")),
+            Some(Outcome::Published) => Some(format!("Validator {index}: exit broadcast, waiting for inclusion in a block")),
+            Some(Outcome::Waiting) => Some(format!("Validator {index}: no beacon node has accepted the exit yet. The node will keep retrying; see its log for the reason")),
+            Some(Outcome::Refused) => Some(format!("Validator {index}: the beacon nodes rejected the exit. The node will keep retrying; see its log for the reason")),
+            Some(Outcome::Dropped) => Some(format!("Validator {index}: the exit is fully signed, but you dropped it. Other nodes may still broadcast it")),
             None if row.exit.is_split(threshold) => Some(format!(
-                "Validator {index}: signed by {signers}. Different epochs do not add up: sign again with the same --exit-epoch"
+                "Validator {index}: signed by {signers}. Signatures for different epochs cannot be combined, so sign again with the \
+                 same --exit-epoch"
             )),
             None => None,
         });
     }
     for id in waiting {
         remarks.push(format!(
-            "Suggestion {id} waits for more operators. They sign it with `phalanx approve {id}`"
+            "Suggestion {id} needs more approvals. The other operators can sign it with `phalanx approve {id}`"
         ));
     }
     [lines, remarks].concat().join("\n")

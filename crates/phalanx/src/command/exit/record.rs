@@ -31,7 +31,7 @@ pub(in crate::command) fn note(node: &NodeFiles, holder: Holder, exits: &[(Group
     }
     match exit_record::add(&data, &ExitRecord::of(holder, exits)) {
         Ok(()) => store::directory::give_to_owner_of_parent(&data.path(store::names::EXIT_RECORD)),
-        Err(error) => terminal::warn([format!("the node does not record these signatures: {error}")]),
+        Err(error) => terminal::warn([format!("failed to record these exit signatures: {error}")]),
     }
 }
 

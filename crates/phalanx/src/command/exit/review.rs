@@ -20,7 +20,7 @@ pub(in crate::command) fn able(
     let mut able = Vec::new();
     let mut left_out = Vec::new();
     for key in lock.validators.iter().map(|validator| validator.group_key).filter(is_named) {
-        let known = chain.validators.get(&key).ok_or_else(|| "is not on the chain yet".to_owned());
+        let known = chain.validators.get(&key).ok_or_else(|| "is not on chain yet".to_owned());
         let obstacle = |known| exit_obstacle(known, &chain.spec, chain.epoch(), can_wait);
         match known.and_then(|known| obstacle(known).map_or(Ok(known.index), Err)) {
             Ok(index) => able.push((key, index)),
@@ -29,7 +29,7 @@ pub(in crate::command) fn able(
     }
     if able.is_empty() && left_out.is_empty() {
         let count = count(lock.validators.len(), "validator");
-        bail!("none of the cluster's {count} matches; `phalanx exit list` shows them");
+        bail!("no match among the cluster's {count}; see `phalanx exit list`");
     }
     if able.is_empty() {
         eprintln!("{}", left_out.join("\n"));
@@ -45,7 +45,7 @@ pub(in crate::command) fn able(
 pub(super) fn require_begun(epoch: Epoch, chain: &ChainView) -> anyhow::Result<()> {
     ensure!(
         epoch <= chain.epoch(),
-        "epoch {epoch} has not begun; the current one is {}. Beacon nodes accept no exits for later epochs",
+        "epoch {epoch} is in the future (the current epoch is {}). Beacon nodes reject exits for future epochs",
         chain.epoch()
     );
     Ok(())
@@ -61,10 +61,9 @@ pub(in crate::command) fn require_indices(
         ensure!(
             chain.validators.get(key).is_some_and(|known| known.index == *validator_index),
             Explanation::new(format!(
-                "the suggestion says that {key} has the index {validator_index}, but your beacon \
-                 node does not"
+                "the suggestion gives {key} index {validator_index}, but your beacon node disagrees"
             ))
-            .help("If that is synced, decline the suggestion")
+            .help("If your beacon node is synced, decline the suggestion")
         );
     }
     Ok(())
@@ -94,7 +93,7 @@ pub(in crate::command) async fn consequences(
     exits: &[(GroupKey, VoluntaryExit)],
     chain: &ChainView,
 ) -> String {
-    let mut lines = vec!["An exit cannot be undone. It ends these validators:".to_owned()];
+    let mut lines = vec!["An exit cannot be undone. These validators will exit:".to_owned()];
     lines.extend(exits.iter().map(|(key, exit)| format!("  {}  {key}", exit.validator_index)));
     lines.extend(forecast(chain, &exits.iter().map(|(key, _)| *key).collect::<Vec<_>>()).await);
     lines.join("\n")

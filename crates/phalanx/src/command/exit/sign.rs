@@ -34,7 +34,11 @@ pub(crate) fn sign(arguments: ExitSign) -> anyhow::Result<ExitCode> {
 
 /// Says how many exits were delivered, and at which validator the delivery stopped.
 fn describe_stopped_delivery(done: usize, total: usize, failed: &VoluntaryExit) -> String {
-    format!("{done} of {} done, and none from validator {} on", count(total, "exit"), failed.validator_index)
+    format!(
+        "{done} of {} done; stopped before completing validator {}",
+        count(total, "exit"),
+        failed.validator_index
+    )
 }
 
 /// Shows the planned exits, asks for confirmation, and then signs and delivers each partial exit.
@@ -45,9 +49,11 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     };
     if api_url.is_none() && arguments.output_dir.is_none() {
         bail!(
-            Explanation::new("the node runs with --no-validator-api, so it takes no exit from this command")
-                .help("To exit now, run `phalanx suggest exit`")
-                .help("To keep the signature in a file, add --output-dir")
+            Explanation::new(
+                "the node is running with --no-validator-api, so this command cannot submit the exit to it"
+            )
+            .help("To exit now, run `phalanx suggest exit`")
+            .help("To save the signature to a file, add --output-dir")
         );
     }
     let is_offline = arguments.offline || arguments.beacon.endpoints().urls.is_empty();
@@ -64,7 +70,9 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     .await?;
     // Print the warnings that arose while the signers were opened.
     signers.iter().for_each(partials::warn_of);
-    eprintln!("{description}\nYou sign for epoch {epoch}, so the other operators need --exit-epoch {epoch}.");
+    eprintln!(
+        "{description}\nYou are signing for epoch {epoch}, so the other operators must use --exit-epoch {epoch}."
+    );
     if !arguments.yes {
         terminal::confirm("Sign?", "exit")?;
     }
@@ -86,7 +94,7 @@ async fn sign_all(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<()> {
     }
     if arguments.output_dir.is_none() {
         terminal::say(&format!(
-            "The node publishes an exit as soon as {threshold} operators have signed it for epoch {epoch}"
+            "The node will broadcast each exit once {threshold} operators have signed it for epoch {epoch}"
         ))?;
     }
     Ok(())
@@ -105,7 +113,7 @@ struct Planned {
 async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let data = arguments.node.data();
     let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &data)).await;
-    let chain = chain.context("nothing was signed; on a machine without a network, add --offline")?;
+    let chain = chain.context("nothing was signed (on an offline machine, add --offline)")?;
     let matches_filters = |key: &GroupKey| {
         let matches_key = arguments.validator_public_key.is_none_or(|named| named == key.0);
         let index = chain.validators.get(key).map(|validator| validator.index);
@@ -141,29 +149,29 @@ fn plan_offline(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
         (key, arguments.validator_index, arguments.exit_epoch, &arguments.output_dir)
     else {
         bail!(
-            Explanation::new("signing an exit needs a beacon node, or all details of the exit")
-                .help("name a beacon node with --beacon-node")
-                .help("Without one, give --validator-public-key, --validator-index, --exit-epoch and --output-dir")
+            Explanation::new("signing an exit requires a beacon node, or the full details of the exit")
+                .help("set a beacon node with --beacon-node")
+                .help("To sign offline, pass --validator-public-key, --validator-index, --exit-epoch and --output-dir")
         );
     };
     ensure!(
         lock.validators.iter().any(|validator| validator.group_key == key),
-        "{key} is no validator of this cluster; `phalanx cluster show` lists them"
+        "{key} is not a validator in this cluster; see `phalanx cluster show`"
     );
     let known_chain = ChainFile::of(&arguments.node.data()).known(lock.definition.fork_version)?;
     let chain = known_chain
-        .context("this chain is not built in")
-        .help("copy chain.json here from a node that has run, or name a beacon node")?;
+        .context("there is no built-in configuration for this network")
+        .help("copy chain.json here from a node that has already run, or set a beacon node")?;
     let spec = chain.spec;
     let now = EpochClock::of(&spec).current_epoch();
     if epoch > now.0 {
         terminal::warn([format!(
-            "it is epoch {now} by this machine's clock, and no beacon node takes this exit before epoch {epoch}"
+            "the current epoch is {now} by this machine's clock, and beacon nodes will reject this exit until epoch {epoch}"
         )]);
     }
     let description = format!(
-        "An exit cannot be undone. It ends this validator:\n  {index}  {key}\nNo beacon node has confirmed that index. With a wrong one the \
-         exit is not valid, which `phalanx exit broadcast --dry-run` shows."
+        "An exit cannot be undone. This validator will exit:\n  {index}  {key}\nThe index has not been checked against a beacon node. \
+         If it is wrong, the exit is invalid; check with `phalanx exit broadcast --dry-run`."
     );
     Ok(Planned {
         exits: vec![(key, VoluntaryExit { epoch: Epoch(epoch), validator_index: index })],
@@ -192,16 +200,16 @@ async fn deliver_exit(
     let node = Endpoints { urls, headers: Vec::new(), ..beacon };
     let submitted = submit_exit_to_node(node, lock, &partial.signed_exit).await;
     submitted
-        .context("this operator's node did not accept the exit")
-        .help("Start it, name it with --node, or write a file with --output-dir")?;
+        .context("your node did not accept the exit")
+        .help("Start the node, set its address with --node, or write the exit to a file with --output-dir")?;
     // If `exit drop` has cancelled this exit earlier, the running node ignores the new submission as a duplicate. So this command stores
     // the exit on disk itself. The node may need a restart before it publishes the exit.
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
         eprintln!(
-            "warning: this exit was dropped before. If enough operators have signed it and it is not published, restart the node"
+            "warning: this exit was dropped earlier. If it is not broadcast once enough operators have signed, restart the node"
         );
     }
     let index = partial.signed_exit.message.validator_index;
-    terminal::say(&format!("validator {index}: the node has this operator's signature"))
+    terminal::say(&format!("validator {index}: your node has received your exit signature"))
 }

@@ -19,19 +19,22 @@ pub(crate) fn report_after_edit(lock: &Lock, flags: &EditFlags) -> anyhow::Resul
     let mut counts: BTreeMap<Address, usize> = BTreeMap::new();
     holding.registrations.values().for_each(|one| *counts.entry(one.fee_recipient).or_default() += 1);
     for (address, count) in counts {
-        terminal::say(&format!("the fees of {} go to {address}", cluster::words::count(count, "validator")))?;
+        terminal::say(&format!(
+            "fee recipient for {}: {address}",
+            cluster::words::count(count, "validator")
+        ))?;
     }
     let changed = fees::read(&holding.file)?;
     let data = flags.node.data();
     if let Some((key, address)) = holding.missing_changes(&fees::last_paid(&data)).first_key_value() {
         eprintln!(
-            "warning: this node has paid the fees of {key} to {address}, but no operator's file had that change. Copy the \
+            "warning: this node has been sending fees for {key} to {address}, but that change was not in any operator's file. Copy the \
              node's --overrides-file to {}",
             holding.file.display()
         );
     } else if changed.is_empty() {
         terminal::say(&format!(
-            "These are the addresses in the lock. If they were changed since, copy {} from another operator into {}",
+            "These are the addresses in the cluster lock. If they have changed since, copy {} from another operator to {}",
             names::FEE_OVERRIDES,
             flags.output_dir.display()
         ))?;

@@ -33,8 +33,8 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
         setup::suggestion::warnings::first_outdated(&messages, &before.registrations)
     {
         bail!(
-            "nothing was changed: the change of {} is not newer than the registration that holds, which pays {} with the gas \
-             limit {}. Begin again with `phalanx fee-recipient sign`, at an operator whose `phalanx fee-recipient list` shows that",
+            "nothing was changed: the change for {} is not newer than the current registration (fee recipient {}, gas limit {}). Start \
+             over with `phalanx fee-recipient sign` on a node where `phalanx fee-recipient list` shows those values",
             message.pubkey,
             known.fee_recipient,
             known.gas_limit
@@ -48,25 +48,23 @@ pub(crate) fn apply(arguments: &FeeRecipientApply) -> anyhow::Result<ExitCode> {
     if let Some(message) = messages.iter().find(|message| after.of(message) != Some(message)) {
         bail!(
             Explanation::new(format!(
-                "{}: the change of {} does not take effect, because the file has a later entry for \
-                 that validator",
+                "{}: the change for {} has no effect, because the file has a newer entry for that validator",
                 path.display(),
                 message.pubkey
             ))
             .help(
-                "Remove the entry if `phalanx fee-recipient list` warns of it, and apply the change \
-                 again"
+                "If `phalanx fee-recipient list` warns about that entry, remove it and apply the change again"
             )
         );
     }
     for SignedValidatorRegistration { message, .. } in &registrations {
         terminal::say(&format!(
-            "{} pays {}, gas limit {}",
+            "{}: fee recipient {}, gas limit {}",
             message.pubkey, message.fee_recipient, message.gas_limit
         ))?;
     }
     terminal::say(&format!(
-        "{}: a running node takes it within seconds, and tells the other Phalanx nodes",
+        "Updated {}. A running node will load it within seconds and share it with the other Phalanx nodes",
         path.display()
     ))?;
     terminal::warn(Payouts::read(&lock, &arguments.node.lock_file, &path).warnings());
@@ -108,11 +106,10 @@ fn complete(
         if let Some(missing) = partials::missing(partials, lock.definition.threshold as usize) {
             bail!(
                 Explanation::new(format!(
-                    "nothing was changed: {} pays {}: {missing}. The others sign the same with one \
-                     of these files",
+                    "nothing was changed: {} with fee recipient {}: {missing}",
                     message.pubkey, message.fee_recipient
                 ))
-                .help("`phalanx fee-recipient sign FILE`")
+                .help("send one of these files to the other operators, who sign it with `phalanx fee-recipient sign FILE`")
             );
         }
     }

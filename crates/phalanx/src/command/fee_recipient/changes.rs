@@ -18,32 +18,33 @@ const MAX_LISTED: usize = 3;
 /// Refuses what no owner wants. `now` is in Unix seconds.
 pub(super) fn require_sound(messages: &[ValidatorRegistration], now: u64) -> anyhow::Result<()> {
     if messages.is_empty() {
-        bail!("the change names no validator: begin again with `phalanx fee-recipient sign`");
+        bail!("the change includes no validators: start over with `phalanx fee-recipient sign`");
     }
     let mut seen = BTreeSet::new();
     for message in messages {
         let key = message.pubkey;
         if !seen.insert(key) {
             bail!(
-                Explanation::new(format!("{key} is named twice, but only one registration can hold"))
-                    .help("name each validator once")
+                Explanation::new(format!(
+                    "{key} is listed twice, but a validator can only have one registration"
+                ))
+                .help("list each validator once")
             );
         }
         if message.fee_recipient.is_zero() {
             bail!(
-                "{key} would pay the zero address, which no one controls, so the fees would be lost: begin again with \
-                 another --fee-recipient"
+                "the fee recipient for {key} would be the zero address, so the fees would be lost: start over with a different \
+                 --fee-recipient"
             );
         }
         if message.timestamp > now.saturating_add(CLOCK_TOLERANCE_S) {
             bail!(
                 Explanation::new(format!(
-                    "{}. Builders refuse it, and it would outrank every correction",
+                    "{}. Builders would reject it, and it would override any later correction",
                     too_early(message, now)
                 ))
                 .help(
-                    "Check this clock and that of the operator who began the change, and begin \
-                     again"
+                    "Check the clock on this machine and on the one that started the change, then start over"
                 )
             );
         }
@@ -74,7 +75,7 @@ pub(super) fn in_words(pairs: &[(ValidatorRegistration, ValidatorRegistration)])
 }
 
 fn step<T: PartialEq + std::fmt::Display>((old, new): (T, T)) -> String {
-    if old == new { format!("stays {old}") } else { format!("{old} → {new}") }
+    if old == new { format!("{old} (unchanged)") } else { format!("{old} → {new}") }
 }
 
 /// Refuses a change of the gas limit alone that would undo a change of the fee recipient. `as_of` is the operators' files'
@@ -92,8 +93,8 @@ pub(super) fn require_kept_recipients(
         let known = holding.known(message.pubkey)?;
         if known.timestamp > *as_of && known.fee_recipient != message.fee_recipient {
             bail!(
-                "this change of the gas limit would take the fees of {key} from {} back to {}: the operator who began it lacked \
-                 the last change. Begin it again here",
+                "this gas limit change would revert the fee recipient for {key} from {} to {}, because the operator who started it did \
+                 not have the latest change. Start the change again from this node",
                 known.fee_recipient,
                 message.fee_recipient
             );
@@ -101,12 +102,12 @@ pub(super) fn require_kept_recipients(
         if let Some(paid) = missing.get(&GroupKey(key)).filter(|paid| **paid != message.fee_recipient) {
             bail!(
                 Explanation::new(format!(
-                    "this node pays the fees of {key} to {paid}, but {} lacks that change, so the \
-                     fees would go back to {}",
+                    "this node sends fees for {key} to {paid}, but that change is missing from {}, so the fee recipient would revert \
+                     to {}",
                     holding.file.display(),
                     message.fee_recipient
                 ))
-                .help("Name the node's file with --overrides-file, or name the fee recipient too")
+                .help("Pass the node's file with --overrides-file, or set the fee recipient as well")
             );
         }
     }
@@ -131,8 +132,8 @@ mod tests {
             (0..200).map(|one| (message(one, 1, 60), message(one, recipient(one), 61))).collect();
         let (old, new, key) = (Address([1; 20]), Address([2; 20]), PublicKeyBytes([77; 48]));
         let expected = format!(
-            "199 validators: fee recipient stays {old}, gas limit 60 → 61\n\
-             1 validator: fee recipient {old} → {new}, gas limit 60 → 61\n  {key}"
+            "199 validators: fee recipient {old} (unchanged), gas limit 60 → 61\n1 validator: fee recipient {old} → {new}, gas limit \
+             60 → 61\n  {key}"
         );
         assert_eq!(in_words(&pairs), expected);
     }

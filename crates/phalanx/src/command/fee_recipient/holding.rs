@@ -27,9 +27,10 @@ impl Holding {
         let mut registrations = fees::in_lock(lock);
         registrations.extend(effective.changed.into_iter().map(|(key, changed)| (key, changed.message)));
         let now = store::clock::unix_now();
-        let early = effective.early.iter().map(|early| {
-            format!("{}, and does not count before its time", fees::too_early(&early.message, now))
-        });
+        let early = effective
+            .early
+            .iter()
+            .map(|early| format!("{}, and is ignored until then", fees::too_early(&early.message, now)));
         Ok(Holding { registrations, file, named, problems: early.chain(effective.problems).collect() })
     }
 
@@ -57,8 +58,6 @@ impl Holding {
     /// What holds for this validator, which has to be one of the cluster.
     pub(super) fn known(&self, key: PublicKeyBytes) -> anyhow::Result<ValidatorRegistration> {
         let known = self.registrations.get(&GroupKey(key)).copied();
-        known.with_context(|| {
-            format!("{key} is no validator of this cluster; `phalanx cluster show` lists them")
-        })
+        known.with_context(|| format!("{key} is not a validator in this cluster; see `phalanx cluster show`"))
     }
 }

@@ -66,8 +66,8 @@ impl<'a> Fees<'a> {
     ) -> anyhow::Result<Change> {
         if gas_limit == Some(DEFAULT_GAS_LIMIT) {
             eprintln!(
-                "note: {DEFAULT_GAS_LIMIT} is the default, which from Gloas on follows the network's gas limit schedule. Any other \
-                 value holds as it is"
+                "note: {DEFAULT_GAS_LIMIT} is the default, so after the Gloas fork it will follow the network's gas limit schedule. \
+                 Any other value stays fixed"
             );
         }
         let wanted = if named.is_empty() { self.holding().keys().copied().collect() } else { named.to_vec() };
@@ -100,7 +100,7 @@ impl<'a> Fees<'a> {
         for (known, ValidatorRegistration { gas_limit, .. }) in &pairs {
             if *gas_limit != known.gas_limit && !GAS_LIMITS.contains(gas_limit) {
                 bail!(
-                    "no network has a gas limit of {gas_limit}: begin again with --gas-limit in gas, such as {DEFAULT_GAS_LIMIT}"
+                    "{gas_limit} is not a realistic gas limit: start over with --gas-limit in units of gas, such as {DEFAULT_GAS_LIMIT}"
                 );
             }
         }
@@ -140,7 +140,7 @@ impl<'a> Fees<'a> {
         let differs = |new: &ValidatorRegistration| self.holding.of(new).map(values) != Some(values(new));
         ensure!(
             change.messages.iter().any(differs),
-            "nothing would change: the validators have these values already"
+            "nothing to change: the validators already have these values"
         );
         Ok(())
     }

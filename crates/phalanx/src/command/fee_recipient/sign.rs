@@ -55,8 +55,8 @@ pub(crate) fn sign(arguments: &FeeRecipientSign) -> anyhow::Result<ExitCode> {
 /// a threshold of operators have signed.
 fn next_steps(lock: &Lock) -> String {
     format!(
-        "The other operators sign the same with this file: `phalanx fee-recipient sign FILE`. Files of {} operators make the change \
-         complete: `phalanx fee-recipient apply`",
+        "Send this file to the other operators, who sign it with `phalanx fee-recipient sign FILE`. Collect the files from {} \
+         operators, then run `phalanx fee-recipient apply`",
         lock.definition.threshold
     )
 }
@@ -65,7 +65,7 @@ fn next_steps(lock: &Lock) -> String {
 fn change_from_file(path: &Path, lock: &Lock) -> anyhow::Result<Change> {
     let partial = PartialRegistrations::read(path)?;
     if partial.fork_version != lock.definition.fork_version {
-        bail!("{}: these registrations are for another network than the cluster's", path.display());
+        bail!("{}: these registrations are for a different network", path.display());
     }
     let messages = partial.registrations.iter().map(|registration| registration.message).collect();
     Ok(Change { messages, fee_recipients_as_of: partial.fee_recipients_as_of })

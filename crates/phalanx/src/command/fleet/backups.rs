@@ -48,15 +48,15 @@ pub(super) fn backup(
     let fleet = Fleet::open(&flags.choice.fleet_dir)?;
     fleet.members(&flags.choice.clusters)?;
     let place = directory.canonicalize().ok().filter(|place| place.is_dir());
-    let place = place
-        .with_context(|| format!("no backup was made: there is no directory {}", directory.display()))?;
+    let place =
+        place.with_context(|| format!("backup failed: directory {} does not exist", directory.display()))?;
     ensure!(
         !place.starts_with(flags.choice.fleet_dir.canonicalize()?),
         Explanation::new(format!(
-            "no backup was made: {} is in the fleet's directory, and would be lost with it",
+            "backup failed: {} is inside the fleet directory and would be lost along with it",
             directory.display()
         ))
-        .help("Name a directory elsewhere")
+        .help("Choose a directory outside the fleet")
     );
     let passphrase = match password_file {
         Some(file) => passphrase::accept_new(Passphrase::read(file)?)?,
@@ -65,16 +65,16 @@ pub(super) fn backup(
     // Encrypting takes much memory, and the nodes run meanwhile.
     let rows = fronts::each(flags, 1, |member| {
         let own = place.join(&member.name);
-        fs::create_dir_all(&own).with_context(|| format!("cannot make the directory {}", own.display()))?;
+        fs::create_dir_all(&own).with_context(|| format!("cannot create directory {}", own.display()))?;
         let words = ["backup".into(), "--password-file=/dev/stdin".into(), own.into()];
         first_line(&fronts::run_at(member, &words, passphrase.expose())?)
     })?;
     let code = rows::show(rows, flags.json)?;
     let file =
-        write_fleet_file(&fleet, &place, &passphrase).context("the fleet's settings have no backup")?;
+        write_fleet_file(&fleet, &place, &passphrase).context("failed to back up the fleet's settings")?;
     if !flags.json {
         terminal::say(&format!(
-            "\nThe fleet's settings and ports are in {}.",
+            "\nBacked up the fleet's settings and ports to {}.",
             terminal::one_line(&file.display().to_string())
         ))?;
     }
@@ -105,8 +105,11 @@ fn write_fleet_file(fleet: &Fleet, place: &Path, passphrase: &Passphrase) -> any
     let read_back = parse_fleet_file(&Sealed::read(&path)?.open_bytes(passphrase)?)?;
     ensure!(
         read_back == content,
-        Explanation::new(format!("{} was not read back as it was written", path.display()))
-            .help("check the disk")
+        Explanation::new(format!(
+            "verification of {} failed: the data read back differs from what was written",
+            path.display()
+        ))
+        .help("check the disk")
     );
     Ok(path)
 }
@@ -118,11 +121,10 @@ fn read_settings(path: &Path) -> anyhow::Result<String> {
 }
 
 fn parse_fleet_file(json: &[u8]) -> anyhow::Result<FleetFile> {
-    let file: FleetFile =
-        serde_json::from_slice(json).ok().context("it is no backup of a fleet's settings")?;
+    let file: FleetFile = serde_json::from_slice(json).ok().context("not a backup of fleet settings")?;
     ensure!(
         file.format == FORMAT,
-        Explanation::new(format!("it has the format {}", file.format)).help("install a newer release")
+        Explanation::new(format!("unsupported backup format {}", file.format)).help("upgrade Phalanx")
     );
     Ok(file)
 }
@@ -137,15 +139,15 @@ pub(super) fn restore(
     let any = of_fleet
         .as_ref()
         .or(of_nodes.values().next())
-        .with_context(|| format!("{} has no backup of a fleet", directory.display()))
-        .help("Name the directory that `phalanx fleet backup` has written")?;
-    let cannot_restore = || format!("nothing was restored from {}", any.display());
+        .with_context(|| format!("no fleet backup found in {}", directory.display()))
+        .help("Use the directory written by `phalanx fleet backup`")?;
+    let cannot_restore = || format!("failed to restore from {}", any.display());
     let (passphrase, plain) = unlock(any, password_file).with_context(cannot_restore)?;
     let backed_up = if of_fleet.is_some() {
         parse_fleet_file(&plain).with_context(cannot_restore)?
     } else {
         terminal::warn([format!(
-            "these backups lack the fleet's settings. Write them into {} again",
+            "these backups do not include the fleet's settings. Add them to {} again",
             fleet::SETTINGS
         )]);
         FleetFile {
@@ -155,7 +157,7 @@ pub(super) fn restore(
     };
     let mut chosen = flags.choice.clusters.clone();
     if let Some(unknown) = chosen.iter().find(|name| !of_nodes.contains_key(*name)) {
-        anyhow::bail!("nothing was restored: {} has no backup of {unknown:?}", directory.display());
+        anyhow::bail!("nothing was restored: {} contains no backup of {unknown:?}", directory.display());
     }
     let fleet = restore_settings(&flags.choice.fleet_dir, &backed_up.settings)?;
     // The node of a cluster that was removed from the fleet may run elsewhere, so its backups count only if they are named.
@@ -163,7 +165,7 @@ pub(super) fn restore(
         for name in backed_up.clusters.keys() {
             if fleet.member(name).is_missing() && fleet.has_removed(name) {
                 terminal::warn([format!(
-                    "{name} is left out, because you have removed it. To restore it, name it with --clusters"
+                    "skipping {name}, which you removed from the fleet. To restore it, select it with --clusters"
                 )]);
             } else {
                 chosen.push(name.clone());
@@ -186,8 +188,8 @@ pub(super) fn restore(
     let code = rows::show(rows, flags.json)?;
     if !flags.json && !services.is_empty() {
         terminal::say(&format!(
-            "\nMake sure that the old nodes never run again. Then start these, and run `phalanx fleet check`. With the package:\n  \
-             sudo systemctl enable --now {}",
+            "\nMake sure the old nodes never run again. Then start the restored nodes and run `phalanx fleet check`. If you installed \
+             the package:\n  sudo systemctl enable --now {}",
             services.join(" ")
         ))?;
     }
@@ -242,24 +244,24 @@ fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> 
         ensure!(
             !fleet_dir.join(names::LOCK).exists(),
             Explanation::new(format!(
-                "nothing was restored: {} is the directory of a node",
+                "nothing was restored: {} is a node's data directory",
                 fleet_dir.display()
             ))
-            .help("Name the fleet's with --fleet-dir")
+            .help("Set the fleet directory with --fleet-dir")
         );
         fs::create_dir_all(fleet_dir)
-            .with_context(|| format!("cannot make the directory {}", fleet_dir.display()))?;
+            .with_context(|| format!("cannot create directory {}", fleet_dir.display()))?;
         directory::write_file(&path, backed_up.as_bytes(), 0o600)?;
         return Fleet::open(fleet_dir);
     }
     let fleet = Fleet::open(fleet_dir)?;
     let merged = merge(&read_settings(&path)?, backed_up)
         .with_context(|| format!("nothing was restored: {} or its backup is not valid TOML", path.display()))
-        .help("Move that file away")?;
+        .help("Move that file aside")?;
     let file = fleet::SETTINGS;
     if !merged.differing.is_empty() {
         terminal::warn([format!(
-            "{file} keeps its own {}, and the backup has other values",
+            "{file} differs from the backup; keeping the current values for {}",
             merged.differing.join(", ")
         )]);
     }
@@ -269,10 +271,10 @@ fn restore_settings(fleet_dir: &Path, backed_up: &str) -> anyhow::Result<Fleet> 
     let added = merged.added.join(", ");
     if fleet.members(&[])?.is_empty() {
         directory::replace_file(&path.canonicalize()?, merged.text.as_bytes(), 0o600)?;
-        eprintln!("{file} has got these settings from the backup: {}", terminal::one_line(&added));
+        eprintln!("Restored these settings to {file}: {}", terminal::one_line(&added));
     } else {
         terminal::warn([format!(
-            "{file} stays as it is, because this fleet has clusters. It lacks these settings of the backup: {added}"
+            "{file} was not changed, because this fleet already has clusters. These settings from the backup are missing from it: {added}"
         )]);
     }
     Ok(fleet)
@@ -286,9 +288,9 @@ fn restore_node(
 ) -> anyhow::Result<Row> {
     fleet::require_name(&member.name)?;
     let mut row = if member.directory.join(names::LOCK).exists() {
-        Row::new(Level::Good, "Has a node already, which stays as it is", Vec::new())
+        Row::new(Level::Good, "Skipped: node already exists", Vec::new())
     } else {
-        let file = std::path::absolute(file.context("the directory has no backup of this cluster")?)?;
+        let file = std::path::absolute(file.context("no backup found for this cluster")?)?;
         let words = ["restore".into(), "--password-file=/dev/stdin".into(), file.into()];
         first_line(&fronts::run_at(member, &words, passphrase.expose())?)?
     };
@@ -311,6 +313,6 @@ mod tests {
         assert_eq!(serde_json::to_string(&file).expect("it is written"), json);
         let later =
             parse_fleet_file(json.replace(":1,", ":2,").as_bytes()).expect_err("the format is unknown");
-        assert!(later.to_string().contains("install a newer release"));
+        assert!(later.to_string().contains("upgrade Phalanx"));
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             (
                 vec![
                     "exit-files".to_owned(),
-                    directory.ok().context("the directory's path has to be UTF-8")?,
+                    directory.ok().context("the directory path must be valid UTF-8")?,
                 ],
                 answer,
             )
@@ -66,7 +66,7 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     let mut earlier = EarlierWork::default();
     let clusters = resolve(&answer.choice, &words)?;
     let (drafts, mut outcome) = examine(&clusters, |name, command| {
-        let Command::Suggest(suggest) = command else { bail!("this is no suggestion") };
+        let Command::Suggest(suggest) = command else { bail!("expected a `suggest` command") };
         match &**suggest {
             Suggest::ExitFiles(arguments) => {
                 Ok(earlier.note_exit_files(name, exit_files::collect_or_draft(arguments)?))
@@ -82,7 +82,7 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     let digits: Vec<String> = ids.map(|id| id.hex()[..changes::SAFE_DIGITS].to_owned()).collect();
     if !digits.is_empty() {
         terminal::say(&format!(
-            "Ask the other operators to type this in their fleets:\n  phalanx fleet approve {}",
+            "Ask the other operators to run this on their fleets:\n  phalanx fleet approve {}",
             digits.join(" ")
         ))?;
     }
@@ -146,15 +146,15 @@ impl<'a> EarlierWork<'a> {
                 &self.with_new_files,
                 format!("{}. {}", count(self.new_files, "new exit file"), exit_files::KEEP_SAFE),
             ),
-            (&self.changed, "this change is made already.".to_owned()),
+            (&self.changed, "this change has already been made.".to_owned()),
             (
                 &self.suggested,
-                "this is suggested already, and `phalanx fleet status` says what it waits for.".to_owned(),
+                "this change has already been suggested. `phalanx fleet status` shows what it is waiting for.".to_owned(),
             ),
-            (&self.with_all_files, "no further validator can get an exit file now.".to_owned()),
+            (&self.with_all_files, "no other validator is eligible for an exit file right now.".to_owned()),
             (
                 &self.waiting_for_files,
-                "your suggestion waits, and `phalanx fleet status` says for whom. Repeat this command later."
+                "your suggestion is waiting for approvals (see `phalanx fleet status`). Run this command again later."
                     .to_owned(),
             ),
         ];
@@ -185,14 +185,14 @@ fn require_one_person(number: usize, clusters: &BTreeMap<String, Nicknames>) -> 
     for (name, nicknames) in clusters {
         let other = match nicknames.at(number) {
             Some(other) if other != person => other,
-            None if nicknames.position_of(person).is_some() => "somebody else",
+            None if nicknames.position_of(person).is_some() => "someone else",
             _ => continue,
         };
         bail!(
             Explanation::new(format!(
-                "nothing was done: operator {number} is {person} in {first}, and {other} in {name}"
+                "nothing was changed: operator {number} is {person} in {first}, but {other} in {name}"
             ))
-            .help("Name the operator by its nickname, or choose the clusters with --clusters")
+            .help("Use the operator's nickname, or select the clusters with --clusters")
         );
     }
     Ok(())
@@ -220,7 +220,7 @@ fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) 
             {
                 Invited::open(invite, Some(leaving))
             }
-            Ok(_) => bail!("this is no invitation"),
+            Ok(_) => bail!("expected a `suggest replace-operator` command"),
             Err(error) => Err(anyhow::Error::msg(crate::errors::in_full(error))),
         };
         invited.extend(
@@ -228,26 +228,26 @@ fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) 
         );
         rows::show_progress(at + 1, clusters.len());
     }
-    ensure!(!invited.is_empty(), "no cluster can invite a newcomer now");
+    ensure!(!invited.is_empty(), "none of the clusters can invite a new operator right now");
     newcomers::write_invitations(
         file,
         &invited.iter().map(|(name, invited)| (*name, invited.line())).collect(),
     )?;
     terminal::say(&format!(
-        "{} has {}. Send it to the newcomer, in a way that nobody else reads.\nKeep your nodes running. The newcomer types this in its \
-         fleet:\n  phalanx fleet join FILE\nThen all operators type:\n  phalanx fleet approve",
+        "{} contains {}. Send it to the joining operator over a private channel.\nKeep your nodes running. The joining operator runs \
+         this on their fleet:\n  phalanx fleet join FILE\nThen all operators run:\n  phalanx fleet approve",
         file.display(),
         count(invited.len(), "invitation")
     ))?;
     if no_wait || !crate::passphrase::can_ask() {
         return Ok(outcome.code());
     }
-    eprintln!("Waiting for the newcomer. After Ctrl-C the invitations stay valid.");
+    eprintln!("Waiting for the joining operator. If you press Ctrl-C, the invitations stay valid.");
     let joined = invited
         .into_iter()
         .filter_map(|(name, invited)| invited.joined().inspect_err(|error| outcome.fail(name, error)).ok());
     let ids: Vec<String> = joined.collect();
-    ensure!(!ids.is_empty(), "the newcomer has joined no cluster");
+    ensure!(!ids.is_empty(), "the new operator did not join any cluster");
     let code = approve(&ids, None, (choice, false))?;
     Ok(if outcome.has_failed { ExitCode::FAILURE } else { code })
 }
@@ -259,7 +259,7 @@ pub(super) fn approve(
 ) -> anyhow::Result<ExitCode> {
     ensure!(
         !yes || !ids.is_empty() || number.is_some(),
-        "--yes needs the suggestions' digits, so that it answers no other one"
+        "--yes requires suggestion IDs, so that it cannot approve the wrong suggestion"
     );
     let prefixes = ids.iter().map(|id| changes::prefix(id, true)).collect::<anyhow::Result<Vec<_>>>()?;
     if yes && let Some(digits) = prefixes.iter().min_by_key(|prefix| prefix.len()) {
@@ -278,13 +278,13 @@ pub(super) fn approve(
     let clusters = resolve(choice, &["approve".to_owned()])?;
     let (waiting, outcome) = examine(&clusters, |_, command| match command {
         Command::Approve(approve) => changes::waiting(&approve.approver, &mut is_meant),
-        _ => bail!("this is no approval"),
+        _ => bail!("expected an `approve` command"),
     });
     let mut outcome = decide(waiting, outcome, (yes, number))?;
     if !unknown.is_empty() {
         outcome.has_failed = true;
         eprintln!(
-            "error: no node of these clusters knows {}. If the suggestion is new, repeat this in a moment",
+            "error: {} not found in any of these clusters. If the suggestion is new, try again in a moment",
             unknown.join(", ")
         );
     }
@@ -320,7 +320,7 @@ struct Outcome {
 impl Outcome {
     fn fail(&mut self, name: &str, error: &anyhow::Error) {
         self.has_failed = true;
-        eprintln!("error: {} is left out: {}", terminal::one_line(name), crate::errors::in_full(error));
+        eprintln!("error: skipping {}: {}", terminal::one_line(name), crate::errors::in_full(error));
     }
 
     fn code(&self) -> ExitCode {
@@ -346,9 +346,8 @@ fn examine<'a>(
         // The screen sorts consequences by cluster, and could not tell two suggestions of one cluster apart.
         ensure!(
             found.len() <= 1,
-            Explanation::new(format!("{} suggestions wait in it", found.len())).help(
-                "Answer one at a time: name its digits, or run `phalanx approve` with that \
-                 cluster's --data-dir"
+            Explanation::new(format!("{} suggestions are waiting for approval in this cluster", found.len())).help(
+                "Approve them one at a time: give a suggestion ID, or run `phalanx approve` with that cluster's --data-dir"
             )
         );
         let Some(proposal) = found.pop() else { return Ok(None) };
@@ -393,14 +392,14 @@ fn decide(
         (Some(given), _) => newcomers::require_same(given, number.as_deref())?,
         (None, Some(_)) if yes => {
             bail!(
-                Explanation::new("with a newcomer, --yes needs the number that all have compared")
-                    .help("add it with --number")
+                Explanation::new("to approve a joining operator with --yes, you need the verification code that all operators compared")
+                    .help("pass the code with --number")
             )
         }
         _ => {}
     }
     let question = if number.is_some() {
-        "Do all operators and the newcomer see this number, and do you approve"
+        "Do all operators, including the joining one, see this verification code, and do you approve"
     } else {
         "Approve"
     };
@@ -419,7 +418,7 @@ fn decide(
         }
     }
     terminal::say(&format!(
-        "\nYou have approved {}. `phalanx fleet status` shows what waits.",
+        "\nApproved {}. `phalanx fleet status` shows what is still pending.",
         count(outcome.done.len(), "suggestion")
     ))?;
     Ok(outcome)
@@ -443,8 +442,8 @@ mod tests {
         assert_eq!(judge(cluster("b", ["cleo", "anna", "dara"])), Ok(()));
         assert_eq!(judge(cluster("b", ["anna", "", ""])), Ok(()));
         let refusal = judge(cluster("b", ["anna", "dara", "cleo"])).expect_err("they are two");
-        assert!(refusal.contains("operator 2 is dara in a, and cleo in b"), "{refusal}");
+        assert!(refusal.contains("operator 2 is dara in a, but cleo in b"), "{refusal}");
         let refusal = judge(cluster("b", ["anna", "dara", ""])).expect_err("dara has another number");
-        assert!(refusal.contains("and somebody else in b"), "{refusal}");
+        assert!(refusal.contains("but someone else in b"), "{refusal}");
     }
 }

@@ -73,7 +73,7 @@ pub(super) fn run_at(member: &Member, words: &[OsString], input: &str) -> anyhow
 
 /// This program with these words, for one node.
 pub(super) fn command_at(member: &Member, words: &[OsString]) -> anyhow::Result<Command> {
-    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    let mut command = Command::new(std::env::current_exe().context("cannot find the phalanx executable")?);
     for flag in OF_ONE_NODE {
         command.env_remove(format!("PHALANX_{}", flag.to_uppercase().replace('-', "_")));
     }
@@ -96,10 +96,10 @@ pub(super) fn run_with(
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .context("cannot run this program")?;
+        .context("cannot run the phalanx executable")?;
     // A command that has failed early reads nothing, and says why.
     let _ = child.stdin.take().map(|mut pipe| pipe.write_all(input.as_bytes()));
-    let lines = BufReader::new(child.stderr.take().context("the command has no output")?).split(b'\n');
+    let lines = BufReader::new(child.stderr.take().context("cannot read the command's output")?).split(b'\n');
     std::thread::scope(|scope| {
         let listening = scope.spawn(move || {
             let lines = lines.map_while(Result::ok).inspect(|line| {
@@ -124,7 +124,7 @@ pub(super) fn said(output: &Output, word: &str) -> Vec<String> {
 
 pub(super) fn failure(output: &Output) -> anyhow::Error {
     let Some(cause) = said(output, "error: ").pop() else {
-        return anyhow::anyhow!("the command has ended with {}", output.status);
+        return anyhow::anyhow!("the command failed ({})", output.status);
     };
     said(output, "help: ").into_iter().fold(Explanation::new(cause), Explanation::help).into()
 }
@@ -152,9 +152,9 @@ pub(super) fn check(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
         let mut warnings: Vec<Cause> = of_settings.into_iter().map(Cause::from).collect();
         warnings.extend(graded("poor"));
         let (level, text) = match (faults.len(), count(warnings.len(), "warning")) {
-            (0, _) if warnings.is_empty() => (Level::Good, "All is well".to_owned()),
-            (0, warnings) => (Level::Poor, format!("No fault and {warnings}")),
-            (faults, warnings) => (Level::Wrong, format!("{} and {warnings}", count(faults, "fault"))),
+            (0, _) if warnings.is_empty() => (Level::Good, "All checks passed".to_owned()),
+            (0, warnings) => (Level::Poor, format!("{warnings}, no failures")),
+            (faults, warnings) => (Level::Wrong, format!("{}, {warnings}", count(faults, "failure"))),
         };
         Ok(Row { level, text, causes: [faults, warnings].concat(), details })
     })?;
@@ -178,9 +178,9 @@ pub(super) fn report(flags: &FleetFlags, from: Option<Date>, to: Option<Date>) -
     let words: Vec<String> = ["report".to_owned()].into_iter().chain(days).collect();
     let rows = each(flags, 2, |member| {
         let (details, _warnings) = json_at(member, &words)?;
-        let sums = Sums::in_report(&details).context("the report has no sums")?;
+        let sums = Sums::in_report(&details).context("the report contains no totals")?;
         let (level, text) = match sums.share() {
-            None => (Level::Poor, "Nothing is known of these days".to_owned()),
+            None => (Level::Poor, "No data for this period".to_owned()),
             Some(share) if share < HEALTHY_SHARE => (Level::Poor, format!("Earned {sums}")),
             Some(_) => (Level::Good, format!("Earned {sums}")),
         };
@@ -191,7 +191,7 @@ pub(super) fn report(flags: &FleetFlags, from: Option<Date>, to: Option<Date>) -
         earned_gwei: known.iter().map(|sums| sums.earned_gwei).sum(),
         possible_gwei: known.iter().map(|sums| sums.possible_gwei).sum(),
     };
-    let text = format!("In total, {} earned {total}", count(known.len(), "cluster"));
+    let text = format!("Total: {} earned {total}", count(known.len(), "cluster"));
     rows::show_with_total(rows, flags.json, Some(rows::Total { text, json: serde_json::to_value(total)? }))
 }
 
@@ -219,7 +219,7 @@ impl fmt::Display for Sums {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} ETH", eth_cut(self.earned_gwei, 5), eth_cut(self.possible_gwei, 5))?;
         match self.share() {
-            Some(share) => write!(f, " ({:.1} %)", (1_000.0 * share).floor() / 10.0),
+            Some(share) => write!(f, " ({}%)", (1_000.0 * share).floor() / 10.0),
             None => Ok(()),
         }
     }

@@ -47,15 +47,15 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
         directory.join(names::LOCK).exists() && !directory.join(names::SET_UP).exists()
     };
     let (there, joining): (Vec<&String>, Vec<&String>) = invitations.keys().partition(has_node);
-    let remedy = "If that node has joined with this invitation, start its service. If it is of another cluster, give this one another \
-                  name in the file of invitations";
+    let remedy = "If that node joined with this invitation, start its service. If it belongs to a different cluster, rename this cluster in the \
+         invitations file";
     rows.extend(
-        there
-            .into_iter()
-            .map(|name| (name.clone(), Row::new(Level::Poor, "Has a node already", vec![remedy.to_owned()]))),
+        there.into_iter().map(|name| {
+            (name.clone(), Row::new(Level::Poor, "Node already exists", vec![remedy.to_owned()]))
+        }),
     );
 
-    eprintln!("Meeting the inviters of {}.", count(joining.len(), "cluster"));
+    eprintln!("Contacting the inviting nodes for {}.", count(joining.len(), "cluster"));
     for (name, met) in fronts::at_once(&joining, NUMBERS_AT_ONCE, |name| up(name, Until::Number, None)) {
         match met.and_then(|output| terms_and_number(name, &output)) {
             Ok(number) => _ = numbers.insert(name.as_str(), number),
@@ -68,21 +68,24 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
         terminal::say(&newcomers::comparison(&number, numbers.values().flatten().count()))?;
         ensure!(
             given.is_some() || crate::passphrase::can_ask(),
-            Explanation::new("you have not confirmed yet").help(format!(
-                "If all operators have this number, run the same command with --number {}",
+            Explanation::new("the verification code has not been confirmed yet").help(format!(
+                "If all operators see this verification code, run the same command with --number {}",
                 number.replace(' ', "-")
             ))
         );
         match given {
             Some(given) => newcomers::require_same(given, Some(&number))?,
-            None => terminal::confirm("Do all operators see this number, and are the terms right?", "yes")?,
+            None => terminal::confirm(
+                "Do all operators see this verification code, and is the cluster configuration correct?",
+                "yes",
+            )?,
         }
     }
 
     let confirmed: Vec<(&str, Option<String>)> = numbers.into_iter().collect();
     if !confirmed.is_empty() {
         eprintln!(
-            "Waiting for the operators' approvals, and for the DKGs. After Ctrl-C, the same command goes on."
+            "Waiting for approvals and key ceremonies. If you press Ctrl-C, run the same command to resume."
         );
     }
     let mut services = Vec::new();
@@ -90,7 +93,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
         let made = up(name, Until::Keys, number.as_deref());
         // Its key shares begin at their time, however long the other clusters take.
         if has_node(&&(*name).to_owned()) {
-            eprintln!("{name} has its key shares. Start its node now.");
+            eprintln!("{name} has received its key shares. Start its node now.");
         }
         made
     }) {
@@ -102,7 +105,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
             }
         };
         let row = match made.and_then(has_keys) {
-            Ok(()) => Row::new(Level::Good, "Has its key shares", Vec::new()),
+            Ok(()) => Row::new(Level::Good, "Key shares received", Vec::new()),
             Err(error) => Row::failed("Not joined", crate::errors::in_full(&error)),
         };
         if row.level == Level::Good {
@@ -114,7 +117,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
     if !services.is_empty() {
         services.sort();
         terminal::say(&format!(
-            "\nStart these nodes now, and then run `phalanx fleet backup`. With the package:\n  sudo systemctl enable --now {}",
+            "\nStart these nodes now, then run `phalanx fleet backup`. If you installed the package:\n  sudo systemctl enable --now {}",
             services.join(" ")
         ))?;
     }
@@ -127,7 +130,7 @@ fn terms_and_number(name: &str, output: &Output) -> anyhow::Result<Option<String
     let said = String::from_utf8_lossy(&output.stdout);
     let Some((terms, number)) = said.rsplit_once(until::NUMBER) else { return Ok(None) };
     terminal::say(&format!(
-        "{name}\n{}  The number of this cluster alone: {}\n",
+        "{name}\n{}  Verification code for this cluster only: {}\n",
         terms.lines().map(|line| format!("  {line}\n")).collect::<String>(),
         number.trim()
     ))?;

@@ -25,12 +25,12 @@ pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
     let member = fleet.member(name);
     let directory = &member.directory;
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
-    made.with_context(|| format!("cannot make the directory {}", directory.display()))?;
+    made.with_context(|| format!("cannot create directory {}", directory.display()))?;
     let next = if directory.join(names::LOCK).exists() {
-        format!("With the package, `systemctl enable --now phalanx@{name}` starts its node.")
+        format!("If you installed the package, start the node with `systemctl enable --now phalanx@{name}`.")
     } else {
         format!(
-            "Join its cluster with `phalanx up --data-dir {}`.",
+            "Join the cluster with `phalanx up --data-dir {}`.",
             terminal::one_line(&directory.display().to_string())
         )
     };
@@ -38,7 +38,7 @@ pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
     let monitoring = monitoring_address(directory, Some(ports)).unwrap_or(ports.monitoring());
     terminal::warn(shared_port(&fleet, &member)?);
     terminal::say(&format!(
-        "The fleet gives {name} the port {peers} for peers, and {monitoring} for its dashboard.\n{next}"
+        "Added {name} with P2P port {peers} and dashboard address {monitoring}.\n{next}"
     ))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -58,7 +58,7 @@ pub(super) fn shared_port(fleet: &Fleet, member: &Member) -> anyhow::Result<Opti
     let rival = members.iter().find(|other| other.name != member.name && port_of(other) == Some(port));
     Ok(rival.map(|rival| {
         format!(
-            "{} has the port {port} too, so only one of the two nodes can start. Change `p2p-tcp-address` in the phalanx.toml of one",
+            "{} also uses port {port}, so only one of the two nodes can start. Change `p2p-tcp-address` in one node's phalanx.toml",
             rival.name
         )
     }))
@@ -66,29 +66,31 @@ pub(super) fn shared_port(fleet: &Fleet, member: &Member) -> anyhow::Result<Opti
 
 pub(super) fn remove(fleet_dir: &Path, name: &str, yes: bool) -> anyhow::Result<ExitCode> {
     let fleet = Fleet::open(fleet_dir)?;
-    let member = fleet.members(&[name.to_owned()])?.pop().context("the fleet has no such cluster")?;
+    let member = fleet.members(&[name.to_owned()])?.pop().context("no such cluster in the fleet")?;
     let name = terminal::one_line(name);
     let disable = format!("`sudo systemctl disable --now phalanx@{name}`");
     ensure!(
         !may_run(&fleet, &member)?,
-        Explanation::new(format!("nothing was removed: the node of {name} runs"))
-            .help(format!("Stop it first. With the package: {disable}"))
+        Explanation::new(format!("cannot remove {name}: its node is still running"))
+            .help(format!("Stop the node first. If you installed the package: {disable}"))
     );
     if !yes && is_still_operator(&member) {
         eprintln!(
-            "You are still an operator of {name}. Unless its node runs elsewhere, that cluster lacks it from now on."
+            "You are still an operator in {name}. Unless you run this node elsewhere, the cluster will be one node short from now on."
         );
         terminal::confirm(&format!("Remove {name} from the fleet?"), "yes")?;
     }
     let moved_to = fleet.remove(&member)?;
-    terminal::say(&format!("{name} is no longer in the fleet, and its ports are free."))?;
+    terminal::say(&format!("Removed {name} from the fleet and released its ports."))?;
     if let Some(place) = moved_to {
         let place = terminal::one_line(&place.display().to_string());
         terminal::say(&format!(
-            "Its files are in {place}. Delete them when its key shares are no longer needed."
+            "Its files were moved to {place}. Delete them once you no longer need the key shares."
         ))?;
     }
-    terminal::say(&format!("With the package, {disable} keeps its service from starting again."))?;
+    terminal::say(&format!(
+        "If you installed the package, run {disable} so that the service does not start again."
+    ))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -33,12 +33,12 @@ pub(super) fn read_invitations(path: &Path) -> anyhow::Result<BTreeMap<String, S
     }
     let all = find_invitations(&text)
         .map_err(|(line, why)| anyhow::anyhow!("line {line} of {}: {why}", path.display()))?;
-    ensure!(!all.is_empty(), "{} has no invitation", path.display());
+    ensure!(!all.is_empty(), "no invitations found in {}", path.display());
     Ok(all)
 }
 
 fn read_text(path: &Path) -> anyhow::Result<String> {
-    let bytes = store::cluster_files::read("file of invitations", path, "Check its path", MAX_BYTES)?;
+    let bytes = store::cluster_files::read("invitations file", path, "Check the path", MAX_BYTES)?;
     // Names and invitations are ASCII, so the encoding of a greeting beside them does not matter.
     Ok(cluster::text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes)).into_owned())
 }
@@ -71,12 +71,12 @@ fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, Stri
         let invitation =
             Invitation::from_bytes(&text.as_bytes()[start..end]).map_err(|why| refusal(why.to_string()))?;
         if !invitation.is_to_running_cluster() {
-            return Err(refusal("this invitation is to a new cluster: give it to `phalanx up`".to_owned()));
+            return Err(refusal("this invitation is for a new cluster: use it with `phalanx up`".to_owned()));
         }
         let name = last_word(&text[previous_start..start]);
         // Without a name, the last word is the end of the invitation before, which no message may repeat.
         if fleet::require_name(name).is_err() || previous.ends_with(name) {
-            return Err(refusal("the invitation needs its cluster's name of one word before it".to_owned()));
+            return Err(refusal("the invitation must be preceded by a one-word cluster name".to_owned()));
         }
         previous = invitation.to_string();
         previous_start = start;
@@ -108,8 +108,8 @@ pub(super) fn number(numbers: impl IntoIterator<Item = String>) -> Option<String
 /// What is shown before the question.
 pub(super) fn comparison(number: &str, clusters: usize) -> String {
     format!(
-        "This number stands for the change and the newcomer's key in {}. All operators and the newcomer compare it,\nby phone or face to \
-         face and not the way that the invitations came:\n\n    {number}\n",
+        "This verification code covers the change and the joining operator's key in {}. All operators, including the joining \
+         one,\nmust compare it by phone or in person, not over the channel that carried the invitations:\n\n    {number}\n",
         cluster::words::count(clusters, "cluster")
     )
 }
@@ -118,12 +118,12 @@ pub(super) fn comparison(number: &str, clusters: usize) -> String {
 pub(super) fn require_same(given: &str, number: Option<&str>) -> anyhow::Result<()> {
     ensure!(
         number.is_some_and(|number| terminal::plain(number) == terminal::plain(given)),
-        Explanation::new("--number is not the number of these clusters")
+        Explanation::new("--number does not match the verification code for these clusters")
             .help(
-                "If you have approved some of them already, take the others one by one with --clusters, \
-                 and compare the number of each"
+                "If you have already approved some of them, approve the rest one at a time with --clusters, and compare each \
+                 verification code"
             )
-            .help("If all have the same clusters, somebody else may have used an invitation: do not go on")
+            .help("If all operators selected the same clusters, someone else may have used an invitation: do not continue")
     );
     Ok(())
 }

@@ -35,7 +35,7 @@ pub(super) fn restart(flags: &FleetFlags, checks_start: bool) -> anyhow::Result<
     let mut has_failed = false;
     for (member, node) in nodes {
         let allowed = if has_failed {
-            Err(left_alone("The restart of another node has failed."))
+            Err(left_alone("Skipped because another node failed to restart."))
         } else {
             may_stop(&member, node, checks_start, &runtime)
         };
@@ -71,14 +71,14 @@ fn may_stop(
     if checks_start && let Err(error) = try_start(member) {
         let error = crate::errors::in_full(&error);
         return Err(left_alone(format!(
-            "`phalanx config check` fails: {error}. If the node starts nonetheless, add --no-check"
+            "`phalanx config check` failed: {error}. If you know that the node will start anyway, add --no-check"
         )));
     }
     // The trial may have taken minutes, so the cluster's margin is asked for after it.
     let (status, _) = runtime.block_on(node.ask()).map_err(unreachable)?;
     if !status.is_working() || !node.can_be_spared(&status) {
         return Err(left_alone(
-            "This node does not work, or its cluster cannot spare it. See `phalanx fleet status`, and repeat this later.",
+            "This node is unhealthy, or its cluster cannot afford to have it offline. Check `phalanx fleet status` and try again later.",
         ));
     }
     Ok(node)
@@ -87,7 +87,7 @@ fn may_stop(
 /// Root can read files that the node cannot, so the trial runs as the owner of the node's directory.
 fn try_start(member: &Member) -> anyhow::Result<()> {
     let mut command = fronts::command_at(member, &["config".into(), "check".into()])?;
-    let directory = member.directory.metadata().context("cannot read the node's directory")?;
+    let directory = member.directory.metadata().context("cannot read the node's data directory")?;
     if node::process::is_root() {
         command.uid(directory.uid()).gid(directory.gid());
     }
@@ -95,7 +95,7 @@ fn try_start(member: &Member) -> anyhow::Result<()> {
         .current_dir(&member.directory)
         .stdin(Stdio::null())
         .output()
-        .context("cannot run this program")?;
+        .context("cannot run the phalanx executable")?;
 
     let would_start = output.status.success() || output.status.code() == Some(IGNORES_LINES.into());
     ensure!(would_start, fronts::failure(&output));
@@ -113,7 +113,7 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
             .context("cannot run systemctl")?;
         ensure!(
             output.status.success(),
-            "`systemctl {} {unit}` has failed. {}",
+            "`systemctl {} {unit}` failed. {}",
             words[0],
             String::from_utf8_lossy(&output.stderr).trim()
         );
@@ -128,7 +128,8 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
         }
         ensure!(
             began.elapsed() < PATIENCE && answered.elapsed() < SILENCE,
-            Explanation::new("the node does not work again").help(format!("Read `journalctl -u {unit}`"))
+            Explanation::new("the node did not recover after the restart")
+                .help(format!("Check `journalctl -u {unit}`"))
         );
         std::thread::sleep(PAUSE);
     }

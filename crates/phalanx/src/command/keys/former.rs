@@ -35,17 +35,17 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     let former = FormerShares::all(&data, lock_hash)?;
     let copies = "earlier backups, and the old keystores in a validator client or remote signer";
     if former.is_empty() {
-        terminal::say(&format!(
-            "This node keeps no former key shares. This command does not delete {copies}."
-        ))?;
+        terminal::say(&format!("This node has no old key shares. This command does not delete {copies}."))?;
         return Ok(ExitCode::SUCCESS);
     }
     let is_member = !data.node_state().has_left(lock_hash);
     if is_member {
         ensure!(
             backups::due(&data, lock_hash, None).is_none(),
-            Explanation::new("nothing was deleted: this node has no backup with its present lock")
-                .help("Run `phalanx backup` first")
+            Explanation::new(
+                "nothing was deleted: this node has not been backed up since the cluster lock changed"
+            )
+            .help("Run `phalanx backup` first")
         );
         if !backups::has_shares(&data, lock_hash) {
             // Only key shares that are kept elsewhere, such as in a remote signer, cannot be in a backup.
@@ -54,28 +54,27 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
                     &NodePaths::new(&data, arguments.validator_keys_dir.as_deref()).keystores
                 ),
                 Explanation::new(
-                    "nothing was deleted: the latest backup is not known to have the present key \
-                     shares"
+                    "nothing was deleted: cannot confirm that the latest backup contains the current key shares"
                 )
-                .help("Run `phalanx backup` again, and mend what it warns of")
+                .help("Run `phalanx backup` again and fix any warnings")
             );
             eprintln!(
-                "warning: the latest backup is not known to have the present key shares. Make sure that you have another copy"
+                "warning: cannot confirm that the latest backup contains the current key shares. Make sure you have another copy"
             );
         }
         let status: diagnosis::NodeStatus = runtime()?
             .block_on(setup::monitoring::fetch_status(arguments.running.monitoring_address))
             .unwrap_or_default();
-        let unknown = "The node does not tell whether the other operators have backups. Check that it runs.";
+        let unknown = "Cannot tell whether the other operators have backups. Check that the node is running.";
         eprintln!("{}\n", terminal::one_line(status.former_shares.as_deref().unwrap_or(unknown)));
     }
-    eprintln!("This deletes the former key shares in:");
+    eprintln!("This will delete the old key shares in:");
     former
         .iter()
         .for_each(|shares| eprintln!("  {}", terminal::one_line(&shares.keystores.display().to_string())));
     eprintln!(
-        "If too many new shares get lost, the former ones are the only way to the validators' keys. Go on only if all present operators \
-         sign with their new shares and have a backup of them."
+        "If too many new key shares are lost, the old ones are the only way to recover the validator keys. Continue only if all \
+         current operators are signing with their new key shares and have backed them up."
     );
     if !arguments.yes {
         terminal::confirm("Delete them?", "delete")?;
@@ -83,7 +82,7 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     former.iter().try_for_each(FormerShares::delete)?;
     // A backup from before the switch has the former shares too, and may be the only one of the present shares.
     let first = if is_member { "Run `phalanx backup`. Then" } else { "Now" };
-    terminal::say(&format!("The former key shares are deleted. {first} destroy all {copies}."))?;
+    terminal::say(&format!("Deleted the old key shares. {first} destroy all {copies}."))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -107,22 +106,20 @@ fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::R
     match state {
         SharesState::Removed(last) => bail!(
             Explanation::new(format!(
-                "nothing was deleted: this operator was removed, and its key shares are still in \
-                 {keystores}"
+                "nothing was deleted: you were removed from the cluster, but your key shares are still in {keystores}"
             ))
             .help(format!(
-                "Run the node, which puts them away after epoch {last}. Then run this command again"
+                "Run the node, which will archive them after epoch {last}. Then run this command again"
             ))
         ),
         SharesState::Behind(last) | SharesState::LacksLock(last) => bail!(
             Explanation::new(format!(
-                "nothing was deleted: the key shares in {keystores} end with epoch {last}, and this \
-                 node lacks the new ones"
+                "nothing was deleted: the key shares in {keystores} expire after epoch {last}, and this node does not have the new ones"
             ))
-            .help("If you are still an operator, `phalanx status` says how to get them")
+            .help("If you are still an operator, `phalanx status` shows how to get the new key shares")
             .help(
-                "If you were removed, delete that directory and former-locks by hand, as soon as \
-                 the others confirm that their new shares are safe"
+                "If you were removed, delete that directory and former-locks manually once the other operators confirm that their new \
+                 key shares are safe"
             )
         ),
         _ => Ok(()),

@@ -22,7 +22,7 @@ pub(super) fn listen() -> anyhow::Result<()> {
     for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP, libc::SIGQUIT] {
         // SAFETY: the handler only stores to an atomic.
         let former = unsafe { libc::signal(signal, note as *const () as libc::sighandler_t) };
-        ensure!(former != libc::SIG_ERR, "cannot listen to signals: {}", io::Error::last_os_error());
+        ensure!(former != libc::SIG_ERR, "cannot install signal handlers: {}", io::Error::last_os_error());
     }
     Ok(())
 }

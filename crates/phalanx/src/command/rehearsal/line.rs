@@ -26,8 +26,7 @@ const OUTSIDE: [&[&str]; 9] = [
 const AWAITED: [Stage; 5] =
     [Stage::Activating, Stage::Active, Stage::Exiting, Stage::Exited, Stage::Withdrawn];
 
-const NAME_A_VALIDATOR: &str =
-    "name a validator by its index, as in `slash 8`: `phalanx validators` lists them";
+const NAME_A_VALIDATOR: &str = "specify a validator index, as in `slash 8`; see `phalanx validators`";
 
 /// Operators are named by their numbers.
 #[derive(Debug, PartialEq, Eq)]
@@ -83,12 +82,14 @@ impl Line {
             ["quit"] => Line::Quit,
             // It confirms an exit, and must not end the rehearsal if it comes after the question has gone.
             ["exit"] => {
-                bail!("`quit` ends the rehearsal, and `phalanx suggest exit --all` exits its validators")
+                bail!(
+                    "type `quit` to end the rehearsal, or `phalanx suggest exit --all` to exit the validators"
+                )
             }
-            [word @ ("start" | "stop")] => bail!("name the operator, as in `{word} 2`. You are operator 0"),
+            [word @ ("start" | "stop")] => bail!("specify an operator, as in `{word} 2`. You are operator 0"),
             _ => bail!(
-                Explanation::new("this is no shell")
-                    .help("type a command that begins with `phalanx`, or `help` for the other words")
+                Explanation::new("this prompt is not a shell")
+                    .help("type a command that starts with `phalanx`, or `help` to list the other commands")
             ),
         })
     }
@@ -97,15 +98,16 @@ impl Line {
 fn number(word: &str) -> anyhow::Result<u8> {
     word.parse()
         .ok()
-        .with_context(|| format!("{word:?} is no operator's number"))
-        .help("`phalanx status` lists them")
+        .with_context(|| format!("{word:?} is not an operator number"))
+        .help("`phalanx status` lists the operators")
 }
 
 fn stage(name: &str) -> anyhow::Result<Stage> {
     let found = AWAITED.into_iter().find(|stage| stage.name() == name);
-    found
-        .with_context(|| format!("cannot wait for {name:?}"))
-        .help(format!("name up to 255 epochs, or one of {}", AWAITED.map(Stage::name).join(", ")))
+    found.with_context(|| format!("cannot wait for {name:?}")).help(format!(
+        "specify a number of epochs (up to 255), or one of {}",
+        AWAITED.map(Stage::name).join(", ")
+    ))
 }
 
 fn command(operator: u8, words: &[&str], chain: &[SocketAddr]) -> anyhow::Result<Line> {
@@ -124,8 +126,8 @@ fn command(operator: u8, words: &[&str], chain: &[SocketAddr]) -> anyhow::Result
         let has = |command: &&&[&str]| command.iter().all(|name| words.contains(name));
         if let Some(command) = OUTSIDE.iter().find(has) {
             bail!(
-                "`phalanx {}` is not for this prompt, where the cluster is made already. `phalanx up` without more words starts your \
-                 node, and `phalanx suggest` changes the cluster",
+                "`phalanx {}` is not available here, because the cluster already exists. Use `phalanx up` without arguments to start \
+                 your node, and `phalanx suggest` to change the cluster",
                 command.join(" ")
             );
         }
@@ -151,9 +153,8 @@ fn arguments(words: &[&str], chain: &[SocketAddr]) -> anyhow::Result<Vec<String>
 fn require_inside(word: &str, chain: &[SocketAddr]) -> anyhow::Result<()> {
     ensure!(
         word.split(['=', ',']).all(|part| stays_inside(part, chain)),
-        Explanation::new(format!("{word} is not taken here")).help(
-            "To keep real nodes out of reach, a rehearsal takes only plain words, and no path or \
-             address outside of it"
+        Explanation::new(format!("{word} is not allowed in a rehearsal")).help(
+            "To protect real nodes, a rehearsal only accepts plain words, and no outside paths or addresses"
         )
     );
     Ok(())
@@ -209,7 +210,7 @@ mod tests {
             "version > /var/lib/phalanx/.charon/cluster-lock.json",
         ] {
             assert!(
-                parse(&format!("phalanx {words}")).is_err_and(|why| why.contains("out of reach")),
+                parse(&format!("phalanx {words}")).is_err_and(|why| why.contains("To protect real nodes")),
                 "{words}"
             );
         }
@@ -256,19 +257,19 @@ mod tests {
             "relay > log",
         ] {
             let refused = parse(&format!("phalanx {words}"));
-            assert!(refused.is_err_and(|why| why.contains("not for this prompt")), "{words}");
+            assert!(refused.is_err_and(|why| why.contains("not available here")), "{words}");
         }
     }
 
     #[test]
     fn a_wrong_line_is_told_the_right_one() {
         for (line, remedy) in [
-            ("exit", "`quit` ends"),
+            ("exit", "`quit` to end"),
             ("stop", "`stop 2`"),
             ("stop anna", "`phalanx status` lists"),
             ("wait long", "activating, active, exiting"),
-            ("wait 256", "up to 255 epochs"),
-            ("phalanx suggest builders https://relay-b.example,trust=1", "together with the key"),
+            ("wait 256", "epochs (up to 255)"),
+            ("phalanx suggest builders https://relay-b.example,trust=1", "you must also give the key"),
             ("rm -rf .charon", "`help`"),
         ] {
             assert!(parse(line).is_err_and(|why| why.contains(remedy)), "{line}");

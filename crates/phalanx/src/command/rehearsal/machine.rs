@@ -23,7 +23,7 @@ const INHERITED: [&str; 4] = ["TERM", "COLUMNS", "NO_COLOR", "LANG"];
 
 /// This program with none of the reader's settings.
 pub(super) fn program(directory: &Path) -> anyhow::Result<Command> {
-    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    let mut command = Command::new(std::env::current_exe().context("cannot find the phalanx executable")?);
     command.current_dir(directory).env_clear();
     command.envs(INHERITED.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
     Ok(command)
@@ -82,14 +82,14 @@ impl Machine {
 
     /// Starts the node with these further flags.
     pub(super) fn start(&mut self, flags: &[&str]) -> anyhow::Result<()> {
-        ensure!(self.node.is_none(), "that node runs already");
+        ensure!(self.node.is_none(), "that node is already running");
         if self.joining.is_empty() {
             let lock = cluster_files::load_lock(&self.data().join(names::LOCK))
-                .context("this machine has no node: bring it back with `phalanx restore FILE`")?;
+                .context("this machine has no node: restore it with `phalanx restore FILE`")?;
             // Somebody may have copied a real backup here. Its node would call its real peers.
             ensure!(
                 lock.definition.fork_version == REHEARSAL.genesis_fork_version,
-                Explanation::new("this node is not of a rehearsal, and must not run here")
+                Explanation::new("this is not a rehearsal node and must not run here")
                     .help("Type `lose` to delete it")
             );
         }

@@ -83,7 +83,7 @@ impl Others {
             && machine.joining.len() == 1
         {
             self.calls.push(format!(
-                "{} calls, and reads this number: {}",
+                "{} calls and reads out this verification code: {}",
                 machine.nickname,
                 number.replace('-', " ")
             ));
@@ -91,7 +91,7 @@ impl Others {
             return machine.start(&[]);
         }
         let last = devnet::child_log::last_message(&last_words);
-        self.news.push(format!("The node named \"{}\" has ended: {last}", machine.nickname));
+        self.news.push(format!("Node \"{}\" has stopped: {last}", machine.nickname));
         Ok(())
     }
 }
@@ -118,7 +118,7 @@ impl Operator {
             self.failures += 1;
             // One failure is no news: the others may have carried the suggestion out meanwhile.
             if self.failures == 2 {
-                Some(format!("{} cannot {}, and keeps trying: {why}", machine.nickname, errand.purpose))
+                Some(format!("{} failed to {} and will keep trying: {why}", machine.nickname, errand.purpose))
             } else {
                 None
             }
@@ -141,7 +141,7 @@ fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
         return Ok(Some(Errand {
             process: machine::in_background(command, &log)?,
             purpose: format!("approve {}", entry.id),
-            success: Some(format!("{} has approved {}.", machine.nickname, entry.id)),
+            success: Some(format!("{} approved {}.", machine.nickname, entry.id)),
         }));
     }
     if store::backups::has_shares(&machine.data_directory(), lock.lock_hash) {

@@ -36,7 +36,7 @@ const WARM_UP: Duration = Duration::from_secs(20);
 /// Runs a rehearsal until the reader leaves it.
 pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
     keyboard::listen()?;
-    terminal::say("Making a chain and a cluster of four nodes.")?;
+    terminal::say("Starting a local chain and a four-node cluster.")?;
     let (config, measured) = slots::chain_config((Ipv4Addr::LOCALHOST, 0).into(), pace);
     if let Some(measured) = measured {
         terminal::say(&measured.to_string())?;
@@ -126,14 +126,14 @@ impl Prompt {
                 self.until(PAUSE, |prompt| {
                     Ok(prompt.status(position)?.is_some() || began.elapsed() > WARM_UP)
                 })?;
-                terminal::say(&format!("The node of operator {operator} runs in the background."))
+                terminal::say(&format!("Operator {operator}'s node is running in the background."))
             }
             Line::Stop(operator) => {
                 let position = self.scene.find(operator)?;
                 let was_running = self.scene.machines[position].node.take().is_some();
-                ensure!(was_running, "that node is stopped already: `start {operator}` starts it");
+                ensure!(was_running, "that node is already stopped; start it with `start {operator}`");
                 terminal::say(&format!(
-                    "The node of operator {operator} is off, until you type `start {operator}`."
+                    "Operator {operator}'s node is stopped. Start it again with `start {operator}`."
                 ))
             }
             Line::Log(operator) => {
@@ -144,20 +144,21 @@ impl Prompt {
                 let reader = &mut self.scene.machines[0];
                 ensure!(
                     reader.data().exists(),
-                    Explanation::new("your node is lost already")
-                        .help("`phalanx restore FILE` brings it back")
+                    Explanation::new("your node has already been deleted")
+                        .help("restore it with `phalanx restore FILE`")
                 );
                 reader.node = None;
-                fs::remove_dir_all(reader.data()).context("cannot delete your node's directory")?;
+                fs::remove_dir_all(reader.data()).context("cannot delete your node's data directory")?;
                 terminal::say(
-                    "Your node and its directory are gone. `phalanx restore FILE` brings them back from a backup.",
+                    "Your node and its data directory are gone. Restore them from a backup with `phalanx restore FILE`.",
                 )
             }
             Line::Slash(index) => {
                 self.scene.runtime.block_on(devnet::rehearsal::slash(self.scene.chain.address(), index))?;
                 terminal::say(&format!(
-                    "The next block slashes validator {index}. If it is the cluster's, the brake stops all nodes: `phalanx status` says \
-                     how each operator releases it, and `as N phalanx …` does that for the others."
+                    "Validator {index} will be slashed in the next block. If it belongs to the cluster, the slashing brake will stop \
+                     all nodes from signing. `phalanx status` shows how to release the brake; use `as N phalanx …` to do the same for \
+                     the other operators."
                 ))
             }
             Line::Wait(epochs) => self.wait_epochs(epochs),
@@ -196,8 +197,8 @@ impl Prompt {
             let stages = text::stages(verdict);
             let (least, _) = stages
                 .first()
-                .context("no validator is paid")
-                .help("`phalanx deposit check` says what to pay")?;
+                .context("no validator has been funded yet")
+                .help("`phalanx deposit check` shows what to deposit")?;
             Ok(*least >= stage)
         };
         self.wait(has_come).map(drop)
@@ -211,8 +212,8 @@ impl Prompt {
         let left_ns = spec.slot_start_ns(spec.first_slot(epoch)) - chain.now_ns();
         ensure!(
             left_ns > 0,
-            Explanation::new(format!("Gloas has begun in epoch {epoch}"))
-                .help("To cross it again, `quit` and start another rehearsal")
+            Explanation::new(format!("the Gloas fork already happened at epoch {epoch}"))
+                .help("To go through the fork again, `quit` and start a new rehearsal")
         );
         terminal::say(&text::fork_is_near(epoch, Duration::from_nanos(left_ns.unsigned_abs())))?;
         if self.wait(|verdict| Ok(verdict.epoch >= epoch.0))? {
@@ -223,7 +224,7 @@ impl Prompt {
 
     /// Tells the news until the chain's verdict fulfils the condition. Returns `false` if a signal came first.
     fn wait(&mut self, has_come: impl Fn(&Verdict) -> anyhow::Result<bool>) -> anyhow::Result<bool> {
-        terminal::say("Ctrl-C ends the wait.")?;
+        terminal::say("Press Ctrl-C to stop waiting.")?;
         self.until(PAUSE, |prompt| {
             prompt.tell_news()?;
             has_come(&prompt.told)
@@ -234,7 +235,7 @@ impl Prompt {
     fn status(&mut self, position: usize) -> anyhow::Result<Option<NodeStatus>> {
         let machine = &mut self.scene.machines[position];
         if machine.node.as_mut().is_none_or(|node| node.ended().is_some()) {
-            bail!("a node has not started. Its log ends with: {}", machine::last_lines(&machine.log(), 1));
+            bail!("a node failed to start. Last log line: {}", machine::last_lines(&machine.log(), 1));
         }
         Ok(self.scene.runtime.block_on(setup::monitoring::fetch_status(machine.monitoring)).ok())
     }

@@ -23,14 +23,14 @@ pub(super) fn redirect(word: &str, chain: SocketAddr) -> anyhow::Result<String> 
 pub(super) fn description() -> String {
     let mut lines = Vec::new();
     for (relay, habit) in [
-        (Builder::StakedRelay, "pays from its stake, and needs no trust"),
-        (Builder::HonestRelay, "pays inside the payload, and keeps its promises"),
-        (Builder::CheatingRelay, "pays inside the payload, but only a tenth of its promises"),
+        (Builder::StakedRelay, "pays from its stake and does not need to be trusted"),
+        (Builder::HonestRelay, "pays inside the payload and honours its bids"),
+        (Builder::CheatingRelay, "pays inside the payload, but only a tenth of what it bids"),
     ] {
         lines.push(format!("{} {habit}:", relay.name()));
         lines.push(format!("  https://{},key={}", relay.name(), relay.key()));
     }
-    lines.push("List them with `phalanx suggest builders`. The rehearsal puts its own address in place of each builder's.".to_owned());
-    lines.push("Anybody can sign with these keys, so never list them in a real cluster.".to_owned());
+    lines.push("Add them with `phalanx suggest builders`. The rehearsal replaces each builder's URL with a local one.".to_owned());
+    lines.push("Anyone can sign with these keys, so never use them in a real cluster.".to_owned());
     lines.join("\n")
 }

@@ -36,7 +36,7 @@ pub(super) struct Scene {
 pub(super) async fn beacon_node(chain: &Chain, operator: usize) -> anyhow::Result<SocketAddr> {
     let node = BeaconNode { clients: Some(Clients::diverse(operator)), ..BeaconNode::default() };
     let port = chain.add_beacon_node(node).await?.url().port();
-    Ok(SocketAddr::new(chain.address().ip(), port.context("a beacon node has no port")?))
+    Ok(SocketAddr::new(chain.address().ip(), port.context("the beacon node URL has no port")?))
 }
 
 impl Scene {
@@ -48,8 +48,8 @@ impl Scene {
             .tempdir()
             .map_err(|why| {
                 anyhow!(
-                    Explanation::new(format!("cannot make a temporary directory: {why}"))
-                        .help("Name another place in the variable TMPDIR")
+                    Explanation::new(format!("cannot create a temporary directory: {why}"))
+                        .help("Set TMPDIR to a different location")
                 )
             })?;
         let runtime = runtime()?;
@@ -68,7 +68,7 @@ impl Scene {
         let nickname = NICKNAMES.get(number).map(|name| (*name).to_owned());
         let nickname = nickname.unwrap_or_else(|| format!("newcomer{}", number + 1 - OPERATORS));
         let home = self.directory.path().join(&nickname);
-        fs::create_dir(&home).with_context(|| format!("cannot make the directory {}", home.display()))?;
+        fs::create_dir(&home).with_context(|| format!("cannot create directory {}", home.display()))?;
         let ports = devnet::run::ports::free(2)?;
         self.machines.push(Machine {
             home,
@@ -91,16 +91,16 @@ impl Scene {
             .args(["--p2p-addresses", &peers.join(",")])
             .stdin(Stdio::null())
             .output()
-            .context("cannot start this program")?;
+            .context("cannot run the phalanx executable")?;
         ensure!(
             made.status.success(),
-            "cannot make the cluster in {}: {}",
+            "cannot create the cluster in {}: {}",
             place.display(),
             String::from_utf8_lossy(&made.stderr).trim().trim_start_matches("error: ")
         );
         for (number, machine) in self.machines.iter().enumerate() {
             fs::rename(place.join(format!("cluster/node{number}")), machine.data())
-                .with_context(|| format!("cannot make the directory {}", machine.data().display()))?;
+                .with_context(|| format!("cannot create directory {}", machine.data().display()))?;
         }
         Ok(())
     }

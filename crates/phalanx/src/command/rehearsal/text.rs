@@ -18,30 +18,27 @@ use crate::terminal::one_line;
 const MAX_LISTED: usize = 10;
 
 pub(super) const HELP: &str = "\
-phalanx …       a command of your node, such as `phalanx status`
-as N phalanx …  the same on the machine of operator N
-stop N          switches off the node of operator N, who then approves nothing
-start N         starts it again; `phalanx up` starts your own
-lose            destroys your node and its directory, but not your backups
-slash N         has the chain slash the validator with the index N
-wait [N|STAGE]  waits for one or N epochs, or for a stage such as active or withdrawn
-relays          shows the three simulated MEV relays, for `phalanx suggest builders`
-fork            brings the Gloas fork forward from tomorrow, and waits for it
-log [N]         shows the end of a node's log
-help            shows this list
-quit            stops all nodes and deletes their files, as Ctrl-C does here";
+phalanx …       run a command on your node, such as `phalanx status`
+as N phalanx …  run a command on operator N's machine
+stop N          stop operator N's node; that operator also stops approving changes
+start N         start operator N's node again; `phalanx up` starts your own
+lose            delete your node and its data directory, but keep your backups
+slash N         slash the validator with index N
+wait [N|STAGE]  wait for N epochs (default 1), or for a stage such as active or withdrawn
+relays          list the three simulated MEV relays for `phalanx suggest builders`
+fork            bring tomorrow's Gloas fork forward and wait for it
+log [N]         show the end of a node's log
+help            show this list
+quit            stop all nodes and delete their files (same as Ctrl-C at this prompt)";
 
-pub(super) const FAREWELL: &str = "The rehearsal is over: its nodes are stopped, and its files are deleted.";
+pub(super) const FAREWELL: &str = "Rehearsal finished. All nodes have been stopped and their files deleted.";
 
 /// What the reader sees before the first prompt.
 pub(super) fn welcome(home: &Path, dashboard: SocketAddr, spec: &Spec) -> String {
     format!(
-        "You are operator 0 of four. The others approve whatever you suggest.\n\
-         The chain's ETH is worth nothing. {}\n\
-         Your dashboard: http://{dashboard}/\n\
-         Your directory: {}\n\n\
-         {HELP}\n\n\
-         Begin with `phalanx status`, `phalanx backup my.backup` and `phalanx deposit check`.",
+        "You are operator 0 in a four-node cluster. The other operators will approve whatever you suggest.\nETH on this chain has no \
+         value. {}\nYour dashboard: http://{dashboard}/\nYour directory: {}\n\n{HELP}\n\nStart with `phalanx status`, `phalanx backup \
+         my.backup` and `phalanx deposit check`.",
         pace(spec),
         one_line(&home.display().to_string())
     )
@@ -54,16 +51,17 @@ fn pace(spec: &Spec) -> String {
 
 pub(super) fn fork_is_near(epoch: Epoch, left: Duration) -> String {
     format!(
-        "Gloas now begins with epoch {epoch}, in {}. The nodes restart by themselves to follow the new date.",
+        "The Gloas fork is now scheduled for epoch {epoch}, in {}. The nodes will restart automatically to pick up the new date.",
         words::duration(left.as_secs())
     )
 }
 
 pub(super) fn fork_has_begun(verdict: &Verdict) -> &'static str {
     if verdict.stages.contains_key(Stage::Active.name()) {
-        "Gloas has begun, and your cluster gets every second block. After `wait 4`, `phalanx report` shows what the builders have paid."
+        "Gloas is active, and your cluster proposes every other block. Type `wait 4`, then `phalanx report` to see what the builders \
+         paid."
     } else {
-        "Gloas has begun. Your cluster gets blocks once a validator is active: `phalanx validators` shows what comes next."
+        "Gloas is active. Your cluster will propose blocks once it has an active validator; see `phalanx validators`."
     }
 }
 
@@ -92,12 +90,10 @@ pub(super) fn how_to_go_on(
     let named = address_flag(address);
     let measured = measured.map(|pace| format!("{pace}\n")).unwrap_or_default();
     format!(
-        "The chain of the network \"rehearsal\" runs at http://{address}. {}\n\
-         {measured}\
-         Its ETH is worth nothing, and it keeps nothing when it ends. Keep it running.\n\n\
-         Each operator gets a terminal and a beacon node. Operator 0 begins, and the others paste their invitations:\n\n{}\
-         When operator 0 is told to make the deposits:\n  phalanx rehearsal deposit operator0/.charon/deposit-data.json{named}\n\
-         What the chain has seen, at any time:\n  phalanx rehearsal verdict{named}\n",
+        "The \"rehearsal\" chain is running at http://{address}. {}\n{measured}Its ETH has no value, and nothing is saved when it \
+         stops. Keep it running.\n\nUse one terminal and one beacon node per operator. Start operator 0 first, then paste the \
+         invitations into the others:\n\n{}When operator 0 is prompted to make the deposits:\n  phalanx rehearsal deposit \
+         operator0/.charon/deposit-data.json{named}\nTo see the on-chain results at any time:\n  phalanx rehearsal verdict{named}\n",
         pace(spec),
         beacon_nodes.iter().enumerate().map(node).collect::<String>(),
     )
@@ -113,7 +109,7 @@ pub(super) fn news(told: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<S
     }
     let is_new = |paid: &&FeeRecipient| !told.fee_recipients.contains(paid);
     let block = |paid: &FeeRecipient| {
-        format!("slot {}: your block pays {}", paid.last_slot, shown_address(paid.address))
+        format!("slot {}: your block paid fee recipient {}", paid.last_slot, shown_address(paid.address))
     };
     lines.extend(now.fee_recipients.iter().filter(is_new).take(MAX_LISTED).map(block));
     let is_new = |exit: &&Departure| {
@@ -125,7 +121,7 @@ pub(super) fn news(told: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<S
         now.refused.iter().filter(|why| !told.refused.contains(why)).take(MAX_LISTED).map(|why| refused(why)),
     );
     if now.slashable > told.slashable {
-        lines.push("SLASHABLE: a real chain would now punish a validator, and throw it out".to_owned());
+        lines.push("SLASHABLE: on a real chain, a validator would now be slashed and ejected".to_owned());
     }
     lines
 }
@@ -137,21 +133,18 @@ pub(super) fn whole(verdict: &Verdict) -> String {
         items.skip(earlier)
     }
     let mut lines = vec![
-        format!(
-            "The chain is in epoch {}, and has finalized epoch {}.",
-            verdict.epoch, verdict.finalized_epoch
-        ),
+        format!("Current epoch {}, finalized epoch {}.", verdict.epoch, verdict.finalized_epoch),
         format!("your validators: {}", validators(verdict)),
     ];
     lines.extend(latest(verdict.epochs.iter()).map(epoch));
     let miss = |miss: &Miss| {
-        format!("missed in slot {}: {} of validator {}", miss.slot, noun(miss.duty), miss.validator)
+        format!("missed in slot {}: {} by validator {}", miss.slot, noun(miss.duty), miss.validator)
     };
     lines.extend(latest(verdict.misses.iter()).map(miss));
     lines.extend(latest(verdict.fee_recipients.iter()).map(|paid| {
         let address = shown_address(paid.address);
         let blocks = words::count(paid.blocks, "block");
-        format!("{address} got the fees of {blocks}, in slots {} to {}", paid.first_slot, paid.last_slot)
+        format!("{address} received the fees for {blocks} in slots {} to {}", paid.first_slot, paid.last_slot)
     }));
     lines.extend(latest(verdict.exits.iter()).map(exit));
     lines.extend(latest(verdict.refused.iter()).map(|why| refused(why)));
@@ -194,12 +187,13 @@ pub(super) fn stages(verdict: &Verdict) -> Vec<(Stage, u64)> {
 fn validators(verdict: &Verdict) -> String {
     let counts: Vec<_> =
         stages(verdict).iter().map(|(stage, count)| format!("{count} {}", stage.name())).collect();
-    if counts.is_empty() { "none is paid".to_owned() } else { counts.join(", ") }
+    if counts.is_empty() { "none funded".to_owned() } else { counts.join(", ") }
 }
 
 fn exit(exit: &Departure) -> String {
-    let paid =
-        |address| format!(", {} ETH paid out to {}", words::eth(exit.withdrawn_gwei), shown_address(address));
+    let paid = |address| {
+        format!(", {} ETH withdrawn to {}", words::eth(exit.withdrawn_gwei), shown_address(address))
+    };
     let paid = match exit.withdrawal_address {
         Some(address) if exit.withdrawn_gwei > 0 => paid(address),
         _ => String::new(),
@@ -208,7 +202,7 @@ fn exit(exit: &Departure) -> String {
 }
 
 fn refused(why: &str) -> String {
-    format!("refused: {}", one_line(why))
+    format!("rejected: {}", one_line(why))
 }
 
 #[cfg(test)]
@@ -240,13 +234,13 @@ mod tests {
 
     #[test]
     fn the_verdict_names_what_was_missed_and_where_the_money_went() {
-        let expected = "The chain is in epoch 10, and has finalized epoch 8.
+        let expected = "Current epoch 10, finalized epoch 8.
 your validators: 3 queued, 2 active, 1 withdrawn
 epoch 9: 1 attestation, 1 block, MISSED 1 of 2 sync committee messages, 1 aggregate
-missed in slot 37: sync committee message of validator 8
-0x1111111111111111111111111111111111111111 got the fees of 1 block, in slots 38 to 38
-validator 8: exit in epoch 10, 32.5 ETH paid out to 0x1111111111111111111111111111111111111111
-refused: exit of validator 9:\\ntoo young
+missed in slot 37: sync committee message by validator 8
+0x1111111111111111111111111111111111111111 received the fees for 1 block in slots 38 to 38
+validator 8: exit in epoch 10, 32.5 ETH withdrawn to 0x1111111111111111111111111111111111111111
+rejected: exit of validator 9:\\ntoo young
 NOT CLEAN: 4 of 5 duties done, 0 slashable messages.";
         assert_eq!(whole(&sample()), expected);
     }
@@ -261,10 +255,10 @@ NOT CLEAN: 4 of 5 duties done, 0 slashable messages.";
     fn each_operator_is_told_a_beacon_node_of_its_own() {
         let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let spec = mockchain::ChainConfig::rehearsal(at(24_000), 4000, 4, 0).spec();
-        let expected = r#"The chain of the network "rehearsal" runs at http://127.0.0.1:24000. An epoch has 4 slots and takes 16 seconds.
-Its ETH is worth nothing, and it keeps nothing when it ends. Keep it running.
+        let expected = r#"The "rehearsal" chain is running at http://127.0.0.1:24000. An epoch has 4 slots and takes 16 seconds.
+Its ETH has no value, and nothing is saved when it stops. Keep it running.
 
-Each operator gets a terminal and a beacon node. Operator 0 begins, and the others paste their invitations:
+Use one terminal and one beacon node per operator. Start operator 0 first, then paste the invitations into the others:
 
   mkdir operator0 && cd operator0
   phalanx up --new --network rehearsal --withdrawal-addresses 0x1111111111111111111111111111111111111111 \
@@ -275,9 +269,9 @@ Each operator gets a terminal and a beacon node. Operator 0 begins, and the othe
   phalanx up --beacon-node http://127.0.0.1:24002 --no-validator-api \
     --p2p-tcp-address 127.0.0.1:4611 --monitoring-address 127.0.0.1:4621
 
-When operator 0 is told to make the deposits:
+When operator 0 is prompted to make the deposits:
   phalanx rehearsal deposit operator0/.charon/deposit-data.json --address 127.0.0.1:24000
-What the chain has seen, at any time:
+To see the on-chain results at any time:
   phalanx rehearsal verdict --address 127.0.0.1:24000
 "#;
         assert_eq!(how_to_go_on(at(24_000), &[at(24_001), at(24_002)], &spec, None), expected);

@@ -66,8 +66,8 @@ impl Causes {
                 format!("slots {first} to {}", latest.slot)
             };
             format!(
-                "MISSED {} in {slots}\n  stopped at: {}\n  reason: {}{}\n  no partial signature of: {}\n  {}\n  `phalanx replay --duty \
-                 {latest}` shows each step of the latest.",
+                "MISSED {} in {slots}\n  stopped at: {}\n  reason: {}{}\n  missing partial signatures: {}\n  {}\n  Run `phalanx replay \
+                 --duty {latest}` to see each step of the most recent one.",
                 kinds.join(", "),
                 reason.step().name(),
                 reason.code(),
@@ -110,8 +110,9 @@ mod tests {
         assert_eq!(
             causes.lines(),
             [format!(
-                "MISSED 1 proposer, 488 attester in slots 10 to 498\n  stopped at: exchange\n  reason: partials_missing\n  no partial \
-                 signature of: peers 2, 3\n  {}\n  `phalanx replay --duty 498/attester` shows each step of the latest.",
+                "MISSED 1 proposer, 488 attester in slots 10 to 498\n  stopped at: exchange\n  reason: partials_missing\n  missing \
+                 partial signatures: peers 2, 3\n  {}\n  Run `phalanx replay --duty 498/attester` to see each step of the most recent \
+                 one.",
                 Reason::PartialsMissing.text()
             )]
         );

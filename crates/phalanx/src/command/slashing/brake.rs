@@ -22,14 +22,14 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     if record.slashed.is_empty() {
         bail!(
             Explanation::new(format!(
-                "{} names no slashed validator, so there is no brake to release",
+                "{} lists no slashed validators, so there is no slashing brake to release",
                 data.path(store::names::BRAKE).display()
             ))
-            .help("If `phalanx status` shows one, the node cannot write that file: see its log")
+            .help("If `phalanx status` shows the brake as engaged, the node cannot write that file: check its log")
         );
     }
     if open.is_empty() && arguments.slashed == [IndexOrAll(None)] {
-        terminal::say("Every slashing that this node has stored is acknowledged already.")?;
+        terminal::say("All slashings recorded by this node have already been acknowledged.")?;
         return Ok(ExitCode::SUCCESS);
     }
     for named in &arguments.slashed {
@@ -39,7 +39,7 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         };
         if !record.slashed.contains(&index) {
             bail!(
-                "this node has not stored a slashing of validator {index}, only of {}",
+                "this node has no record of validator {index} being slashed, only of {}",
                 list(&record.slashed)
             );
         }
@@ -47,17 +47,21 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     }
     if !arguments.yes {
         eprintln!(
-            "Whatever got a validator slashed probably has the keys of the others too. If it still signs, THE OTHERS ARE SLASHED as soon \
-             as the cluster signs again."
+            "Whatever got this validator slashed probably has the other validators' keys too. If it is still signing, THE OTHER \
+             VALIDATORS WILL BE SLASHED as soon as the cluster resumes signing."
         );
-        terminal::confirm("Have you found it, and stopped it for good?", "stopped")?;
+        terminal::confirm("Have you found the cause and permanently stopped it?", "stopped")?;
     }
     let left: BTreeSet<ValidatorIndex> = record.open().collect();
     store::brake::write_acknowledged(&data, record.acknowledged)?;
     terminal::say(&if left.is_empty() {
-        "The brake of this node is released. The cluster signs again when a threshold of operators has done this.".to_owned()
+        "Slashing brake released on this node. The cluster will resume signing once a threshold of operators have done the same.".to_owned()
     } else {
-        format!("The brake still holds for {}: {}.", count(left.len(), "slashed validator"), list(&left))
+        format!(
+            "The slashing brake is still engaged for {}: {}.",
+            count(left.len(), "slashed validator"),
+            list(&left)
+        )
     })?;
     Ok(ExitCode::SUCCESS)
 }

@@ -26,9 +26,9 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     }
     if !arguments.no_new_shares {
         return Err(wrong_usage(
-            Explanation::new("resuming needs --slashed or --no-new-shares, depending on why `phalanx status` says the node stopped")
-                .help("After a slashing, add --slashed with the validator's index")
-                .help("Only after a failed change or a restore, and if no operator has newer key shares, add --no-new-shares"),
+            Explanation::new("--slashed or --no-new-shares is required, depending on why the node stopped (see `phalanx status`)")
+                .help("After a slashing, add --slashed with the validator index")
+                .help("Add --no-new-shares only after a failed change or a restore, and only if no operator has newer key shares"),
         ));
     }
     if waits_only_after_restore(&arguments.node)? {
@@ -41,7 +41,8 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     if abandon_change(&arguments.node)? {
         ledger.withdraw_handover()?;
         terminal::say(
-            "the change is abandoned, and the key shares of this node sign on. Start it when all operators of the DKG have done this",
+            "Change abandoned. This node's key shares remain valid. Start the node once every operator in the key ceremony has run \
+             this command",
         )?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -54,17 +55,17 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
         // All operators of a stalled ceremony are told to run this, also those whose nodes have called it off in time.
         if has_given_up_a_change(&arguments.node)? {
             terminal::say(
-                "this node has given the change up already, and its key shares sign on. Start it when all operators of the DKG have \
-                 run this command",
+                "This node has already abandoned the change, and its key shares remain valid. Start the node once every operator in \
+                 the key ceremony has run this command",
             )?;
             return Ok(ExitCode::SUCCESS);
         }
-        bail!("the key shares of {} do not expire, so there is nothing to cancel", path.display());
+        bail!("the key shares in {} are not set to expire, so there is nothing to cancel", path.display());
     };
     ledger.withdraw_handover()?;
     terminal::say(&format!(
-        "the key shares of {} sign on after epoch {}. All operators now delete the journal of the failed change \
-         (change-journal.sqlite next to the node's private key), so that it cannot be resumed",
+        "The key shares for {} will remain valid after epoch {}. All operators must now delete the failed change's journal \
+         (change-journal.sqlite, next to the node's private key) so that it cannot be resumed",
         path.display(),
         handover.last_epoch
     ))?;
@@ -84,7 +85,7 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let is_back = LockRotation::of(&data).bring_back_archived_lock(&data, &node.lock()?)?;
     if is_back {
         terminal::say(
-            "The cluster lock with added validators is back in place. The node switches to it by itself.",
+            "Restored the cluster lock that includes the added validators. The node will switch to it automatically.",
         )?;
     }
     Ok(is_back)
@@ -127,17 +128,17 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     };
     let Some(id) = ends.end().map(|end| end.id).filter(is_given_up) else { return Ok(()) };
     eprintln!(
-        "You have given up suggestion {id}, but other operators report that it has made new key shares. If enough of them sign with \
-         those, the old shares GET THE VALIDATORS SLASHED. Ask every operator first."
+        "You abandoned suggestion {id}, but other operators report that it produced new key shares. If enough of them sign with those, \
+         using the old key shares WILL GET THE VALIDATORS SLASHED. Check with every operator first."
     );
     if !arguments.yes {
-        terminal::confirm("Does the cluster go on with the old shares?", "old shares")?;
+        terminal::confirm("Is the cluster continuing with the old key shares?", "old shares")?;
     }
     ends.mark_abandoned(id);
     store::ends::write(&data, &ends)?;
     store::ends::note_void_for_older_releases(&data, &ends)?;
     eprintln!(
-        "Suggestion {id} is void for this node. An earlier backup does not know that, so run `phalanx backup`."
+        "This node now treats suggestion {id} as cancelled. Earlier backups do not record this, so run `phalanx backup`."
     );
     Ok(())
 }
@@ -146,8 +147,8 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
 fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
     if let Some(last) = ends(node)?.and_then(|(ends, _)| ends.last_epoch()) {
         bail!(
-            "the other operators have proven that the cluster has made new key shares, so those of this node end with epoch {last}. \
-             `phalanx status` says what to do"
+            "the other operators have proved that the cluster reshared its keys, so this node's key shares expire after epoch {last}. \
+             `phalanx status` shows what to do"
         );
     }
     Ok(())
@@ -160,10 +161,14 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let now = unix_now();
     let Some(id) = lock_rotation.suggestion() else { return Ok(false) };
     if lock_rotation.next_lock()?.is_some() {
-        bail!(Explanation::new("this node has the new lock, so the change is made").help(format!(
-            "Start the node, and send {} to the operators that lack it",
-            lock_rotation.output().join(names::LOCK).display()
-        )));
+        bail!(
+            Explanation::new("this node already has the new cluster lock, so the change is complete").help(
+                format!(
+                    "Start the node, and send {} to any operator who does not have it",
+                    lock_rotation.output().join(names::LOCK).display()
+                )
+            )
+        );
     }
     let key = cluster_files::load_key(&node.private_key_file)?;
     let mut stored = StoredBoard::open(&node.data(), Arc::new(node.lock()?), key, now)?;
@@ -172,8 +177,8 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
         || reports.as_ref().is_some_and(|(state, _)| *state == State::Done)
     {
         bail!(
-            Explanation::new("other operators have the new lock")
-                .help(format!("copy it to {}, and start the node", lock_rotation.finished_lock().display()))
+            Explanation::new("other operators have the new cluster lock")
+                .help(format!("copy it to {} and start the node", lock_rotation.finished_lock().display()))
         );
     }
     require_no_end(node)?;
@@ -184,12 +189,12 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let kept = lock_rotation.abandon(id)?;
     for operator in reports.into_iter().flat_map(|(_, operators)| operators) {
         eprintln!(
-            "warning: {} has reported that it has the new lock: ask it",
+            "warning: {} reported having the new cluster lock: ask them for it",
             cluster::OperatorName::at(operator.0)
         );
     }
     eprintln!(
-        "If the new lock turns up after all, move {} back to {}, and copy the lock to {}",
+        "If the new cluster lock turns up after all, move {} back to {} and copy the cluster lock to {}",
         kept.display(),
         lock_rotation.directory().display(),
         lock_rotation.finished_lock().display()
@@ -216,8 +221,9 @@ fn confirm_restored_shares(node: &NodeFiles) -> anyhow::Result<()> {
     }
     backups::confirm_shares(&node.data(), node.lock()?.lock_hash, unix_now())?;
     terminal::say(&format!(
-        "You have confirmed that the cluster has got no new key shares since the backup. For {}, this node does not wait for all \
-         other operators to report its lock. It still watches the chain before it signs: `phalanx status` shows when it is ready.",
+        "You have confirmed that the cluster has not reshared its keys since the backup. For the next {}, this node will not wait for \
+         every other operator to confirm its cluster lock. It will still watch the chain before signing; `phalanx status` shows when \
+         it is ready.",
         duration(CONFIRMATION_S)
     ))
 }

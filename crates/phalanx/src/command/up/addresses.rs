@@ -30,7 +30,7 @@ pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMappi
     if !connection.external.is_empty() || !std::io::stderr().is_terminal() {
         return;
     }
-    eprintln!("The set-up goes on in {} seconds.", TIME_TO_OBJECT.as_secs());
+    eprintln!("Continuing in {} seconds.", TIME_TO_OBJECT.as_secs());
     let mut waited = Duration::ZERO;
     while waited < TIME_TO_OBJECT && !is_stopped() {
         std::thread::sleep(PAUSE);

@@ -43,7 +43,7 @@ pub(super) fn announce(place: &Place, run: &Run) {
             tracing::warn!(
                 topic = "cmd",
                 error = crate::errors::in_full(&error),
-                "cannot tell which deposits are missing"
+                "Failed to check for missing deposits"
             );
         }
     });

@@ -27,10 +27,10 @@ pub(super) fn require_usable(Run { node, p2p_tcp_address, .. }: &Run) -> anyhow:
     };
     ensure!(
         is_inside(&node.lock_file, names::LOCK) && is_inside(&node.private_key_file, names::PRIVATE_KEY),
-        "--lock-file and --private-key-file are for `phalanx run`: here --data-dir says where the files are"
+        "--lock-file and --private-key-file only apply to `phalanx run`; use --data-dir instead"
     );
     let has_ports = p2p_tcp_address.iter().all(|address| address.port() != 0);
-    ensure!(has_ports, "--p2p-tcp-address: the other nodes have to know the port, so it cannot be 0");
+    ensure!(has_ports, "--p2p-tcp-address cannot use port 0, because the other nodes need to know the port");
     Ok(())
 }
 
@@ -39,7 +39,9 @@ pub(super) fn warn_of_foreign_terms(arguments: &Up, settings: &mut Settings) {
     if !arguments.new && arguments.terms.withdrawal_addresses.is_empty() {
         let given = TERMS.iter().filter_map(|flag| settings.given(flag));
         let warnings: Vec<_> = given
-            .map(|flag| format!("{flag} has no effect without --new: the first operator sets the terms"))
+            .map(|flag| {
+                format!("{flag} has no effect without --new: the cluster's creator sets the configuration")
+            })
             .collect();
         settings.warnings.extend(warnings);
     }
@@ -49,8 +51,8 @@ pub(super) fn warn_of_foreign_terms(arguments: &Up, settings: &mut Settings) {
 pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
     // The word is not repeated: it may be a secret, or a part of one.
     if arguments.invitation.is_some() && invitation::named(arguments).is_some_and(|named| named.is_err()) {
-        let warning = "an argument that belongs to no flag has no effect: the node needs no invitation any more. Separate the items \
-                       of a list with commas, and put quotes around values with spaces";
+        let warning = "ignoring an extra argument: this node no longer needs an invitation. Separate list items with commas, and quote values \
+             that contain spaces";
         settings.warnings.push(warning.to_owned());
     }
     if TERMS.iter().chain(&["network"]).all(|flag| settings.given(flag).is_none()) {
@@ -93,7 +95,7 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
     ] {
         if differs && let Some(flag) = settings.given(flag) {
             let warning = format!(
-                "{flag} has no effect: the cluster exists already, and has another value. See `{remedy}`"
+                "{flag} has no effect: the cluster already exists with a different value. See `{remedy}`"
             );
             settings.warnings.push(warning);
         }

@@ -29,8 +29,8 @@ pub(super) fn required(arguments: &Up) -> anyhow::Result<Invitation> {
     let given = named(arguments)
         .or_else(|| if stdin().is_terminal() { pasted() } else { piped_at_last() }.transpose());
     given
-        .context("there is no invitation")
-        .help(format!("give it as an argument, or add --new to begin a new cluster. {RESTORE}"))?
+        .context("no invitation given")
+        .help(format!("pass the invitation as an argument, or add --new to create a cluster. {RESTORE}"))?
 }
 
 /// The invitation that is given to a node that has a role already. Nobody is asked.
@@ -58,7 +58,9 @@ pub(super) fn named(arguments: &Up) -> Option<anyhow::Result<Invitation>> {
         Ok(invitation) => Ok(invitation),
         Err(_) if Path::new(given).exists() => from_file(Path::new(given)),
         // The message does not repeat the argument, which may be a secret.
-        Err(why) => Err(anyhow::Error::new::<InvitationError>(why).context("the argument names no file")),
+        Err(why) => {
+            Err(anyhow::Error::new::<InvitationError>(why).context("the argument is not an existing file"))
+        }
     })
 }
 
@@ -72,7 +74,9 @@ fn from_file(path: &Path) -> anyhow::Result<Invitation> {
 
 /// Asks until it has an invitation, or gets an empty line. It reads all that is pasted, so that no greeting answers a later question.
 fn pasted() -> anyhow::Result<Option<Invitation>> {
-    eprintln!("Paste the invitation that you were sent. To begin a new cluster: phalanx up --new\n{RESTORE}");
+    eprintln!(
+        "Paste the invitation you received. To create a new cluster instead: phalanx up --new\n{RESTORE}"
+    );
     let mut all = Vec::new();
     loop {
         let latest = input(None, PASTE_SILENCE)?;
@@ -85,10 +89,12 @@ fn pasted() -> anyhow::Result<Option<Invitation>> {
             }
             Err(why @ InvitationError::Several) => {
                 all.clear();
-                eprintln!("{why}. Paste it, and press Enter");
+                eprintln!("{why}. Paste it and press Enter");
             }
             Err(why) => {
-                eprintln!("{why}. Paste the rest or all of it, and press Enter. An empty line gives up")
+                eprintln!(
+                    "{why}. Paste the rest, or the whole invitation, and press Enter. Enter an empty line to cancel"
+                )
             }
         }
     }
@@ -97,7 +103,7 @@ fn pasted() -> anyhow::Result<Option<Invitation>> {
 fn piped_at_last() -> anyhow::Result<Option<Invitation>> {
     if !has_input(Some(PIPE_SILENCE))? {
         eprintln!(
-            "waiting for the invitation on standard input, for {}",
+            "waiting up to {} for the invitation on standard input",
             cluster::words::duration(PIPE_PATIENCE.as_secs())
         );
     }
@@ -109,7 +115,7 @@ fn piped(patience: Duration) -> anyhow::Result<Option<Invitation>> {
     if bytes.trim_ascii().is_empty() {
         return Ok(None);
     }
-    Invitation::from_bytes(&bytes).map(Some).context("cannot use the text on standard input")
+    Invitation::from_bytes(&bytes).map(Some).context("no valid invitation on standard input")
 }
 
 /// What arrives on standard input within `patience`, and then until it ends, falls silent or is too long.

@@ -19,7 +19,7 @@ impl Machine {
         if let Some(named) = self.network.as_ref().filter(|named| !named.eq_ignore_ascii_case(&network.name))
         {
             return Some(format!(
-                "the cluster is for {}, but --network is {named}: correct it, or ask the first operator for another cluster",
+                "the cluster is on {}, but --network is {named}: fix the flag, or ask the cluster's creator to start over",
                 network.name
             ));
         }

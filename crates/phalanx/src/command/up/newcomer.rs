@@ -46,14 +46,14 @@ pub(super) fn join(
         let stop = CancellationToken::new();
         tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
         let agreed = stop.run_until_cancelled(agree(arguments, place, newcomer, prepared)).await;
-        let (admission, entry, options) = agreed.context("stopped: the same command goes on")??;
+        let (admission, entry, options) = agreed.context("stopped: run the same command to resume")??;
         take_part(admission, &entry, options, (place, stop)).await
     });
     runtime.shutdown_background();
     made?;
     terminal::say(
-        "This node has its key shares. It starts now, says when they begin, and signs from then on.\nMake a backup of it with \
-         `phalanx backup`.",
+        "This node has received its key shares and is starting now. It will log when they take effect, and sign from then on.\nBack it \
+         up with `phalanx backup`.",
     )
 }
 
@@ -70,9 +70,9 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
     };
     let shown = runtime.block_on(async { tokio::time::timeout(MEETING_TIMEOUT, show).await });
     runtime.shutdown_background();
-    shown
-        .ok()
-        .context("the inviter's node does not answer. `phalanx up` with this cluster's --data-dir says why")?
+    shown.ok().context(
+        "the inviting node is not responding. For details, run `phalanx up` with this cluster's --data-dir",
+    )?
 }
 
 /// Tells the node of a newcomer when its shares begin, and who has exits. It is called again after a crash, until the files are moved.
@@ -111,7 +111,7 @@ async fn agree(
     };
     let network = ceremony::network_of_chain(version, spec.genesis.genesis_time);
     let running = (Lock::clone(&lock), network, admission.key().clone());
-    let change = entry.content().ceremony()?.context("the suggestion needs no DKG")?;
+    let change = entry.content().ceremony()?.context("the suggestion does not require a key ceremony")?;
     let plan = custody::NodeShares::default().plan_change(running, change, Compatibility::PhalanxOnly)?;
     let (peers, relays) = admission.peers(connection);
     place.write_definition(plan.new_definition())?;
@@ -146,8 +146,8 @@ async fn meet(
     let chain =
         terminal::asking_chain(ChainView::fetch(run.beacon.endpoints(), &lock, &run.node.data())).await;
     let spec = chain
-        .context("the DKG needs the chain's constants")
-        .help("Run the same command when the beacon node answers")?
+        .context("the key ceremony needs the chain configuration from a beacon node")
+        .help("Run the same command again once the beacon node is reachable")?
         .spec;
     Ok((admission, spec))
 }
@@ -172,20 +172,21 @@ async fn confirm(arguments: &Up, admission: &mut Admission) -> anyhow::Result<()
     match decision.ok() {
         Some(true) => Ok(admission.confirm()?),
         Some(false) => Err(admission.decline().await.into()),
-        None => anyhow::bail!("you have not confirmed yet"),
+        None => anyhow::bail!("the verification code has not been confirmed yet"),
     }
 }
 
 fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     let lock = admission.lock();
     let content = entry.content();
-    let after: Definition = content.new_definition(lock)?.context("the suggestion changes no operator")?;
+    let after: Definition =
+        content.new_definition(lock)?.context("the suggestion does not change any operators")?;
     let mut fees = BTreeMap::<_, usize>::new();
     let registrations = admission.registrations()?;
     registrations.values().for_each(|one| *fees.entry(one.fee_recipient).or_default() += 1);
     let author = OperatorName::at(entry.author.0);
     let mut lines = vec![format!(
-        "You are invited by {author} to a running cluster of {} on {}.\nIts suggestion is {}, and you are its newcomer:\n",
+        "You have been invited by {author} to join a running cluster with {} on {}.\nSuggestion {} adds you as an operator:\n",
         count(lock.validators.len(), "validator"),
         text::network(&after),
         entry.id
@@ -194,9 +195,9 @@ fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     lines.extend(whole_keys(&lock.definition, &after).iter().map(|warning| format!("warning: {warning}")));
     let of_cluster: BTreeSet<_> = lock.validators.iter().map(|validator| validator.group_key).collect();
     for sentence in admission.exit_record()?.in_words(lock, |key| of_cluster.contains(key)) {
-        lines.push(format!("warning: in today's cluster, {sentence}"));
+        lines.push(format!("warning: in the current cluster, {sentence}"));
     }
-    lines.push(format!("\nThe fees go to these addresses, as far as {author} knows:"));
+    lines.push(format!("\nFee recipients, as reported by {author}:"));
     lines.extend(
         fees.iter()
             .map(|(address, paid)| format!("  {}  {}", shown_address(*address), count(*paid, "validator"))),
@@ -245,11 +246,11 @@ async fn take_part(
     match made {
         Ok(_) => Ok(()),
         Err(setup::Error::CeremonyFailed { why }) => {
-            let failure = admission.end(&format!("the DKG has failed: {why}"));
+            let failure = admission.end(&format!("the key ceremony failed: {why}"));
             Err(ended.unwrap_or(failure).into())
         }
         Err(setup::Error::CeremonyUnsettled { why, .. }) => anyhow::bail!(
-            Explanation::new(format!("{why}. This node has signed the new lock"))
+            Explanation::new(format!("{why}. This node has already signed the new cluster lock"))
                 .help(format!(
                     "If another operator has it, copy it to {} and run the same command again",
                     place.setup().join(names::FINISHED_LOCK).display()

@@ -124,7 +124,7 @@ impl Operator for Person {
                 Ok(())
             }
             Progress::Until(until) => {
-                eprintln!("this node waits until {}", utc_time(until));
+                eprintln!("this node will wait until {}", utc_time(until));
                 Ok(())
             }
             Progress::NoAnswer(why) | Progress::Advice(why) => {
@@ -132,10 +132,7 @@ impl Operator for Person {
                 Ok(())
             }
             Progress::Ended(why) => {
-                eprintln!(
-                    "{}. The other operators are being told, which takes a minute at most",
-                    terminal::one_line(&why)
-                );
+                eprintln!("{}. Notifying the other operators (up to a minute)", terminal::one_line(&why));
                 Ok(())
             }
         };
@@ -192,7 +189,9 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
         Consent::To(given) => {
             let is_accepted = names.iter().any(|name| plain(name) == plain(given));
             if !is_accepted {
-                eprintln!("--accept-terms {given} is neither the hash of these terms nor this number");
+                eprintln!(
+                    "--accept-terms {given} matches neither the configuration hash nor the verification code"
+                );
                 return None;
             }
             return Some(true);
@@ -201,7 +200,9 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     }
     let Some(keyboard) = keyboard() else {
         let number = names.last().copied().unwrap_or_default().replace(' ', "-");
-        eprintln!("If all operators have the same number, run the same command with --accept-terms {number}");
+        eprintln!(
+            "If all operators see the same verification code, run the same command with --accept-terms {number}"
+        );
         return None;
     };
     // This question has no `--yes`, so programs have answered it through a terminal of their own.
@@ -209,7 +210,7 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
         terminal::drop_typed(&keyboard).ok()?;
     }
     loop {
-        let question = "Do all operators see this number, and are the terms right? Type \"yes\" or \"no\": ";
+        let question = "Do all operators see this verification code, and is the configuration correct? Type \"yes\" or \"no\": ";
         match terminal::ask(&keyboard, question).ok()??.as_str() {
             "yes" => return Some(true),
             "no" => return Some(false),

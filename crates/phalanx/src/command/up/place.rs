@@ -75,8 +75,11 @@ impl Place {
         // Some file systems have no locks.
         if let Err(TryLockError::WouldBlock) = directory.try_lock() {
             bail!(
-                Explanation::new(format!("another `phalanx up` sets up a node in {}", self.data.display()))
-                    .help("stop it, or name another directory with --data-dir")
+                Explanation::new(format!(
+                    "another `phalanx up` is already setting up a node in {}",
+                    self.data.display()
+                ))
+                .help("stop it, or choose another directory with --data-dir")
             );
         }
         Ok(Some(directory))
@@ -88,7 +91,7 @@ impl Place {
         let output = self.output();
         if !exists(&output.join(names::LOCK))? {
             directory::require_free_for_node(&output)
-                .with_context(|| format!("--data-dir: {data} cannot take the keys"))?;
+                .with_context(|| format!("--data-dir: cannot store the keys in {data}"))?;
         }
         let Ok(entries) = fs::read_dir(&self.data) else { return Ok(()) };
         if output == self.data {
@@ -110,19 +113,19 @@ impl Place {
             Some(_) if self.data.join(names::KEYSTORES).exists() && !self.data.join(names::LOCK).exists() => {
                 bail!(
                     Explanation::new(format!(
-                        "--data-dir: {data} is not empty: it has key shares, but no {}",
+                        "--data-dir: {data} is not empty: it contains key shares, but no {}",
                         names::LOCK
                     ))
-                    .help("To run their node, put a copy of the lock there")
-                    .help("For a new cluster, name another directory")
+                    .help("To run that node, copy the cluster lock into the directory")
+                    .help("For a new cluster, choose another directory")
                 )
             }
             Some(found) => bail!(
                 Explanation::new(format!(
-                    "--data-dir: {data} is not empty, and nothing in it is ever overwritten"
+                    "--data-dir: {data} is not empty, and existing files are never overwritten"
                 ))
                 .help(format!(
-                    "Name another directory, or move away {} and whatever else is there",
+                    "Choose another directory, or move {} and everything else out of this one",
                     found.display()
                 ))
             ),
@@ -153,11 +156,11 @@ impl Place {
         }
         bail!(
             Explanation::new(format!(
-                "{} has another cluster than the one that {} sets up",
+                "{} contains a different cluster from the one being set up in {}",
                 self.data.display(),
                 self.setup.display()
             ))
-            .help("name another directory with --data-dir")
+            .help("choose another directory with --data-dir")
         )
     }
 
@@ -170,9 +173,9 @@ impl Place {
         if self.output() != self.data {
             self.move_result()
                 .with_context(|| format!("cannot move the node's files out of {}", self.setup.display()))
-                .help("Mend that, and run the same command again")?;
+                .help("Fix the problem and run the same command again")?;
         }
-        self.complete_configuration().context("cannot write the node's configuration")?;
+        self.complete_configuration().context("cannot write the node's config file")?;
         // A half removed directory would be neither set up nor finished.
         let cannot_remove = || format!("cannot remove {}", self.setup.display());
         fs::rename(&self.setup, self.rest()).with_context(cannot_remove)?;
@@ -195,7 +198,7 @@ impl Place {
         for name in files {
             let target = self.data.join(&name);
             if target.symlink_metadata().is_ok() {
-                bail!("{} is in the way", target.display());
+                bail!("{} already exists", target.display());
             }
             fs::rename(moving.join(&name), target)?;
             File::open(&self.data)?.sync_all()?;
@@ -218,7 +221,7 @@ impl Place {
 }
 
 fn exists(path: &Path) -> anyhow::Result<bool> {
-    path.try_exists().with_context(|| format!("cannot look for {}", path.display()))
+    path.try_exists().with_context(|| format!("cannot access {}", path.display()))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl Part {
             if may_join && let Some(invitation) = invitation::offered(arguments)? {
                 if invitation.first == first.key().public_key() {
                     bail!(
-                        "this invitation is one of this node's own: it is for another operator's machine and directory"
+                        "this invitation was created by this node: use it on the invited operator's machine, in their own directory"
                     );
                 }
                 first.forget()?;
@@ -66,8 +66,8 @@ impl Part {
             }
             if other.is_member() {
                 bail!(
-                    Explanation::new("this node is joining the cluster of an invitation")
-                        .help(format!("To begin a new one instead, {}", start_over(place)))
+                    Explanation::new("this node is already joining a cluster by invitation")
+                        .help(format!("To create a new cluster instead, {}", start_over(place)))
                 );
             }
             let first = begin(arguments, place, machine)?;
@@ -79,9 +79,8 @@ impl Part {
         }
         if !arguments.terms.withdrawal_addresses.is_empty() {
             bail!(
-                Explanation::new("--withdrawal-addresses needs --new").help(
-                    "add --new to begin a new cluster, or leave out --withdrawal-addresses to join one"
-                )
+                Explanation::new("--withdrawal-addresses requires --new")
+                    .help("add --new to create a cluster, or remove --withdrawal-addresses to join one")
             );
         }
         join(place, invitation::required(arguments)?)
@@ -111,8 +110,8 @@ fn join(place: &Place, invitation: Invitation) -> anyhow::Result<Part> {
 fn resume_newcomer(newcomer: Newcomer, arguments: &Up, place: &Place) -> anyhow::Result<Part> {
     if arguments.new {
         bail!(
-            Explanation::new("this node is joining a running cluster")
-                .help(format!("To begin a new one instead, {}", start_over(place)))
+            Explanation::new("this node is already joining a running cluster")
+                .help(format!("To create a new cluster instead, {}", start_over(place)))
         );
     }
     let Some(newer) = invitation::offered(arguments)?.filter(|given| given != newcomer.invitation()) else {
@@ -121,9 +120,9 @@ fn resume_newcomer(newcomer: Newcomer, arguments: &Up, place: &Place) -> anyhow:
     };
     if place.journal().exists() {
         bail!(
-            Explanation::new("this node has begun the DKG of an earlier invitation")
-                .help("To go on with it, leave this one out")
-                .help(format!("To use this one, {}", start_over(place)))
+            Explanation::new("this node has already started the key ceremony for an earlier invitation")
+                .help("To resume that ceremony, run the command without the new invitation")
+                .help(format!("To use the new invitation, {}", start_over(place)))
         );
     }
     newcomer.forget()?;
@@ -133,7 +132,7 @@ fn resume_newcomer(newcomer: Newcomer, arguments: &Up, place: &Place) -> anyhow:
 
 fn say_going_on(place: &Place) {
     eprintln!(
-        "going on with the invitation in {}; if you have a newer one, give it as an argument",
+        "resuming with the invitation saved in {}; if you have a newer one, pass it as an argument",
         place.setup().display()
     );
 }
@@ -141,7 +140,7 @@ fn say_going_on(place: &Place) {
 /// How to leave a set-up on which others count. One with a journal may hold this node's part of the keys.
 fn start_over(place: &Place) -> String {
     if place.journal().exists() {
-        "name another directory with --data-dir".to_owned()
+        "choose another directory with --data-dir".to_owned()
     } else {
         format!("remove {}", place.setup().display())
     }
@@ -159,8 +158,8 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
     let saved = first.terms();
     if arguments.invitation.is_some() || arguments.seat.is_some() {
         bail!(
-            Explanation::new("this node has begun a cluster of its own")
-                .help(format!("To join another one instead, {}", start_over(place)))
+            Explanation::new("this node has already started creating its own cluster")
+                .help(format!("To join another cluster instead, {}", start_over(place)))
         );
     }
     // Without a withdrawal address the flags state no terms: a service is started that way.
@@ -175,18 +174,22 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
             require_lido_fee_recipient(arguments, saved, &restart)?;
         }
         require_usable_chain(machine, saved)?;
-        eprintln!("going on with the terms in {setup}: {}", text::summary(saved));
+        eprintln!("resuming with the cluster configuration saved in {setup}: {}", text::summary(saved));
         return Ok(first);
     }
     if first.has_members() || !arguments.new {
         bail!(
-            Explanation::new(format!("operators were invited with other terms ({changed})"))
-                .help("To go on, give the earlier flags")
-                .help(format!("To start over, {}, and send new invitations", start_over(place)))
+            Explanation::new(format!(
+                "the operators were invited with a different cluster configuration ({changed})"
+            ))
+            .help("To resume, use the original flags")
+            .help(format!("To start over, {}, and send new invitations", start_over(place)))
         );
     }
     let first = begin(arguments, place, machine)?;
-    eprintln!("the terms have changed ({changed}): the earlier invitations do not work any more");
+    eprintln!(
+        "the cluster configuration has changed ({changed}), so the earlier invitations are no longer valid"
+    );
     Ok(first)
 }
 
@@ -200,8 +203,8 @@ fn resume_other(
         Some(newer) if newer.is_to_running_cluster() => {
             if other.is_member() || place.journal().exists() {
                 bail!(
-                    Explanation::new("this node is joining a new cluster")
-                        .help(format!("To join a running one instead, {}", start_over(place)))
+                    Explanation::new("this node is already joining a new cluster")
+                        .help(format!("To join a running cluster instead, {}", start_over(place)))
                 );
             }
             other.forget()?;
@@ -230,7 +233,7 @@ pub(super) fn warn_of_another_cluster(arguments: &Up) {
     let Ok(lock) = cluster_files::load_lock(&arguments.run.node.lock_file) else { return };
     if invitation.as_ref().is_some_and(|invitation| invitation.terms == lock.lock_hash) {
         eprintln!(
-            "WARNING: the invitation has no effect: {} has a node of that cluster already. To join anew, name another directory \
+            "WARNING: the invitation has no effect: {} already contains a node in that cluster. To join again, choose another directory \
              with --data-dir",
             arguments.run.node.data_dir.display()
         );
@@ -245,8 +248,8 @@ pub(super) fn warn_of_another_cluster(arguments: &Up) {
         return;
     };
     eprintln!(
-        "WARNING: {ignored} has no effect: {} has the keys and deposits of a cluster with other terms. For a new cluster, name \
-         another directory with --data-dir",
+        "WARNING: {ignored} has no effect: {} contains the keys and deposits for a cluster with a different configuration. For a new \
+         cluster, choose another directory with --data-dir",
         arguments.run.node.data_dir.display()
     );
 }

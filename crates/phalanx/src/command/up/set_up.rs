@@ -147,7 +147,7 @@ pub(super) fn make_keys(
             (None, _) => error,
         }
     });
-    terminal::say(&text::made(&made?.context("a new cluster has a lock")?, place))
+    terminal::say(&text::made(&made?.context("the key ceremony produced no cluster lock")?, place))
 }
 
 fn ceremony_options(
@@ -157,7 +157,7 @@ fn ceremony_options(
     passphrase: Option<Passphrase>,
 ) -> anyhow::Result<ceremony::Options> {
     let plan = Plan::new(agreement.definition, agreement.network, key)
-        .context("this node cannot take part in the DKG")?;
+        .context("this node cannot take part in the key ceremony")?;
     let options = options_of(arguments, place, plan, agreement.peers, agreement.relays)?;
     Ok(ceremony::Options { invitations: agreement.invitations, passphrase, ..options })
 }

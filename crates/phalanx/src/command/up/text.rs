@@ -21,14 +21,13 @@ use crate::terminal;
 const MAX_LISTED: usize = 10;
 
 /// What an operator risks who confirms before the nodes are known.
-pub(super) const UNCOMPARED: &str = "WARNING: whoever confirms with the hash of the terms or with --seat accepts any nodes. The first \
-    operator can then take all other places and own the keys. Do so only if all machines have one owner. Otherwise compare the \
-    number with the other operators before anybody makes a deposit.";
+pub(super) const UNCOMPARED: &str = "WARNING: confirming with the configuration hash or with --seat accepts any set of nodes. The cluster's creator could then fill \
+     every other seat and control the keys. Only do this if one person owns all the machines. Otherwise, compare the verification code \
+     with the other operators before anyone deposits.";
 
 /// What every operator should know before confirming. It is only shown: neither the hash of the terms nor the number covers it.
-pub(super) const END_OF_BLS: &str = "Ethereum plans to end BLS signatures around May 2027. No distributed validator has a way past\n\
-    that yet, so these validators may have to exit then. Only a validator's withdrawal address will\n\
-    be able to register a new key for it.";
+pub(super) const END_OF_BLS: &str = "Ethereum plans to retire BLS signatures around May 2027. No distributed validator has a migration\npath yet, so these validators \
+     may have to exit then. Only a validator's withdrawal address will\nbe able to register a new key for it.";
 
 /// The invitations, for people to pass on. What the operator needs comes last, where it does not scroll away.
 pub(super) fn invitations(
@@ -42,19 +41,20 @@ pub(super) fn invitations(
         for (operator, invitation) in invitations {
             let picture = terminal::qr_code(&invitation.to_string());
             lines.extend(picture.map(|picture| {
-                format!("The invitation of {} as a picture:\n{picture}", OperatorName::at(operator.0))
+                format!("QR code of the invitation for {}:\n{picture}", OperatorName::at(operator.0))
             }));
         }
     }
     lines.extend(
-        terms_hash.map(|hash| format!("{UNCOMPARED}\nThe hash of the terms, for --accept-terms: {hash}\n")),
+        terms_hash.map(|hash| format!("{UNCOMPARED}\nConfiguration hash for --accept-terms: {hash}\n")),
     );
     lines.extend(
         invitations.iter().map(|(operator, invitation)| format!("Operator {operator}:\n{invitation}")),
     );
     lines.push(format!(
-        "\nYou are operator 0 of a cluster of {summary}.\nSend each operator its own invitation, in a way that nobody else reads.\n\
-         They expire at {}.\nKeep this node running. Each operator pastes the invitation into:\n  phalanx up --beacon-node http://…",
+        "\nYou are operator 0 in a cluster of {summary}.\nSend each operator their own invitation over a private channel.\nThe \
+         invitations expire at {}.\nKeep this node running. Each operator pastes their invitation into:\n  phalanx up --beacon-node \
+         http://…",
         expiry(invitations)
     ));
     lines.join("\n")
@@ -69,21 +69,26 @@ fn expiry(invitations: &BTreeMap<PeerIndex, Invitation>) -> String {
 
 /// Writes a file for each of the operator's other machines.
 pub(super) fn write_seats(invitations: &BTreeMap<PeerIndex, Invitation>, place: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(place).with_context(|| format!("cannot make the directory {}", place.display()))?;
-    let mut lines = vec!["Copy each of these files to one of your other machines, and run there:".to_owned()];
+    fs::create_dir_all(place).with_context(|| format!("cannot create directory {}", place.display()))?;
+    let mut lines = vec![
+        "Copy one seat file to each of your other machines, and run the matching command there:".to_owned(),
+    ];
     for (operator, invitation) in invitations {
         let name = format!("seat{operator}.txt");
         directory::replace_file(&place.join(&name), format!("{invitation}\n").as_bytes(), 0o600)?;
         lines.push(format!("  phalanx up --seat {name} --beacon-node http://…"));
     }
-    lines.push(format!("They are in {}. Who has one can take the machine's place.", place.display()));
+    lines.push(format!(
+        "The files are in {}. Anyone with a seat file can join in place of that machine.",
+        place.display()
+    ));
     lines.push(format!("They expire at {}.", expiry(invitations)));
     terminal::say(&lines.join("\n"))
 }
 
 /// What the first operator proposes.
 pub(super) fn terms(terms: &Terms) -> String {
-    format!("You are invited to run {}.\n{}.", summary(terms), tolerance(terms))
+    format!("You have been invited to run {}.\n{}.", summary(terms), tolerance(terms))
 }
 
 /// What a cluster with these terms tolerates.
@@ -97,8 +102,8 @@ pub(super) fn mainnet_warning(terms: &Terms) -> Option<&'static str> {
         return None;
     }
     Some(
-        "warning: do not stake with Phalanx on mainnet yet. It has had no audit, and has not run on a public network\n\
-         help: try it without real money, in `phalanx rehearsal` or in a new cluster with --network hoodi",
+        "warning: do not stake with Phalanx on mainnet yet. It has not been audited and has never run on a public network\nhelp: try \
+         it without real funds, with `phalanx rehearsal` or a new cluster on --network hoodi",
     )
 }
 
@@ -136,24 +141,21 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
         format!("{}{}", OperatorName::at(position).peer_name(name), if position == me { ": you" } else { "" })
     });
     let mut lines = vec![
-        "All operators have joined. No key is made yet.\n".to_owned(),
+        "All operators have joined. No keys have been generated yet.\n".to_owned(),
         row("network", network(definition)),
-        row(
-            "nodes",
-            format!("{}, of which {} make a signature", definition.operators.len(), definition.threshold),
-        ),
+        row("nodes", format!("{} ({} needed to sign)", definition.operators.len(), definition.threshold)),
         row("tolerance", diagnosis::tolerance::tolerance_of(definition)),
         row("operators", operators.collect::<Vec<_>>().join(&format!("\n{}", row("", String::new())))),
         row("validators", format!("{}{kind}", definition.validator_count)),
-        row("deposit", format!("{} for each validator\n", payments(definition))),
+        row("deposit", format!("{} per validator\n", payments(definition))),
         recipients(definition),
     ];
     lines.extend(burn::cluster_warnings(definition).iter().map(|warning| format!("WARNING: {warning}")));
     lines.extend(lido::deposit_notice(lido::withdrawal_addresses(definition)).map(str::to_owned));
     lines.push(format!("\n{END_OF_BLS}"));
     lines.push(format!(
-        "\nThis number stands for all of it and for the keys of all nodes. Compare it with the other operators,\nby phone or \
-         face to face and not the way that the invitation came:\n\n    {number}\n\nYou are {}.",
+        "\nThis verification code covers the configuration above and every node's key. Compare it with the other\noperators by phone \
+         or in person, not over the channel that carried the invitation:\n\n    {number}\n\nYou are {}.",
         OperatorName::at(me)
     ));
     lines.join("\n")
@@ -162,7 +164,7 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
 /// The result of the key ceremony.
 pub(super) fn made(lock: &Lock, place: &Place) -> String {
     let data = place.data().display();
-    let mut lines = vec!["The keys are made, and this node has its part.".to_owned()];
+    let mut lines = vec!["Key ceremony complete. This node has its key shares.".to_owned()];
     lines.extend(
         lock.validators
             .iter()
@@ -170,15 +172,15 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
             .map(|validator| format!("  validator {}", validator.group_key)),
     );
     lines.push(format!("{}.", survival(lock.definition.operators.len(), lock.definition.threshold as usize)));
-    lines.push(format!("When the node runs, make a backup with `phalanx backup --data-dir {data}`."));
+    lines.push(format!("Once the node is running, back it up with `phalanx backup --data-dir {data}`."));
 
     let withdrawals = || lido::withdrawal_addresses(&lock.definition);
     let next = if withdrawals().all(lido::is_vault) {
-        "It says when to upload the keys to Lido."
+        "It will tell you when to upload the keys to Lido."
     } else {
-        "Pay nothing until it says so."
+        "Do not deposit until it tells you to."
     };
-    lines.push(format!("The node starts now. {next}"));
+    lines.push(format!("Starting the node. {next}"));
     lines.extend(lido::deposit_notice(withdrawals()).map(str::to_owned));
     lines.join("\n")
 }
@@ -212,22 +214,22 @@ mod tests {
         };
         let definition = cluster::new_definition(&options, &nodes, &mut |bytes: &mut [u8]| bytes.fill(1))
             .expect("good options");
-        let expected = "  deposit     1 ETH, then 31 ETH for each validator
+        let expected = "  deposit     1 ETH, then 31 ETH per validator
 
-The fees go to 2 fee recipients:
+Fee recipients:
   0x3333333333333333333333333333333333333333  199 validators
   0x4444444444444444444444444444444444444444  1 validator
-  These are 2 different fee recipients: check each of them.
-The stake goes to 2 withdrawal addresses:
+  There are 2 different addresses. Check each one.
+Withdrawal addresses:
   0x1111111111111111111111111111111111111111  199 validators
   0x2222222222222222222222222222222222222222  1 validator
-  These are 2 different withdrawal addresses: check each of them.
+  There are 2 different addresses. Check each one.
 
-Ethereum plans to end BLS signatures around May 2027. No distributed validator has a way past
-that yet, so these validators may have to exit then. Only a validator's withdrawal address will
+Ethereum plans to retire BLS signatures around May 2027. No distributed validator has a migration
+path yet, so these validators may have to exit then. Only a validator's withdrawal address will
 be able to register a new key for it.
 
-This number stands for all of it";
+This verification code covers the configuration above";
         let screen = agreement(&definition, "12345", 1);
         assert!(screen.contains(expected), "{screen}");
         let names = net::peers::names(&definition.nodes().expect("good records"), &[]);

@@ -66,11 +66,15 @@ fn table(facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
     let mut lines = Vec::new();
     for ((address, kind, fee_recipient), group) in groups {
         lines.push(match (address.map(shown_address), kind) {
-            (None, _) => "Stake: no withdrawal address is set (0x00)".to_owned(),
-            (Some(address), CredentialKind::Compounding) => format!("Stake: {address} (0x02, compounding)"),
-            (Some(address), _) => format!("Stake: {address} (0x01, all above 32 ETH is paid out)"),
+            (None, _) => "Withdrawal address: not set (0x00)".to_owned(),
+            (Some(address), CredentialKind::Compounding) => {
+                format!("Withdrawal address: {address} (0x02, compounding)")
+            }
+            (Some(address), _) => {
+                format!("Withdrawal address: {address} (0x01, balance above 32 ETH is withdrawn)")
+            }
         });
-        lines.push(format!("Fees:  {}", shown_address(fee_recipient)));
+        lines.push(format!("Fee recipient:      {}", shown_address(fee_recipient)));
         lines.push(format!("{:>9}  {:<13}  {:<10}  {:>11}  next", "index", "key", "stage", "ETH"));
         lines.extend(group.into_iter().map(|summary| row(facts, summary)));
         lines.push(String::new());
@@ -95,17 +99,21 @@ fn rounded(gwei: u64) -> String {
 fn row(facts: &Facts, summary: &ValidatorSummary) -> String {
     let index = summary.index.map_or_else(|| "-".to_owned(), |index| index.to_string());
     let next = summary.next.map(|next| match (next.time.map(|time| facts.shown_time(time)), next.stage) {
-        (None, stage) => format!("{}, at a time that is not known", stage.name()),
+        (None, stage) => format!("{}, time unknown", stage.name()),
         (Some(time), stage) if next.is_fixed => format!("{} at {time}", stage.name()),
         (Some(time), Stage::Withdrawn) => format!("withdrawn by about {time}"),
         (Some(time), stage) => format!("{} at about {time}", stage.name()),
     });
-    let queued =
-        if summary.queued > 0 { Some(format!("{} ETH in the queue", eth(summary.queued))) } else { None };
-    let target = summary.consolidates_into.map(|target| format!("the stake moves into validator {target}"));
+    let queued = if summary.queued > 0 {
+        Some(format!("{} ETH in the deposit queue", eth(summary.queued)))
+    } else {
+        None
+    };
+    let target = summary.consolidates_into.map(|target| format!("consolidating into validator {target}"));
     let withdrawal = summary.index.and_then(|index| facts.partial_withdrawal(index));
-    let withdrawal = withdrawal
-        .map(|(gwei, time)| format!("{} ETH are withdrawn at about {}", eth(gwei), facts.shown_time(time)));
+    let withdrawal = withdrawal.map(|(gwei, time)| {
+        format!("{} ETH will be withdrawn at about {}", eth(gwei), facts.shown_time(time))
+    });
     let remarks: Vec<String> = [next, queued, withdrawal, target].into_iter().flatten().collect();
     let key = summary.key.0.to_string();
     let stage = summary.stage.name();
@@ -126,7 +134,7 @@ fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<Stri
     match summaries.iter().enumerate().filter(is_foreign).count() {
         0 => {}
         foreign => notes.push(format!(
-            "Warning: the stake of {} goes to another address than the cluster lock names.",
+            "Warning: the withdrawal address of {} does not match the cluster lock.",
             count(foreign, "validator")
         )),
     }
@@ -135,7 +143,7 @@ fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<Stri
     notes.extend(lido::deposit_notice(unfunded.clone()).map(str::to_owned));
     if !unfunded.clone().all(lido::is_vault) {
         notes.push(
-            "Before anybody pays, `phalanx deposit check` says whether that is safe, and what is missing."
+            "Before anyone deposits, run `phalanx deposit check` to see whether it is safe and which deposits are missing."
                 .to_owned(),
         );
     }
@@ -156,7 +164,7 @@ fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<Stri
             facts
                 .problems
                 .iter()
-                .map(|problem| format!("Not all is known: {}.", terminal::one_line(problem))),
+                .map(|problem| format!("Some data is unavailable: {}.", terminal::one_line(problem))),
         );
     }
     notes

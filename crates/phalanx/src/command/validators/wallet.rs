@@ -33,7 +33,10 @@ pub(super) fn print(
     action: Action,
     stake_goes_to: Option<Address>,
 ) -> anyhow::Result<()> {
-    ensure!(arguments.validators.len() <= MAX_VALIDATORS, "name at most {MAX_VALIDATORS} validators at once");
+    ensure!(
+        arguments.validators.len() <= MAX_VALIDATORS,
+        "select at most {MAX_VALIDATORS} validators at a time"
+    );
     let lock = arguments.node.lock()?;
     let runtime = runtime()?;
     let request = Request { action, validators: arguments.validators.clone(), stake_goes_to };
@@ -45,7 +48,7 @@ pub(super) fn print(
     let mut checked = checked.map_err(anyhow::Error::msg)?;
     let fee = match action {
         Action::TopUp(_) => 0,
-        _ => runtime.block_on(terminal::waiting_for("the execution node", fee(arguments, &mut checked)))?,
+        _ => runtime.block_on(terminal::waiting_for("the execution client", fee(arguments, &mut checked)))?,
     };
     let Checked { chain_id, transactions, notes } = checked;
     let unsigned = transactions.iter().map(|one| Unsigned {
@@ -73,9 +76,9 @@ pub(super) fn print(
              value     {value_wei} Wei{in_eth}\n  data      {data}"
         ));
     }
-    lines.push("\nNothing was sent. The conditions hold now, so send it soon, and once.".to_owned());
+    lines.push("\nNothing has been sent. These checks reflect the current chain state, so send each transaction soon, and only once.".to_owned());
     lines.extend(
-        launchpad.map(|page| format!("The launchpad does the same with a wallet in the browser: {page}")),
+        launchpad.map(|page| format!("You can also do this with a browser wallet on the launchpad: {page}")),
     );
     terminal::say(&lines.join("\n"))
 }
@@ -87,19 +90,19 @@ async fn fee(arguments: &ForWallet, checked: &mut Checked) -> anyhow::Result<u12
     let (fee, note) = match &arguments.execution_client_rpc_endpoint {
         Some(Secret(url)) => {
             let fee = ExecutionNode::connect(url.clone(), checked.chain_id).await?.request_fee(contract).await?;
-            (fee, format!("The contract's fee is {fee} Wei now. The value allows for a rise, and no change comes back."))
+            (fee, format!("The contract's current fee is {fee} Wei. The value includes a margin in case it rises, and the excess is not refunded."))
         }
         None => (
             1,
-            "The contract's fee was not read: name an execution node with --execution-client-rpc-endpoint, or make an eth_call \
-             to the contract without data. If the fee is above the value, the transaction fails and costs only its gas."
+            "The contract's fee was not checked: set --execution-client-rpc-endpoint, or send the contract an eth_call with no data. \
+             If the fee exceeds the value, the transaction will fail and you only lose the gas."
                 .to_owned(),
         ),
     };
     checked.notes.push(note);
     fee_to_offer(fee, count)
         .with_context(|| {
-            format!("the contract's fee is {fee} Wei, because many requests wait. It falls by itself")
+            format!("the contract's fee is {fee} Wei because many requests are queued. It will drop as the queue clears")
         })
         .help("try again later, or with fewer validators")
 }

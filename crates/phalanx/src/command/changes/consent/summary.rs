@@ -77,21 +77,27 @@ impl CheckedSuggestion<'_> {
         let mut add = |meaning: String, validators: usize| *counts.entry(meaning).or_default() += validators;
         for (old, new) in &self.checked.fee_changes {
             if old.fee_recipient != new.fee_recipient {
-                add(format!("the fee recipient becomes {}", shown_address(new.fee_recipient)), 1);
+                add(format!("the fee recipient changes to {}", shown_address(new.fee_recipient)), 1);
             }
             if old.gas_limit != new.gas_limit {
-                add(format!("the gas limit becomes {}", new.gas_limit), 1);
+                add(format!("the gas limit changes to {}", new.gas_limit), 1);
             }
         }
         match self.entry.content() {
             Content::ExitFiles { validators, .. } => {
-                add("the author gets exit files".to_owned(), validators.len())
+                add("the author receives exit files".to_owned(), validators.len())
             }
             Content::Validators(groups) => {
                 for group in groups {
                     let added = group.count as usize;
-                    add(format!("new fees go to {}", shown_address(group.fee_recipient)), added);
-                    add(format!("new stake goes to {}", shown_address(group.withdrawal)), added);
+                    add(
+                        format!("new validators use fee recipient {}", shown_address(group.fee_recipient)),
+                        added,
+                    );
+                    add(
+                        format!("new validators use withdrawal address {}", shown_address(group.withdrawal)),
+                        added,
+                    );
                 }
             }
             _ => {}
@@ -114,9 +120,9 @@ impl CheckedSuggestion<'_> {
                 newcomer.addresses.iter().map(|address| without_port(address)).collect();
             hosts.dedup();
             if hosts.is_empty() {
-                lines.push("a newcomer joins, without an open port".to_owned());
+                lines.push("a new operator joins, with no open port".to_owned());
             } else {
-                lines.push(format!("a newcomer joins, at {}", hosts.join(", ")));
+                lines.push(format!("a new operator joins from {}", hosts.join(", ")));
             }
         }
         lines.extend(screen::signers(&lock.definition, after));
@@ -128,10 +134,10 @@ fn kind(content: &Content) -> &'static str {
     match content {
         Content::Fees { .. } => "change the fee recipient or gas limit",
         Content::Exit { .. } => "exit validators",
-        Content::ExitFiles { .. } => "give its author exit files",
-        Content::Builders(_) => "set the builders that are asked for bids",
+        Content::ExitFiles { .. } => "create exit files for the author",
+        Content::Builders(_) => "set the builder list",
         Content::Validators(_) => "add validators",
-        Content::NewShares => "make new key shares",
+        Content::NewShares => "reshare the keys",
         Content::ReplaceOperator { .. } => "replace an operator",
         Content::AddOperators(_) => "add operators",
         Content::RemoveOperators { .. } => "remove operators",

@@ -12,22 +12,21 @@ use crate::command::changes::pending_changes::PendingChanges;
 use crate::command::changes::screen;
 
 pub(super) const NO_SAVED_BEACON_NODE: &str =
-    "no start of the node is saved, so name its beacon node with --beacon-node";
+    "this node has no saved settings, so set its beacon node with --beacon-node";
 
 pub(super) const NODE_WILL_STOP: &str =
-    "YOU LEAVE THE CLUSTER: your node stops then, and signs for it no more.";
+    "YOU ARE LEAVING THE CLUSTER: after this change, your node will stop and no longer sign for it.";
 
-pub(super) const NEW_KEYSTORES_AND_BACKUP_NEEDED: &str = "A validator client or a remote signer needs the new keystores then: the node's \
-    log says where they are.\nA new backup is due as soon as the DKG is over.";
+pub(super) const NEW_KEYSTORES_AND_BACKUP_NEEDED: &str = "If you use a validator client or remote signer, it will need the new keystores. The node's log will show where they are.\nMake a \
+     new backup as soon as the key ceremony is complete.";
 
-pub(super) const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exits do not carry over to the lower threshold: whoever still wants an exit \
-    signs it after the switch. A node of release 0.3.0 or older does carry them over, so its operator first runs \
-    `phalanx exit drop --all`.";
+pub(super) const PARTIAL_EXITS_ARE_DROPPED: &str = "Partial exit signatures do not carry over to the lower threshold. Anyone who still wants an exit must sign it again after the key \
+     rotation. Nodes on version 0.3.0 or older do carry them over, so their operators must first run `phalanx exit drop --all`.";
 
 /// Describes a group of new validators: how many, their fee recipient and their withdrawal address.
 pub(super) fn describe_group(group: &NewValidators) -> String {
     format!(
-        "{}:\n  fees go to    {}\n  stake goes to {}",
+        "{}:\n  fee recipient       {}\n  withdrawal address  {}",
         count(group.count, "new validator"),
         shown_address(group.fee_recipient),
         shown_address(group.withdrawal)
@@ -64,9 +63,9 @@ pub(in crate::command::changes) fn describe_next_steps(
     if still_needed == 0 {
         let is_for_exit_files = entry.content().recipient().is_some();
         if is_for_exit_files {
-            return "Enough operators have approved, so its author gets the files.".to_owned();
+            return "Enough operators have approved, so the author will receive the exit files.".to_owned();
         }
-        return "Enough operators have approved, so the nodes carry it out. `phalanx status` shows how far they are.".to_owned();
+        return "Enough operators have approved, so the nodes will apply the change. Follow the progress with `phalanx status`.".to_owned();
     }
     let approvers = if still_needed >= missing.len() {
         screen::names(&missing)
@@ -74,17 +73,17 @@ pub(in crate::command::changes) fn describe_next_steps(
         format!("{still_needed} more of {}", screen::names(&missing))
     };
     let instruction = if missing.contains(&pending_changes.board().me()) {
-        "Type this here, and ask the others to type it"
+        "Run this here, and ask the others to run it"
     } else {
-        "Ask them to type this"
+        "Ask them to run this"
     };
     let approvers = pending_changes.with_nicknames(&approvers);
     let mut text = format!(
-        "The nodes carry it out as soon as it is approved by {approvers}.\n{instruction} at their own nodes:\n  phalanx approve {id}"
+        "The change will be applied once it is approved by {approvers}.\n{instruction} on their own nodes:\n  phalanx approve {id}"
     );
     let is_for_script = !std::io::IsTerminal::is_terminal(&std::io::stdout());
     if is_for_script {
-        text.push_str(&format!("\nWith --yes, name it by these digits: {}", &id.hex()[..SAFE_DIGITS]));
+        text.push_str(&format!("\nWith --yes, use this ID: {}", &id.hex()[..SAFE_DIGITS]));
     }
     text
 }

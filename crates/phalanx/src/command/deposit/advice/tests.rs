@@ -51,12 +51,11 @@ fn the_first_operator_is_told_one_file_and_the_others_none() {
     let (lock, data) = cluster(&[]);
     assert_eq!(
         unpaid_text(&lock, &READY, Reader::FirstOperator, data.path()),
-        "All 4 nodes run and are connected, with the same cluster lock.\n\
-         The stake goes to 1 withdrawal address:\n  0x0202020202020202020202020202020202020202  2 validators\n\n\
-         If a pool or a contract makes the deposits, pay nothing yourself: see docs/operate/pools.md.\n\
-         Unless you have just sent them, you, operator 0, make the deposits now, once:\n\
-         give ./deposit-data.json to the launchpad of hoodi (https://hoodi.launchpad.ethereum.org).\nIt pays 32 ETH for each of 2 validators.\n\
-         Pay no other deposit file.\nThe other operators have nothing to do."
+        "All 4 nodes are online and running the same cluster lock.\nWithdrawal address:\n  0x0202020202020202020202020202020202020202  \
+         2 validators\n\nIf a pool or contract makes the deposits, do not deposit anything yourself. See docs/operate/pools.md.\nAs \
+         operator 0, you can make the deposits now. Send them only once, and skip this if you just did:\nupload ./deposit-data.json to \
+         the launchpad for hoodi (https://hoodi.launchpad.ethereum.org).\nThis deposits 32 ETH for each of 2 validators.\nDo not use \
+         any other deposit file.\nThe other operators do not need to do anything."
     );
     assert!(!unpaid_text(&lock, &READY, Reader::OtherOperator, data.path()).contains(".json"));
 }
@@ -69,11 +68,11 @@ fn a_failed_node_is_something_to_do_also_when_all_is_paid() {
         text.expect("no file is needed").lines().last().expect("a line").to_owned()
     };
 
-    assert_eq!(last_line(&READY), "All deposits are made: nobody has anything to do.");
+    assert_eq!(last_line(&READY), "All deposits have been made. No action needed.");
     for failed in [NodeState::Absent, NodeState::OtherLock, NodeState::Unable] {
         assert_eq!(
             last_line(&[NodeState::Able, NodeState::Able, NodeState::Able, failed]),
-            "All deposits are made. Have the nodes that cannot sign repaired now."
+            "All deposits have been made. The nodes that cannot sign need to be fixed now."
         );
     }
 }
@@ -85,11 +84,11 @@ fn missing_backups_come_before_every_payment_and_before_nothing_else() {
     for advised in [Ok(unpaid.clone()), Err(Obstacle::NoDeposit(Box::new(unpaid)))] {
         let text = backups_first(&advised, &READY, &lacking).expect("a payment is withheld");
         assert!(
-            text.contains("BACKUPS FIRST: pay nothing") && text.contains("of operators 1 and 3."),
+            text.contains("BACKUPS FIRST: do not deposit") && text.contains("by operators 1 and 3."),
             "{text}"
         );
         assert_eq!(backups_first(&advised, &READY, &[]), None);
-        assert!(untold_backups(&advised, &lacking).contains("have operators 1 and 3 confirm a backup"));
+        assert!(untold_backups(&advised, &lacking).contains("ask operators 1 and 3 to confirm"));
     }
     for advised in [Ok(Advice::default()), Err(Obstacle::TooFewNodes)] {
         assert_eq!(backups_first(&advised, &READY, &lacking), None);
@@ -115,15 +114,15 @@ fn one_validator_is_paid_for_in_the_singular() {
     let (mut lock, data) = cluster(&[]);
     lock.validators.truncate(1);
     let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
-    assert!(text.contains("It pays 32 ETH for 1 validator.\n"), "{text}");
+    assert!(text.contains("This deposits 32 ETH for 1 validator.\n"), "{text}");
 }
 
 #[test]
 fn of_split_amounts_the_largest_goes_last_and_not_to_the_launchpad() {
     let (lock, data) = cluster(&[31, 1]);
     let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
-    let (first, further) = text.split_once("in this order").expect("there are further deposits");
-    assert!(first.contains("give ./deposit-data-1eth.json to the launchpad"), "{text}");
+    let (first, further) = text.split_once("Keep this order").expect("there are further deposits");
+    assert!(first.contains("upload ./deposit-data-1eth.json to the launchpad"), "{text}");
     assert!(
         further.contains("31 ETH: ./deposit-data-31eth.json") && further.contains("another tool"),
         "{text}"
@@ -137,7 +136,7 @@ fn a_deposit_file_that_differs_from_the_lock_is_not_named() {
     let right = fs::read_to_string(&path).expect("it is there");
     fs::write(&path, right.replace("0202020202", "0303030303")).expect("written");
     let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
-    assert!(text.contains("give ./remaining-deposits/deposit-data.json"), "{text}");
+    assert!(text.contains("upload ./remaining-deposits/deposit-data.json"), "{text}");
     assert_eq!(
         fs::read_to_string(data.path().join(names::REMAINING_DEPOSITS).join("deposit-data.json")).ok(),
         Some(right)
@@ -150,11 +149,11 @@ fn nodes_that_are_missing_or_do_not_tell_are_named_before_the_payment() {
     let nodes = [NodeState::Able, NodeState::Untold, NodeState::OtherLock, NodeState::Able];
     let text = unpaid_text(&lock, &nodes, Reader::Asker, data.path());
     assert!(
-        text.starts_with("Only 3 of 4 nodes can sign: the node of operator 2 runs another cluster lock."),
+        text.starts_with("Only 3 of 4 nodes can sign: operator 2 is running a different cluster lock."),
         "{text}"
     );
-    assert!(text.contains("The program of operator 1 does not tell whether it is ready"), "{text}");
-    assert!(text.contains("has loaded all keystores"), "{text}");
+    assert!(text.contains("The node run by operator 1 does not report whether it is ready"), "{text}");
+    assert!(text.contains("all keystores loaded"), "{text}");
 }
 
 #[test]
@@ -181,7 +180,7 @@ fn problems_and_other_credentials_are_named_with_each_payment() {
     }
     assert!(!asked.contains("WARNING"), "{asked}");
     assert!(
-        unsigned.contains(&format!("needs 32 ETH:\n  {new}\n")) && unsigned.contains("may pay"),
+        unsigned.contains(&format!("needs 32 ETH:\n  {new}\n")) && unsigned.contains("can then send them"),
         "{unsigned}"
     );
     assert_eq!(unsigned.matches(POOLS).count(), 1, "{unsigned}");
@@ -194,9 +193,14 @@ fn withdrawal_vault(network: &str) -> Address {
 
 fn assert_asks_for_no_payment(text: &str) {
     assert!(text.contains("Never deposit or top up"), "{text}");
-    for request in
-        ["launchpad", "the deposits", "may pay", "Pay only", "in one deposit", "All deposits are made"]
-    {
+    for request in [
+        "launchpad",
+        "the deposits",
+        "can then send them",
+        "Deposit only",
+        "in a single deposit",
+        "All deposits have been made",
+    ] {
         assert!(!text.contains(request), "{text}");
     }
 }
@@ -205,7 +209,7 @@ fn assert_asks_for_no_payment(text: &str) {
 fn nobody_is_asked_to_pay_for_a_lido_validator() {
     let nodes = [NodeState::Able, NodeState::Untold, NodeState::Able, NodeState::Able];
     for (network, amounts, compounding, expected) in [
-        ("hoodi", &[][..], false, "uploads this file to Lido:\n  ./deposit-data.json"),
+        ("hoodi", &[][..], false, "should upload this file to Lido:\n  ./deposit-data.json"),
         ("hoodi", &[32], true, "0x02 credentials"),
         ("hoodi", &[31, 1], false, "--deposit-amounts 32"),
         ("mainnet", &[], false, "a Lido vault on mainnet, not on this network"),
@@ -240,8 +244,8 @@ fn nobody_is_asked_to_pay_for_a_lido_validator() {
 fn a_mixed_cluster_gets_one_file_to_pay_and_another_for_lido() {
     let (lock, data) = cluster_with(&[], &[withdrawal_vault("hoodi"), Address([2; 20])], false);
     let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
-    assert!(text.contains("give ./remaining-deposits/deposit-data.json to the launchpad"), "{text}");
-    assert!(text.contains("It pays 32 ETH for 1 validator."), "{text}");
+    assert!(text.contains("upload ./remaining-deposits/deposit-data.json to the launchpad"), "{text}");
+    assert!(text.contains("This deposits 32 ETH for 1 validator."), "{text}");
     assert!(text.contains("to Lido:\n  ./remaining-deposits/lido/deposit-data.json"), "{text}");
 
     for (position, file) in ["lido/deposit-data.json", "deposit-data.json"].into_iter().enumerate() {
@@ -260,6 +264,6 @@ fn a_top_up_names_its_amount_and_no_file() {
     let advice = Advice { top_ups: vec![top_up], ..Advice::default() };
     let text =
         advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect("no file is written");
-    assert!(text.contains("add 2 ETH in one deposit") && text.contains("Validator actions"), "{text}");
+    assert!(text.contains("add 2 ETH in a single deposit") && text.contains("Validator actions"), "{text}");
     assert!(text.contains(POOLS) && !text.contains(".json"), "{text}");
 }
