@@ -76,10 +76,10 @@ use values::{Gas, Gwei, PathToWrite, WholeEth, address, ip_address, item, listen
 #[derive(Debug, Parser)]
 #[command(name = "phalanx", version, max_term_width = 110, arg_required_else_help = true)]
 pub(crate) struct Arguments {
-    /// A configuration file: TOML, with the names of flags as keys [default: phalanx.toml, if there is one]
+    /// TOML config file, with flag names as keys [default: phalanx.toml, if it exists]
     #[arg(long, env = "PHALANX_CONFIG_FILE", value_name = "FILE", global = true)]
     pub(crate) config_file: Option<PathBuf>,
-    /// Reach beacon nodes, execution nodes and P2P relays through the proxy of HTTP_PROXY, HTTPS_PROXY or ALL_PROXY
+    /// Connect to beacon nodes, execution clients and P2P relays through the proxy in HTTP_PROXY, HTTPS_PROXY or ALL_PROXY
     #[arg(long, env = "PHALANX_USE_PROXY", global = true, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) use_proxy: bool,
     #[command(subcommand)]
@@ -88,158 +88,156 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Set up a cluster with invitations, and run its node
+    /// Create or join a cluster, and run your node
     ///
-    /// The first operator adds --new and sends the others the invitations that it prints. They run it without, and paste
-    /// theirs. After a stop the same command goes on where the node was. It also takes the flags of `phalanx run`.
+    /// The first operator runs this with --new and sends the printed invitations to the others, who run it without --new and paste their
+    /// invitation. If the node stops, run the same command to resume. Also accepts all `phalanx run` flags.
     Up(Box<Up>),
-    /// Run one node of a cluster.
+    /// Run a node in an existing cluster
     Run(Box<Run>),
-    /// Examine what a node needs
+    /// Check the node's setup for problems
     ///
-    /// That is its files, disk and clock, the beacon nodes, what signs, and the peers.
-    /// It takes the flags of `phalanx run` and changes nothing. It works before a cluster is joined, and tells most while the
-    /// node runs. The exit code is 1 if something is wrong, or while the node is starting.
+    /// Checks files, disk, clock, beacon nodes, signers and peers, without changing anything. Accepts all `phalanx run` flags. You can run
+    /// it before joining a cluster, but it reports the most while the node is running. Exits with code 1 if a check fails or the node is
+    /// still starting.
     Check(Box<Check>),
-    /// Show the verdict, peers and duties of a running node
+    /// Show the health, peers and duties of a running node
     ///
-    /// The exit code is 1 if the node is starting or not ready, or if the cluster stands still.
+    /// Exits with code 1 if the node is starting or not ready, or if the cluster is down.
     Status(StatusOf),
-    /// Try the alerts
+    /// Test your alerts
     #[command(subcommand, arg_required_else_help = true)]
     Notify(Notify),
-    /// Write one encrypted file with all that this node needs
+    /// Back up this node to a single encrypted file
     ///
-    /// The node may run meanwhile. The file also restores after changes of the cluster, with the help of one other operator. The node
-    /// says when a new one is due.
+    /// The node can keep running. The backup also works after the cluster changes, with help from one other operator. The node reminds you
+    /// when a new backup is due.
     Backup(Box<Backup>),
-    /// Make a node's directory from its backup
+    /// Restore a node from a backup
     ///
-    /// Then `phalanx up` starts the node. The old node must never run again.
+    /// Afterwards, start the node with `phalanx up`. The old node must never run again.
     Restore(Restore),
-    /// Suggest a change of the cluster to the other operators
+    /// Suggest a cluster change to the other operators
     ///
-    /// It shows what changes, asks, and approves it for you. The running nodes pass the suggestion on, and carry it out when
-    /// enough operators have run `phalanx approve`.
+    /// Shows the change, asks for confirmation and records your approval. The running nodes share the suggestion and apply it once enough
+    /// operators have run `phalanx approve`.
     #[command(subcommand, arg_required_else_help = true)]
     Suggest(Box<Suggest>),
-    /// See what a suggestion changes, and approve it
+    /// Review and approve a suggested change
     ///
-    /// This node signs or deals only for what is approved here, on its own machine.
+    /// This node only signs or reshares keys for changes that you approve on this machine.
     Approve(Box<Approve>),
-    /// Decline a suggestion, also after approving it
+    /// Decline a suggested change, even after approving it
     Decline(Decline),
-    /// Take back your own suggestion or invitation
+    /// Retract your own suggestion or invitation
     ///
-    /// `phalanx withdraw` does the same. To take out ETH, see `phalanx validators`.
+    /// `phalanx withdraw` is an alias. To withdraw ETH, see `phalanx validators`.
     #[command(alias = "withdraw")]
     Retract(Decline),
-    /// List the suggestions and their state
+    /// List suggested changes and their status
     Changes(Changes),
-    /// Look after the nodes of many clusters at once
+    /// Manage your nodes in many clusters at once
     ///
-    /// A fleet is a directory with fleet.toml, which has the settings of all nodes, and with one node directory for each cluster.
-    /// Every other command works on one of them with --data-dir.
+    /// A fleet is a directory that contains fleet.toml, with the settings shared by all nodes, and one data directory per cluster. To run
+    /// any other command on one of the nodes, use --data-dir.
     #[command(subcommand, arg_required_else_help = true)]
     Fleet(Fleet),
-    /// Create a cluster, or the identity of a node.
+    /// Create a cluster, a cluster definition or a node identity
     #[command(subcommand, arg_required_else_help = true)]
     Create(Create),
-    /// Take part in a distributed key generation (DKG)
+    /// Take part in a key ceremony (DKG)
     ///
-    /// The operators make the validators' keys together, and no machine ever holds a whole key.
-    /// All operators run this at the same time, with the same definition. A node that is stopped or killed resumes
-    /// when it is started again.
+    /// The operators generate the validator keys together, so no machine ever holds a full key. All operators run this at the same time
+    /// with the same cluster definition. If the command is stopped or killed, run it again to resume.
     Dkg(Box<Dkg>),
-    /// Change the validators, key shares or operators of a cluster
+    /// Change a cluster's validators, key shares or operators
     ///
-    /// Its validators continue meanwhile.
-    /// All operators that take part run this at the same time, with the same arguments except for their own files.
+    /// The validators stay online during the change. All participating operators run this at the same time, with the same arguments apart
+    /// from their own file paths.
     #[command(subcommand, arg_required_else_help = true)]
     Edit(Edit),
     /// Run a P2P relay for nodes that cannot connect directly
     Relay(Box<Relay>),
-    /// Show the record (ENR) of a node.
+    /// Print this node's ENR
     Enr(NodeFiles),
-    /// Protect this node's keystores, or delete former ones
+    /// Encrypt this node's keystores, or delete old key shares
     #[command(subcommand, arg_required_else_help = true)]
     Keys(Keys),
     /// Show, verify and sign cluster files
     #[command(subcommand, arg_required_else_help = true)]
     Cluster(Cluster),
-    /// Manage the slashing protection of a node.
+    /// Manage the slashing protection database and the slashing brake
     #[command(subcommand, arg_required_else_help = true)]
     Slashing(Slashing),
-    /// Show the validators' stages, or prepare a wallet's transaction
+    /// List validators, or prepare a wallet transaction
     ///
-    /// Without a further command it shows each validator's stage, when the next one comes, its balance, and where stake and
-    /// fees go. The other commands check the chain's conditions and print unsigned transactions. They need no key.
+    /// Without a subcommand, shows each validator's stage, the time of its next stage, its balance, withdrawal address and fee recipient.
+    /// The subcommands check the on-chain preconditions and print unsigned transactions. They do not need any keys.
     #[command(subcommand, arg_required_else_help = true)]
     Validators(Validators),
-    /// Show earnings, losses and each operator's participation
+    /// Show rewards, missed duties and operator participation
     ///
-    /// It reads the history that this node keeps for a year, whether or not the node runs. Days are those of UTC.
+    /// Reads the history that this node keeps for a year. The node does not need to be running. Dates are in UTC.
     Report(Report),
-    /// Exit validators by hand. The usual way is `phalanx suggest exit`
+    /// Exit validators manually (normally use `phalanx suggest exit`)
     #[command(subcommand, arg_required_else_help = true)]
     Exit(Exit),
-    /// See which deposits are missing, or sign further ones
+    /// Check which deposits are missing, or sign new ones
     #[command(subcommand, arg_required_else_help = true)]
     Deposit(Deposit),
     /// Change fee recipients and gas limits
     #[command(subcommand, arg_required_else_help = true)]
     FeeRecipient(FeeRecipient),
-    /// Recover the validators' whole keys, to end a cluster
+    /// Reconstruct the full validator keys to dissolve a cluster
     ///
-    /// This ends the protection of the cluster: whoever gets these keystores controls the validators. Never use them
-    /// while the cluster runs, or the validators are slashed.
+    /// This removes the cluster's protection: anyone who gets these keystores controls the validators. Never use them while the cluster is
+    /// running, or the validators will be slashed.
     Combine(Combine),
-    /// Replay a recording, to see why a duty was missed
+    /// Replay a recording to see why a duty was missed
     Replay(Replay),
-    /// Run a complete cluster on an embedded chain, and report
+    /// Test a whole cluster on a local chain and print a report
     ///
-    /// The run covers all duties: blocks, attestations, aggregates, sync committee messages and contributions,
-    /// builder registrations and exits. The exit code is 0 only if no duty was missed and all checks passed.
+    /// The run covers all duties: blocks, attestations, aggregates, sync committee messages and contributions, builder registrations and
+    /// exits. Exits with code 0 only if no duty was missed and all checks passed.
     Devnet(Box<Devnet>),
-    /// Practise with a cluster on a chain without money
+    /// Practise running a cluster on a simulated chain
     #[command(subcommand, arg_required_else_help = true)]
     Rehearsal(Rehearsal),
-    /// Look at the configuration
+    /// Inspect the configuration
     #[command(subcommand, arg_required_else_help = true)]
     Config(Config),
-    /// Print the completions for a shell
+    /// Print shell completions
     Completions {
-        /// The shell
+        /// Shell to generate completions for
         shell: clap_complete::Shell,
     },
-    /// Write the manual pages
+    /// Generate man pages
     Manual {
-        /// The directory for them
+        /// Output directory
         directory: PathToWrite,
     },
-    /// Print the version, and on standard error the commit.
+    /// Print the version (and the commit, on standard error)
     Version,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Config {
-    /// Show the settings that `phalanx run` would take, and from where, and fail where it would
+    /// Validate the settings for `phalanx run` and show where each one comes from
     ///
-    /// It takes the flags of `phalanx run` and changes nothing, so it works beside a running node. It asks no beacon node and no
-    /// signer: `phalanx check` does.
+    /// Accepts all `phalanx run` flags and changes nothing, so it is safe to use while the node is running. It does not contact beacon
+    /// nodes or signers; use `phalanx check` for that.
     Check(Box<Run>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Create {
-    /// Create all files of a cluster on this machine: with new keys, or by splitting existing ones.
+    /// Create all cluster files on this machine, with new keys or by splitting existing ones
     ///
-    /// The whole keys exist on this machine meanwhile. If the operators do not trust each other, use a DKG
-    /// instead.
+    /// This machine temporarily holds the full validator keys. If the operators do not trust each other, use a key ceremony (DKG) instead.
     Cluster(Box<CreateCluster>),
-    /// Create the definition of a DKG. All operators take part with the same file
+    /// Create the cluster definition for a key ceremony (DKG). All operators use the same file
     Dkg(Box<CreateDkg>),
-    /// Create the identity of a node: its private key.
+    /// Create a node identity (private key and ENR)
     Enr(Enr),
 }
 
@@ -247,16 +245,16 @@ pub(crate) enum Create {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Log")]
 pub(crate) struct Log {
-    /// Format of log lines.
+    /// Log format
     #[arg(long, env = "PHALANX_LOG_FORMAT", value_enum, default_value_t = LogFormat::Console)]
     pub(crate) log_format: LogFormat,
-    /// debug, info, warn or error; or a filter like `net=debug,info`.
+    /// Log level (debug, info, warn or error), or a filter such as `net=debug,info`
     #[arg(long, env = "PHALANX_LOG_LEVEL", default_value = "info")]
     pub(crate) log_level: String,
-    /// When to colour the console.
+    /// When to use colour in console logs
     #[arg(long, env = "PHALANX_LOG_COLOR", value_enum, default_value_t = LogColor::Auto)]
     pub(crate) log_color: LogColor,
-    /// Also append the log to this file.
+    /// Also append logs to this file
     #[arg(long, env = "PHALANX_LOG_OUTPUT_PATH")]
     pub(crate) log_output_path: Option<PathToWrite>,
 }
@@ -283,7 +281,10 @@ pub(crate) struct StatusOf {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Dismiss the failures that the node remembers of this slot, once their cause is settled
+    /// Show every section
+    #[arg(long)]
+    pub(crate) verbose: bool,
+    /// Dismiss the failures recorded for this slot, once you have fixed the cause
     #[arg(long, value_name = "SLOT", conflicts_with = "json")]
     pub(crate) dismiss: Option<u64>,
     #[command(flatten)]
@@ -296,7 +297,10 @@ pub(crate) struct Check {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// This machine's uplink in Mbit/s, as a speed test shows it, to estimate whether blocks will be in time
+    /// List every probe
+    #[arg(long)]
+    pub(crate) verbose: bool,
+    /// This machine's upload speed in Mbit/s, used to estimate whether blocks will be on time
     #[arg(long, value_name = "MBIT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) uplink_mbit: Option<u32>,
     #[command(flatten)]
@@ -306,32 +310,34 @@ pub(crate) struct Check {
 #[derive(Debug, Args)]
 #[command(groups = protections::groups())]
 pub(crate) struct Run {
-    /// Confirm that the slashing ledger is the one that this node wrote last: start signing without asking the peers
+    /// Confirm that the slashing protection database (ledger) is the latest one this node wrote, and start signing without checking with
+    /// peers
     #[arg(long, env = "PHALANX_TRUST_LEDGER", group = protections::OFF_AT_1, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) trust_ledger: bool,
-    /// Confirm that Charon ran in this directory and has stopped: begin a slashing ledger, unless Phalanx has run here
+    /// Confirm that Charon ran in this directory and has stopped. Creates a slashing protection database, unless Phalanx has already run
+    /// here
     #[arg(long, env = "PHALANX_AFTER_CHARON", group = protections::OFF_AT_1, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) after_charon: bool,
-    /// Start even if the lock's hashes and signatures do not verify.
+    /// Start even if the cluster lock's hashes and signatures are invalid
     #[arg(long, env = "PHALANX_NO_VERIFY", group = protections::OFF_AT_1, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) no_verify: bool,
-    /// Run the network code in a sandbox that cannot read the key shares, where the system allows that.
+    /// Run the networking code in a sandbox that cannot read the key shares, if the system supports it
     #[arg(long, env = "PHALANX_CONFINE", group = protections::OFF_AT_0, num_args = 0..=1, default_value = "true", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) confine: bool,
-    /// Refuse to start where the network code cannot run in a sandbox. A node that has run in one always refuses that.
+    /// Refuse to start if the sandbox (confinement) is unavailable. Always applies once a node has run in the sandbox
     #[arg(long, env = "PHALANX_REQUIRE_CONFINEMENT", group = protections::OFF_AT_0, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) require_confinement: bool,
-    /// How many minutes to record for `phalanx replay`, next to the slashing ledger; 0 disables the recording
+    /// Minutes of duty traces to record for `phalanx replay`, stored next to the slashing protection database; 0 disables recording
     #[arg(long, env = "PHALANX_RECORD_MINUTES", default_value_t = 120, value_parser = clap::value_parser!(u64).range(0..=1440))]
     pub(crate) record_minutes: u64,
-    /// What to ask beacon nodes beside the duties, for earnings, the chain's queues and what blocks include: off, recent (no old states,
-    /// and a pause after a slow answer) or all (for a beacon node that does such work without delaying duties)
+    /// Extra beacon node queries for rewards, queue times and inclusion checks: off, recent (no historical states; backs off after a slow
+    /// response) or all (if the beacon node can serve them without delaying duties)
     #[arg(long, env = "PHALANX_OPTIONAL_REQUESTS", default_value = "recent", value_name = "WHICH", value_parser = values::optional_requests)]
     pub(crate) optional_requests: node::OptionalRequests,
-    /// This node's name among its peers, 32 characters at most.
+    /// Nickname shown to the other operators, up to 32 characters
     #[arg(long, env = "PHALANX_NICKNAME", default_value = "")]
     pub(crate) nickname: String,
-    /// What logs and metrics call the nodes, in the order of the lock, such as Charon's names [default: from their keys].
+    /// Peer names for logs and metrics, in cluster lock order, for example the names Charon used [default: derived from the node keys]
     #[arg(long, env = "PHALANX_PEER_NAMES", value_parser = item::<String>, value_delimiter = ',', value_name = "NAME")]
     pub(crate) peer_names: Vec<String>,
     // The last of these flags have a heading, which would also apply to later flags without one.
@@ -344,45 +350,46 @@ pub(crate) struct Run {
     pub(crate) beacon: BeaconNodes,
     #[command(flatten)]
     pub(crate) several_beacon_nodes: beacon_nodes::SeveralBeaconNodes,
-    /// Accept blocks from builders [default: only if more than half of the cluster's operators have set it].
+    /// Accept blocks from builders [default: on only if more than half of the cluster's operators have enabled it]
     #[arg(long, env = "PHALANX_BUILDER_API", num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) builder_api: Option<bool>,
-    /// The weight of a builder's bid relative to the beacon node's own block, in percent; with 0 a bid is taken only
-    /// if there is no such block [default: 100; but with --builder-api, any bid wins before Gloas].
+    /// Percentage multiplier applied to a builder's bid when comparing it with the local block; with 0, a bid is only used if there is no
+    /// local block [default: 100; with --builder-api, any bid wins before Gloas]
     #[arg(long, env = "PHALANX_BUILDER_BOOST_FACTOR", value_name = "PERCENT")]
     pub(crate) builder_boost_factor: Option<u64>,
-    /// Builders to ask from Gloas on, beside those of `phalanx suggest builders`. A threshold of the operators have to name the same.
-    /// `http://127.0.0.1:18550#HOST` reaches the MEV relay HOST through MEV-Boost or Commit-Boost.
+    /// Builders to request bids from after the Gloas fork, in addition to those from `phalanx suggest builders`. A threshold of operators
+    /// must list the same builder. Use `http://127.0.0.1:18550#HOST` to reach the MEV relay HOST through MEV-Boost or Commit-Boost
     #[arg(long, env = "PHALANX_BUILDER_URLS", value_name = "URL", value_delimiter = ',')]
     pub(crate) builder_urls: Vec<Secret<Url>>,
-    /// The least that a builder has to bid from Gloas on, in Gwei, also in the blocks of other leaders.
+    /// Minimum builder bid after the Gloas fork, in Gwei. Also applies to blocks chosen by other nodes
     #[arg(long, env = "PHALANX_BUILDER_MIN_BID", value_name = "GWEI", default_value = "0")]
     pub(crate) builder_min_bid: Gwei,
-    /// The graffiti of blocks, 32 bytes at most; or one for each validator, comma separated.
+    /// Block graffiti, up to 32 bytes; or one per validator, comma-separated
     #[arg(long, env = "PHALANX_GRAFFITI")]
     pub(crate) graffiti: Option<String>,
 
     #[command(flatten)]
     pub(crate) signing: Signing,
-    /// The epochs of the doppelganger check, which watches whether another client still attests. It runs when a cluster with split keys
-    /// starts for the first time; 0 signs at once
+    /// Number of epochs to watch for another client attesting with the same keys. This doppelganger check runs the first time a cluster
+    /// with split keys starts; 0 skips it and signs immediately
     #[arg(long, env = "PHALANX_DOPPELGANGER_EPOCHS", group = protections::OFF_AT_0, value_name = "EPOCHS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub(crate) doppelganger_epochs: u64,
 
     #[command(flatten)]
     pub(crate) validator_api: ValidatorApi,
-    /// The file with fee recipients, gas limits and builders that the node writes for an external validator client [default:
-    /// vc-config/proposer-config.json next to the lock]
+    /// File where the node writes fee recipients, gas limits and builders for an external validator client [default:
+    /// vc-config/proposer-config.json next to the cluster lock]
     #[arg(long, env = "PHALANX_PROPOSER_CONFIG_FILE", value_name = "FILE")]
     pub(crate) proposer_config_file: Option<PathBuf>,
-    /// For a validator client that refuses blinded blocks. It makes the whole cluster send full blocks with their blobs, which
-    /// slow uplinks deliver too late
+    /// Support a validator client that rejects blinded blocks. The whole cluster then exchanges full blocks and blobs, which can arrive too
+    /// late on slow connections
     #[arg(long, env = "PHALANX_FULL_BLOCKS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) full_blocks: bool,
-    /// The keymanager API of the validator client or remote signer. The node imports the keystores that it lacks, at each start and when the cluster changes
+    /// Keymanager API of your validator client or remote signer. The node imports any missing keystores into it at startup and at each key
+    /// rotation (switch)
     #[arg(long, env = "PHALANX_SWITCH_KEYMANAGER_ADDRESS", value_name = "URL")]
     pub(crate) switch_keymanager_address: Option<Secret<Url>>,
-    /// The file with the bearer token of that API, if it asks for one
+    /// File containing the keymanager API's bearer token, if it requires one
     #[arg(
         long,
         env = "PHALANX_SWITCH_KEYMANAGER_TOKEN_FILE",
@@ -390,29 +397,29 @@ pub(crate) struct Run {
         requires = "switch_keymanager_address"
     )]
     pub(crate) switch_keymanager_token_file: Option<PathBuf>,
-    /// The address of metrics and health.
+    /// Listen address for the dashboard, metrics and health checks
     #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
     pub(crate) monitoring_address: SocketAddr,
 
-    /// The addresses to listen on for peers, over TCP and QUIC; without it the node only makes outgoing connections.
+    /// P2P listen addresses (TCP and QUIC). If unset, the node only makes outgoing connections
     #[arg(long, env = "PHALANX_P2P_TCP_ADDRESS", value_parser = listen_address, value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_tcp_address: Vec<SocketAddr>,
-    /// The addresses to listen on for peers over QUIC, if they differ from those of TCP.
+    /// P2P listen addresses for QUIC, if different from the TCP addresses
     #[arg(long, env = "PHALANX_P2P_UDP_ADDRESS", value_parser = listen_address, value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_udp_address: Vec<SocketAddr>,
-    /// Ask the router to open the port for peers, by UPnP, NAT-PMP or PCP.
+    /// Open the P2P port on the router using UPnP, NAT-PMP or PCP
     #[arg(long, env = "PHALANX_P2P_PORT_MAPPING", num_args = 0..=1, default_value = "true", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Peers")]
     pub(crate) p2p_port_mapping: bool,
-    /// P2P relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity.
+    /// P2P relays for peers that cannot connect directly: URLs, or multiaddrs that include the relay's peer ID
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
-    /// This node's IP address for peers; with the port of the first --p2p-tcp-address.
+    /// IP address to advertise to peers, with the port from the first --p2p-tcp-address
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", value_parser = ip_address, help_heading = "Peers")]
     pub(crate) p2p_external_ip: Option<IpAddr>,
-    /// This node's host name for peers, with the port if it differs: HOST or HOST:PORT.
+    /// Hostname to advertise to peers: HOST, or HOST:PORT if the port differs
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_HOSTNAME", help_heading = "Peers")]
     pub(crate) p2p_external_hostname: Option<String>,
-    /// Addresses of peers that replace those in their records: INDEX=HOST:PORT, the index as in the lock, from 0.
+    /// Override the peer addresses in the ENRs: INDEX=HOST:PORT, where INDEX is the operator's position in the cluster lock, starting at 0
     #[arg(long, value_parser = item::<PeerAddress>, env = "PHALANX_P2P_PEERS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_peers: Vec<PeerAddress>,
 
@@ -424,54 +431,54 @@ pub(crate) struct Run {
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateCluster {
-    /// The directory for the node directories. It must not exist, or be empty.
+    /// Output directory for the node directories. Must be new or empty
     #[arg(long, env = "PHALANX_CLUSTER_DIR", default_value = "cluster")]
     pub(crate) cluster_dir: PathToWrite,
-    /// The name of the cluster.
+    /// Cluster name
     #[arg(long, env = "PHALANX_NAME", default_value = "")]
     pub(crate) name: String,
-    /// The number of nodes.
+    /// Number of nodes
     #[arg(long, env = "PHALANX_NODES", default_value_t = 4)]
     pub(crate) nodes: u8,
-    /// How many nodes are needed for a signature [default: the quorum; less is refused].
+    /// Number of nodes needed to sign [default: the quorum, which is also the minimum]
     #[arg(long, env = "PHALANX_THRESHOLD")]
     pub(crate) threshold: Option<u8>,
-    /// The number of new validators [default: 1].
+    /// Number of new validators [default: 1]
     #[arg(long, env = "PHALANX_NUM_VALIDATORS")]
     pub(crate) num_validators: Option<usize>,
-    /// Who receives the fees: one address, or one for each validator.
+    /// Fee recipient: one address, or one per validator
     #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
-    /// Who receives the stakes after an exit: one address, or one for each validator.
+    /// Withdrawal address, which receives the stake: one address, or one per validator
     #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
-    /// The network: mainnet, hoodi, sepolia or rehearsal.
+    /// Network: mainnet, hoodi, sepolia or rehearsal
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]
     pub(crate) network: String,
-    /// The deposits to sign, in whole ETH, comma separated [default: 1 and 32; compounding: 1, 8, 32 and 256].
+    /// Deposit amounts to sign, in whole ETH, comma-separated [default: 1 and 32; compounding: 1, 8, 32 and 256]
     #[arg(long, value_name = "ETH", env = "PHALANX_DEPOSIT_AMOUNTS", value_delimiter = ',')]
     pub(crate) deposit_amounts: Vec<WholeEth>,
-    /// The gas limit of builder registrations.
+    /// Gas limit for builder registrations
     #[arg(long, env = "PHALANX_TARGET_GAS_LIMIT", value_name = "GAS", default_value_t = Gas(cluster::create::DEFAULT_GAS_LIMIT))]
     pub(crate) target_gas_limit: Gas,
     /// Create compounding validators (0x02 withdrawal credentials).
     #[arg(long, env = "PHALANX_COMPOUNDING", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) compounding: bool,
-    /// Where each node will listen for peers, IP:PORT for each. The cluster lock contains these addresses.
+    /// P2P address (IP:PORT) of each node. These are stored in the cluster lock
     #[arg(long, value_parser = item::<std::net::SocketAddrV4>, env = "PHALANX_P2P_ADDRESSES", value_delimiter = ',')]
     pub(crate) p2p_addresses: Vec<std::net::SocketAddrV4>,
-    /// Encrypt the keystores weakly. For tests; refused on mainnet.
+    /// Use weak keystore encryption. For testing only; not allowed on mainnet
     #[arg(long, env = "PHALANX_INSECURE_KEYS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) insecure_keys: bool,
 
     /// Split existing keys instead of creating new ones.
     #[arg(long, env = "PHALANX_SPLIT_EXISTING_KEYS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new(), help_heading = "Existing keys")]
     pub(crate) split_existing_keys: bool,
-    /// The directory of the existing keystores: keystore-*.json with keystore-*.txt.
+    /// Directory containing the existing keystores (keystore-*.json with keystore-*.txt)
     #[arg(long, env = "PHALANX_SPLIT_KEYS_DIR", help_heading = "Existing keys")]
     pub(crate) split_keys_dir: Option<PathBuf>,
-    /// EIP-3076 files with everything that the existing keys have signed, comma separated. Stop their validator
-    /// clients first, then export the files.
+    /// EIP-3076 files with the full signing history of the existing keys, comma-separated. Stop the validator clients before you export
+    /// these files
     #[arg(
         long,
         env = "PHALANX_SIGNING_HISTORY",
@@ -479,7 +486,7 @@ pub(crate) struct CreateCluster {
         help_heading = "Existing keys"
     )]
     pub(crate) signing_history: Vec<PathBuf>,
-    /// Confirm that the existing keys without a signature in --signing-history have never signed anything.
+    /// Confirm that any existing keys with no signatures in --signing-history have never signed anything
     #[arg(long, requires = "signing_history", help_heading = "Existing keys")]
     pub(crate) others_never_signed: bool,
     /// Confirm that the existing keys have never signed anything.
@@ -496,19 +503,19 @@ pub(crate) struct CreateCluster {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Custom network")]
 pub(crate) struct Testnet {
-    /// Its name.
+    /// Network name
     #[arg(long, env = "PHALANX_TESTNET_NAME")]
     pub(crate) testnet_name: Option<String>,
-    /// Its genesis fork version.
+    /// Genesis fork version
     #[arg(long, env = "PHALANX_TESTNET_FORK_VERSION")]
     pub(crate) testnet_fork_version: Option<eth::Version>,
-    /// Its chain id.
+    /// Chain ID
     #[arg(long, env = "PHALANX_TESTNET_CHAIN_ID")]
     pub(crate) testnet_chain_id: Option<u64>,
-    /// Its genesis time, Unix seconds.
+    /// Genesis time, in Unix seconds
     #[arg(long, env = "PHALANX_TESTNET_GENESIS_TIMESTAMP")]
     pub(crate) testnet_genesis_timestamp: Option<u64>,
-    /// Its Capella fork version.
+    /// Capella fork version
     #[arg(long, env = "PHALANX_TESTNET_CAPELLA_HARD_FORK")]
     pub(crate) testnet_capella_hard_fork: Option<eth::Version>,
 }
@@ -520,7 +527,7 @@ impl Testnet {
         anyhow::ensure!(
             self.testnet_fork_version.is_none() || self.testnet_genesis_timestamp.is_some(),
             Explanation::new("a custom network needs a genesis time").help(
-                "add --testnet-genesis-timestamp, which the builder registrations of new validators need"
+                "add --testnet-genesis-timestamp, which is required for the new validators' builder registrations"
             )
         );
         Ok(())
@@ -541,7 +548,7 @@ impl Testnet {
 
 #[derive(Debug, Args)]
 pub(crate) struct Enr {
-    /// The node's directory.
+    /// Data directory
     #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,
 }
@@ -549,9 +556,9 @@ pub(crate) struct Enr {
 /// Flags of `phalanx replay`.
 #[derive(Debug, Args)]
 pub(crate) struct Replay {
-    /// A recording, or the directory of recordings (`record` next to the slashing ledger) [default: the node's]
+    /// A recording, or a directory of recordings [default: the node's `record` directory, next to the slashing protection database]
     pub(crate) path: Option<PathBuf>,
-    /// Show only this duty: SLOT/KIND, for instance 1234/attester
+    /// Show only this duty, for example 1234/attester
     #[arg(long, value_name = "SLOT/KIND")]
     pub(crate) duty: Option<String>,
     /// Show only missed duties, with the step that failed, the missing peers, and what to do

@@ -91,7 +91,7 @@ impl fmt::Display for Origin {
             | Origin::CharonFile(path)
             | Origin::NodeFile(path)
             | Origin::LastStart(path) => path.display().fmt(f),
-            Origin::Default => f.write_str("the node's directory"),
+            Origin::Default => f.write_str("the data directory"),
         }
     }
 }
@@ -278,7 +278,7 @@ impl Settings {
         if let Some(charons) = others.next_if(|name| file::OF_CHARON.contains(name)) {
             self.read_file(Origin::CharonFile(charons.into()))?;
         }
-        let unread = |name| format!("{name} is not read: move its settings into {}", names::CONFIGURATION);
+        let unread = |name| format!("ignoring {name}: move its settings to {}", names::CONFIGURATION);
         self.warnings.extend(others.map(unread));
         Ok(())
     }
@@ -291,11 +291,11 @@ impl Settings {
             let proper = self.flag(&setting.name).and_then(Arg::get_long).unwrap_or(&setting.name).to_owned();
             if proper != setting.name && names.contains(&proper) {
                 self.warnings
-                    .push(format!("{setting} has no effect: it is another name of {proper}, which counts"));
+                    .push(format!("ignoring {setting}: it is an alias for {proper}, which is also set"));
                 continue;
             }
             if names[position + 1..].contains(&setting.name) {
-                self.warnings.push(format!("{setting} is there more than once: the last one counts"));
+                self.warnings.push(format!("{setting} is set more than once: using the last value"));
                 continue;
             }
             let variable = format!("PHALANX_{}", proper.to_uppercase().replace('-', "_"));

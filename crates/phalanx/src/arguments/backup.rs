@@ -10,22 +10,22 @@ use super::{NodeFiles, Signing, ValidatorApi};
 /// Flags of `phalanx backup`.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
-    /// The file to write, which must not exist, or a directory for it [default: the current directory]
+    /// Output file (must not exist) or directory [default: the current directory]
     pub(crate) file: Option<PathToWrite>,
-    /// A file with the passphrase for the backup; otherwise it is asked for
+    /// File containing the backup passphrase. If omitted, you are prompted
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Makes the backup although key shares are missing from it, because you keep a copy of them elsewhere
+    /// Make the backup even if key shares are missing from it, because you back them up separately
     #[arg(long)]
     pub(crate) without_key_shares: bool,
-    /// Let no earlier backup open the key shares of later changes
+    /// Prevent earlier backups from decrypting key shares from future cluster changes
     #[arg(long)]
     pub(crate) only_this: bool,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
     #[command(flatten)]
     pub(crate) signing: Signing,
-    /// The file with the token of the node's keymanager, which goes into the backup
+    /// Keymanager API token file to include in the backup
     #[arg(long, env = "PHALANX_SWITCH_KEYMANAGER_TOKEN_FILE", value_name = "FILE")]
     switch_keymanager_token_file: Option<PathBuf>,
     /// Its certificates go into the backup.
@@ -36,18 +36,19 @@ pub(crate) struct Backup {
 /// Flags of `phalanx restore`.
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The file that `phalanx backup` has written
+    /// Backup file written by `phalanx backup`
     pub(crate) file: PathBuf,
-    /// A file with the passphrase of the backup; otherwise it is asked for
+    /// File containing the backup passphrase. If omitted, you are prompted
     #[arg(long, value_name = "FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Your parcel from another operator's directory `parcels`, if the cluster has changed and the node cannot fetch it
+    /// Your encrypted share bundle (parcel) from another operator's `parcels` directory. Use this if the cluster has changed and the node
+    /// cannot fetch the bundle itself
     #[arg(long, value_name = "FILE", requires = "parcel_lock_file")]
     pub(crate) parcel: Option<PathBuf>,
-    /// The cluster lock of that parcel
+    /// Cluster lock that matches the share bundle in --parcel
     #[arg(long = "lock-file", value_name = "FILE", requires = "parcel")]
     pub(crate) parcel_lock_file: Option<PathBuf>,
-    /// The directory for the node. It must not exist, or be empty
+    /// Data directory to restore into. Must be new or empty
     #[arg(long, env = "PHALANX_DATA_DIR", value_name = "DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,
 }

@@ -12,16 +12,16 @@ use super::{Run, protections};
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Beacon node")]
 pub(crate) struct SeveralBeaconNodes {
-    /// How many beacon nodes must have an attestation's source and target, also while others are down [default: most of those that
-    /// answer].
+    /// Number of beacon nodes that must agree on an attestation's source and target, even while others are down [default: a majority of
+    /// those that respond]
     #[arg(long, env = "PHALANX_BEACON_NODE_QUORUM", group = protections::OFF_AT_1, value_name = "N")]
     beacon_node_quorum: Option<usize>,
-    /// Accept a source and target only if two different consensus clients and two different execution clients have them, here or at
-    /// peers.
+    /// Only accept a source and target if two different consensus clients and two different execution clients agree on them, on this node
+    /// or its peers
     #[arg(long, env = "PHALANX_TWO_CLIENT_RULE", group = protections::OFF_AT_0, num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     two_client_rule: bool,
-    /// The clients behind the beacon nodes, in their order with fallbacks and spares last, as in lighthouse+geth,teku+besu. Any name may
-    /// be left out [default: what the beacon nodes say].
+    /// Clients behind each beacon node, in order, with fallbacks and spares last, for example lighthouse+geth,teku+besu. Any name can be
+    /// omitted [default: as reported by the beacon nodes]
     #[arg(long, env = "PHALANX_BEACON_NODE_CLIENTS", value_parser = item::<String>, value_delimiter = ',', value_name = "CONSENSUS+EXECUTION")]
     beacon_node_clients: Vec<String>,
 }
@@ -57,7 +57,7 @@ impl Run {
         let given = lists.iter().map(|list| list.1.len()).sum::<usize>();
         ensure!(
             names <= given,
-            "--beacon-node-clients has {names} entries, which is more than the number of beacon nodes, {given}"
+            "--beacon-node-clients has more entries ({names}) than there are beacon nodes ({given})"
         );
         let mut names = flags.beacon_node_clients.iter();
         let mut addresses = Vec::new();
@@ -68,7 +68,7 @@ impl Run {
                 if let Some(first) = addresses.iter().position(|known| *known == address) {
                     tracing::warn!(
                         topic = "cmd",
-                        "ignoring address {number} of {flag}: that beacon node is named already"
+                        "Ignoring duplicate beacon node: address {number} in {flag}"
                     );
                     chosen.clients[first] = chosen.clients[first].or(clients);
                     continue;
@@ -76,7 +76,7 @@ impl Run {
                 let most = BeaconRules::MOST;
                 ensure!(
                     addresses.len() < most,
-                    "{flag}: a node takes at most {most} beacon nodes, with fallbacks and spares"
+                    "{flag}: at most {most} beacon nodes are supported, including fallbacks and spares"
                 );
                 addresses.push(address);
                 kept.push(url.clone());
@@ -87,7 +87,7 @@ impl Run {
             let count = addresses.len();
             ensure!(
                 (1..=count).contains(&quorum),
-                "--beacon-node-quorum is {quorum}, but must be between 1 and the number of different beacon nodes, {count}"
+                "--beacon-node-quorum is {quorum}, but must be between 1 and the number of distinct beacon nodes ({count})"
             );
             chosen.quorum = u8::try_from(quorum).ok();
         }
@@ -103,7 +103,7 @@ fn clients(text: &str) -> anyhow::Result<Clients> {
             let known: Vec<String> =
                 ClientCode::known(layer).iter().map(|code| code.to_string().to_lowercase()).collect();
             format!(
-                "--beacon-node-clients: {name:?} is no known {kind} client. Known are {}",
+                "--beacon-node-clients: unknown {kind} client {name:?}. Known clients: {}",
                 known.join(", ")
             )
         };
@@ -178,18 +178,18 @@ mod tests {
         for (flag, words) in [
             (
                 "--beacon-node-quorum=0",
-                "is 0, but must be between 1 and the number of different beacon nodes, 2",
+                "is 0, but must be between 1 and the number of distinct beacon nodes (2)",
             ),
             ("--beacon-node-quorum=3", "is 3, but must be between 1"),
             (
                 "--beacon-node-clients=geth",
-                "\"geth\" is no known consensus client. Known are lighthouse, teku, ",
+                "unknown consensus client \"geth\". Known clients: lighthouse, teku, ",
             ),
             (
                 "--beacon-node-clients=teku+teku",
-                "\"teku\" is no known execution client. Known are nethermind, ",
+                "unknown execution client \"teku\". Known clients: nethermind, ",
             ),
-            ("--beacon-node-clients=teku,teku,teku", "has 3 entries"),
+            ("--beacon-node-clients=teku,teku,teku", "has more entries (3)"),
             (&spares(63), "at most 64 beacon nodes"),
         ] {
             let error = chosen(&[TWO, flag]).err().expect(flag);

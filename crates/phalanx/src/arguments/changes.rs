@@ -13,83 +13,84 @@ use super::{BeaconNodes, NodeFiles, Secret, Signing};
 /// What an operator can suggest.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Suggest {
-    /// Another fee recipient or gas limit
+    /// Change the fee recipient or gas limit
     FeeRecipient {
-        /// The address that gets the fees of the validators' blocks [default: as now]
+        /// New fee recipient [default: unchanged]
         #[arg(value_parser = address)]
         address: Option<Address>,
-        /// The gas limit asked of builders. From Gloas on, 60000000 follows the network's schedule [default: as now]
+        /// Gas limit to request from builders. After the Gloas fork, 60000000 follows the network's schedule [default: unchanged]
         #[arg(long, value_name = "GAS")]
         gas_limit: Option<Gas>,
-        /// The validators, by public key or by index on the chain [default: all]
+        /// Validator public keys or indices [default: all]
         #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',')]
         validators: Vec<Named>,
         #[command(flatten)]
         common: SuggestFlags,
     },
-    /// The builders that proposers ask for bids from Gloas on
+    /// Set the builders to request bids from after the Gloas fork
     ///
-    /// The list replaces the present one. A builder may promise a payment inside its payload, which the chain does not enforce. Such a
-    /// promise counts only up to the builder's `trust`, which is 0 by default and needs the `key` that signs the builder's bids.
+    /// This replaces the current list. A builder can promise a payment inside its payload, which the chain does not enforce. Such a payment
+    /// only counts up to the builder's `trust` limit, which defaults to 0 and requires the `key` that signs the builder's bids.
     Builders {
         #[command(flatten)]
         list: BuilderFlags,
         #[command(flatten)]
         common: SuggestFlags,
     },
-    /// The exit of validators, which cannot be undone
+    /// Exit validators. This cannot be undone
     #[command(group = clap::ArgGroup::new("wanted").required(true))]
     Exit {
-        /// The validators, by public key or by index on the chain
+        /// Validator public keys or indices
         #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',', group = "wanted")]
         validators: Vec<Named>,
-        /// All validators of the cluster that can exit. The others are listed with the reason
+        /// Exit all eligible validators. Any others are listed with the reason
         #[arg(long, group = "wanted")]
         all: bool,
         #[command(flatten)]
         common: SuggestFlags,
     },
-    /// Exits that are signed now and published later, as by Lido's ejector
+    /// Pre-sign exits to broadcast later, for example with Lido's ejector
     ///
-    /// You alone get the complete exits, one file for each validator. Whoever has such a file can exit its validator at any time. Repeat
-    /// the command if it was interrupted, and when the cluster has more validators.
+    /// Only you receive the signed exits, one file per validator. Anyone with an exit file can exit that validator at any time. Run the
+    /// command again if it was interrupted, or after adding validators.
     ExitFiles(ExitFiles),
-    /// More validators
+    /// Add validators
     Validators {
-        /// How many to add
+        /// Number of validators to add
         count: u32,
-        /// Who receives their stake after an exit [default: the cluster's, if it has only one]
+        /// Withdrawal address for the new validators [default: the cluster's, if it has only one]
         #[arg(long, alias = "withdrawal-addresses", value_name = "ADDRESS", value_parser = address)]
         withdrawal_address: Option<Address>,
-        /// Who receives their fees [default: the cluster's, if it has only one]
+        /// Fee recipient for the new validators [default: the cluster's, if it has only one]
         #[arg(long, alias = "fee-recipient-addresses", value_name = "ADDRESS", value_parser = address)]
         fee_recipient_address: Option<Address>,
         #[command(flatten)]
         common: SuggestFlags,
     },
-    /// Resharing: new key shares for the same operators, as after a leak
+    /// Reshare: generate new key shares for the same operators, for example after a leak
     NewShares(SuggestFlags),
-    /// A newcomer in the place of an operator
+    /// Replace an operator
     ///
-    /// It prints an invitation, which the newcomer pastes into `phalanx up`. The operator that leaves need not take part, so this
-    /// also brings back an operator whose machine and backup are gone.
+    /// Prints an invitation for the joining operator to paste into `phalanx up`. The departing operator does not need to take part, so this
+    /// also works for an operator who has lost both their machine and their backup.
     ReplaceOperator {
-        /// The operator that leaves: its number, nickname or name, as `phalanx status` shows them
+        /// Departing operator: number, nickname or peer name, as shown by `phalanx status`
         #[arg(value_name = "OPERATOR")]
         leaving: Operator,
         #[command(flatten)]
         invite: InviteFlags,
     },
-    /// One more operator
+    /// Add an operator
     ///
-    /// It prints an invitation, which the newcomer pastes into `phalanx up`.
+    /// Prints an invitation for the joining operator to paste into `phalanx up`.
     AddOperator(InviteFlags),
-    /// Fewer operators
+    /// Remove operators
     RemoveOperator {
-        /// The operators that leave: their numbers, nicknames or names, as `phalanx status` shows them
+        /// Departing operators: numbers, nicknames or peer names, as shown by `phalanx status`
         #[arg(value_name = "OPERATOR", required = true, value_delimiter = ',')]
         leaving: Vec<Operator>,
-        /// Those of them that still take part [default: as few as are needed, if the others hold too few key shares]
+        /// Departing operators who will still take part in the resharing [default: as few as needed, if the remaining operators hold too
+        /// few key shares]
         #[arg(long, value_name = "OPERATOR", value_delimiter = ',')]
         helping: Vec<Operator>,
         #[command(flatten)]
@@ -101,11 +102,11 @@ pub(crate) enum Suggest {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct BuilderFlags {
-    /// A builder as `URL[,key=KEY][,trust=ETH]`. The URL `http://127.0.0.1:18550#HOST` reaches the MEV relay HOST through each operator's
+    /// Builder, as `URL[,key=KEY][,trust=ETH]`. Use `http://127.0.0.1:18550#HOST` to reach the MEV relay HOST through each operator's
     /// MEV-Boost or Commit-Boost
     #[arg(value_name = "BUILDER")]
     pub(crate) builders: Vec<Secret<NamedBuilders>>,
-    /// Ask no builder directly
+    /// Do not request bids from any builder directly
     #[arg(long)]
     pub(crate) none: bool,
 }
@@ -120,10 +121,10 @@ impl BuilderFlags {
 /// Flags of all suggestions.
 #[derive(Debug, Args)]
 pub(crate) struct SuggestFlags {
-    /// Do not ask for a confirmation
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub(crate) yes: bool,
-    /// How long the suggestion waits for approvals, 30d at most
+    /// How long the suggestion stays open for approval, up to 30d
     #[arg(long, value_name = "TIME", default_value = "7d", value_parser = duration)]
     pub(crate) valid_for: Duration,
     #[command(flatten)]
@@ -133,13 +134,13 @@ pub(crate) struct SuggestFlags {
 /// Flags of `phalanx suggest exit-files`.
 #[derive(Debug, Args)]
 pub(crate) struct ExitFiles {
-    /// The directory for the files
+    /// Output directory for the exit files
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathToWrite,
-    /// The validators, by public key or by index on the chain [default: all that lack a file]
+    /// Validator public keys or indices [default: all that have no exit file yet]
     #[arg(long, value_name = "KEY|INDEX", value_parser = validator, value_delimiter = ',')]
     pub(crate) validators: Vec<Named>,
-    /// Do not wait for the approvals. The same command writes the files later
+    /// Do not wait for approvals. Run the same command later to write the files
     #[arg(long)]
     pub(crate) no_wait: bool,
     #[command(flatten)]
@@ -149,7 +150,7 @@ pub(crate) struct ExitFiles {
 /// Flags of the suggestions that invite a newcomer.
 #[derive(Debug, Args)]
 pub(crate) struct InviteFlags {
-    /// Print the invitation and end. `phalanx approve` goes on when the newcomer has joined
+    /// Print the invitation and exit. Run `phalanx approve` once the new operator has joined
     #[arg(long)]
     pub(crate) no_wait: bool,
     /// Also show the invitation as a QR code
@@ -179,9 +180,9 @@ pub(crate) struct Approver {
 /// The suggestion that an operator answers.
 #[derive(Debug, Args)]
 pub(crate) struct Chosen {
-    /// The suggestion, by the beginning of its hash [default: the only one]
+    /// Suggestion ID, or its first digits [default: the only open suggestion]
     pub(crate) id: Option<String>,
-    /// Do not ask for a confirmation. The suggestion has to be named then
+    /// Skip the confirmation prompt. Requires a suggestion ID
     #[arg(long)]
     pub(crate) yes: bool,
 }
@@ -191,7 +192,7 @@ pub(crate) struct Chosen {
 pub(crate) struct Approve {
     #[command(flatten)]
     pub(crate) chosen: Chosen,
-    /// With a newcomer, --yes needs the number that all have compared
+    /// Verification code that all operators compared. Required with --yes if an operator is joining
     #[arg(long)]
     pub(crate) number: Option<String>,
     #[command(flatten)]

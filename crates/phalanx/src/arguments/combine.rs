@@ -10,7 +10,7 @@ use super::values::PathToWrite;
 /// Flags of `phalanx combine`.
 #[derive(Debug, Args)]
 pub(crate) struct Combine {
-    /// The directory with the node directories (node0, node1, …)
+    /// Directory containing the node directories (node0, node1, …)
     #[arg(
         long,
         env = "PHALANX_CLUSTER_DIR",
@@ -19,13 +19,13 @@ pub(crate) struct Combine {
         conflicts_with = "node_dir"
     )]
     pub(crate) cluster_dir: PathBuf,
-    /// A node's directory. Repeat it for as many nodes as the threshold
+    /// A node's data directory. Repeat for at least a threshold of nodes
     #[arg(long, value_name = "DIR")]
     pub(crate) node_dir: Vec<PathBuf>,
-    /// The directory for the keystores. It must not exist, or be empty
+    /// Output directory for the keystores. Must be new or empty
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = "validator_keys", value_name = "DIR")]
     pub(crate) output_dir: PathToWrite,
-    /// Do not ask for a confirmation
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub(crate) yes: bool,
     #[command(flatten)]

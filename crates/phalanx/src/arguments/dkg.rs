@@ -12,17 +12,17 @@ use super::{Log, NewKeystores, Secret, Wallets};
 
 #[derive(Debug, Args)]
 pub(crate) struct Dkg {
-    /// The node's directory, with its private key from `phalanx create enr`. The DKG writes its journal there,
-    /// unless --journal-file is given
+    /// Data directory containing the private key from `phalanx create enr`. The ceremony journal is written here unless --journal-file is
+    /// set
     #[arg(long, env = "PHALANX_DATA_DIR", default_value = ".charon")]
     pub(crate) data_dir: PathBuf,
-    /// The cluster definition: a file, or an http(s) address [default: cluster-definition.json in the data directory]
+    /// Cluster definition file or http(s) URL [default: cluster-definition.json in the data directory]
     #[arg(long, env = "PHALANX_DEFINITION_FILE")]
     pub(crate) definition_file: Option<Secret<String>>,
-    /// The directory for the result. It must not exist, or be empty
+    /// Output directory. Must be new or empty
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = "node")]
     pub(crate) output_dir: PathToWrite,
-    /// Take part even if the definition's hashes and signatures do not verify
+    /// Take part even if the definition's hashes and signatures are invalid
     #[arg(long, env = "PHALANX_NO_VERIFY", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) no_verify: bool,
 
@@ -39,20 +39,19 @@ pub(crate) struct Dkg {
 /// Flags that all DKGs share.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CeremonyFlags {
-    /// This node's name among its peers, 32 characters at most
+    /// Nickname shown to the other operators, up to 32 characters
     #[arg(long, env = "PHALANX_NICKNAME", default_value = "")]
     pub(crate) nickname: String,
-    /// The version of Charon, if some operators run Charon instead of Phalanx. All operators must use the same value
+    /// Charon version, if some operators run Charon instead of Phalanx. All operators must use the same value
     #[arg(long, env = "PHALANX_CHARON_VERSION", value_enum, default_value_t = CharonVersion::V1_11)]
     pub(crate) charon_version: CharonVersion,
-    /// Encrypt the keystores weakly. For tests; refused on mainnet
+    /// Use weak keystore encryption. For testing only; not allowed on mainnet
     #[arg(long, env = "PHALANX_INSECURE_KEYS", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) insecure_keys: bool,
-    /// The journal of the DKG. After a restart the node must find it at the same path [default: next to the
-    /// node's private key]
+    /// Key ceremony journal. Must be at the same path after a restart [default: next to the node's private key]
     #[arg(long, env = "PHALANX_JOURNAL_FILE")]
     pub(crate) journal_file: Option<PathToWrite>,
-    /// The cluster lock of another operator, for a node that missed the end of the DKG when the others are gone
+    /// Another operator's finished cluster lock. Use this if your node missed the end of the key ceremony and the others have gone offline
     #[arg(long, env = "PHALANX_FINISHED_LOCK_FILE")]
     pub(crate) finished_lock_file: Option<PathBuf>,
 
@@ -65,20 +64,19 @@ pub(crate) struct CeremonyFlags {
 /// How this node and its peers find each other in a DKG.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PeerFlags {
-    /// The addresses to listen on for peers, over TCP and QUIC; without it the node only makes outgoing connections
+    /// P2P listen addresses (TCP and QUIC). If unset, the node only makes outgoing connections
     #[arg(long, env = "PHALANX_P2P_TCP_ADDRESS", value_parser = listen_address, value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_tcp_address: Vec<SocketAddr>,
-    /// This node's IP address for peers; with the port of the first --p2p-tcp-address
+    /// IP address to advertise to peers, with the port from the first --p2p-tcp-address
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_IP", value_parser = super::values::ip_address, help_heading = "Peers")]
     pub(crate) p2p_external_ip: Option<IpAddr>,
-    /// This node's host name for peers, with the port if it differs: HOST or HOST:PORT
+    /// Hostname to advertise to peers: HOST, or HOST:PORT if the port differs
     #[arg(long, env = "PHALANX_P2P_EXTERNAL_HOSTNAME", help_heading = "Peers")]
     pub(crate) p2p_external_hostname: Option<String>,
-    /// P2P relays through which peers meet that cannot connect directly: URLs, or multiaddrs with the relay's identity
+    /// P2P relays for peers that cannot connect directly: URLs, or multiaddrs that include the relay's peer ID
     #[arg(long, env = "PHALANX_P2P_RELAYS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_relays: Vec<Secret<net::RelaySource>>,
-    /// Addresses of peers that replace those in their records: INDEX=HOST:PORT, the index as in the definition, from
-    /// 0
+    /// Override the peer addresses in the ENRs: INDEX=HOST:PORT, where INDEX is the operator's position in the definition, starting at 0
     #[arg(long, value_parser = item::<PeerAddress>, env = "PHALANX_P2P_PEERS", value_delimiter = ',', help_heading = "Peers")]
     pub(crate) p2p_peers: Vec<PeerAddress>,
 }
@@ -86,10 +84,10 @@ pub(crate) struct PeerFlags {
 /// A validator client that gets the new keystores.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct KeymanagerFlags {
-    /// Import the new keystores into the validator client with this keymanager API
+    /// Import the new keystores into a validator client through this keymanager API
     #[arg(long, env = "PHALANX_KEYMANAGER_ADDRESS", value_name = "URL", help_heading = "Validator client")]
     pub(crate) keymanager_address: Option<Secret<Url>>,
-    /// The bearer token of the keymanager API, if it asks for one
+    /// Bearer token for the keymanager API, if it requires one
     #[arg(
         long,
         env = "PHALANX_KEYMANAGER_AUTH_TOKEN",

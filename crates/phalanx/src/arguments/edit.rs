@@ -9,11 +9,11 @@ use super::{CeremonyFlags, Log, NodeFiles, Signing, Testnet};
 /// The changes of a running cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Edit {
-    /// Add validators with the same operators
+    /// Add validators, keeping the same operators
     AddValidators(Box<AddValidators>),
-    /// Reshare: give the same operators new key shares, for instance after old ones leaked
+    /// Generate new key shares for the same operators, for example after a leak
     Reshare(Box<Reshare>),
-    /// Replace one operator by another. The old one need not take part
+    /// Replace an operator. The departing operator does not need to take part
     ReplaceOperator(Box<ReplaceOperator>),
     /// Add operators
     AddOperators(Box<AddOperators>),
@@ -23,13 +23,13 @@ pub(crate) enum Edit {
 
 #[derive(Debug, Args)]
 pub(crate) struct AddValidators {
-    /// The number of new validators
+    /// Number of new validators
     #[arg(long, env = "PHALANX_NUM_VALIDATORS", default_value_t = 1)]
     pub(crate) num_validators: usize,
-    /// Who receives the fees: one address, or one for each new validator
+    /// Fee recipient: one address, or one per new validator
     #[arg(long, alias = "fee-recipient-address", env = "PHALANX_FEE_RECIPIENT_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) fee_recipient_addresses: Vec<eth::Address>,
-    /// Who receives the stakes after an exit: one address, or one for each new validator
+    /// Withdrawal address, which receives the stake: one address, or one per new validator
     #[arg(long, alias = "withdrawal-address", env = "PHALANX_WITHDRAWAL_ADDRESSES", value_parser = address, value_delimiter = ',', required = true)]
     pub(crate) withdrawal_addresses: Vec<eth::Address>,
     #[command(flatten)]
@@ -44,10 +44,10 @@ pub(crate) struct Reshare {
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplaceOperator {
-    /// The record (ENR) of the operator that leaves, as in the cluster lock
+    /// ENR of the departing operator, as it appears in the cluster lock
     #[arg(long, value_parser = Enr::from_message, env = "PHALANX_OLD_OPERATOR_ENR")]
     pub(crate) old_operator_enr: Enr,
-    /// The record (ENR) of the operator that joins
+    /// ENR of the joining operator
     #[arg(long, value_parser = Enr::from_message, env = "PHALANX_NEW_OPERATOR_ENR")]
     pub(crate) new_operator_enr: Enr,
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub(crate) struct ReplaceOperator {
 
 #[derive(Debug, Args)]
 pub(crate) struct AddOperators {
-    /// The records (ENR) of the operators that join
+    /// ENRs of the joining operators
     #[arg(long, value_parser = Enr::from_message, env = "PHALANX_NEW_OPERATOR_ENRS", value_delimiter = ',', required = true)]
     pub(crate) new_operator_enrs: Vec<Enr>,
     #[command(flatten)]
@@ -65,13 +65,13 @@ pub(crate) struct AddOperators {
 
 #[derive(Debug, Args)]
 pub(crate) struct RemoveOperators {
-    /// The records (ENR) of the operators that leave, as in the cluster lock
+    /// ENRs of the departing operators, as they appear in the cluster lock
     #[arg(long, value_parser = Enr::from_message, env = "PHALANX_OPERATOR_ENRS_TO_REMOVE", value_delimiter = ',', required = true)]
     pub(crate) operator_enrs_to_remove: Vec<Enr>,
-    /// Those of them that still take part. They are needed if the remaining operators have too few shares
+    /// Departing operators who will still take part. Required if the remaining operators hold too few key shares
     #[arg(long, value_parser = Enr::from_message, env = "PHALANX_PARTICIPATING_OPERATOR_ENRS", value_delimiter = ',')]
     pub(crate) participating_operator_enrs: Vec<Enr>,
-    /// How many of the remaining nodes are needed for a signature [default: the quorum; less is refused]
+    /// Number of remaining nodes needed to sign [default: the quorum, which is also the minimum]
     #[arg(long, env = "PHALANX_NEW_THRESHOLD")]
     pub(crate) new_threshold: Option<u8>,
     #[command(flatten)]
@@ -81,18 +81,17 @@ pub(crate) struct RemoveOperators {
 /// Flags that all changes share.
 #[derive(Debug, Args)]
 pub(crate) struct EditFlags {
-    /// Confirm that this operator's node runs nowhere. Without this flag, run the command on the machine of the
-    /// running node: its ledger has to record when the old key shares expire
+    /// Confirm that your node is not running anywhere. Without this flag, run the command on the same machine as the running node, so that
+    /// its slashing protection database records when the old key shares expire
     #[arg(long, env = "PHALANX_NODE_IS_STOPPED", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) node_is_stopped: bool,
-    /// The directory for the result. It must not exist, or be empty
+    /// Output directory. Must be new or empty
     #[arg(long, env = "PHALANX_OUTPUT_DIR", default_value = "node-new")]
     pub(crate) output_dir: PathToWrite,
-    /// Some operators run Charon. The old and the new key shares then have no coordinated handover, so all nodes must
-    /// be stopped for two epochs
+    /// Use if some operators run Charon. The key rotation is then not coordinated, so all nodes must be stopped for two epochs
     #[arg(long, env = "PHALANX_WITH_CHARON_NODES", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     pub(crate) with_charon_nodes: bool,
-    /// Ask for a passphrase for the new keystores, instead of writing password files beside them
+    /// Prompt for a passphrase for the new keystores instead of writing password files next to them
     #[arg(long)]
     pub(crate) ask_passphrase: bool,
 
@@ -100,7 +99,7 @@ pub(crate) struct EditFlags {
     pub(crate) ceremony: CeremonyFlags,
     #[command(flatten)]
     pub(crate) testnet: Testnet,
-    /// Its slots per epoch
+    /// Slots per epoch
     #[arg(
         long,
         env = "PHALANX_TESTNET_SLOTS_PER_EPOCH",

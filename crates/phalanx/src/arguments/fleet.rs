@@ -10,42 +10,42 @@ use super::values::{Gas, Operator, PathToWrite, address, item};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Fleet {
-    /// Give a cluster its directory and its ports
+    /// Add a cluster to the fleet and assign its ports
     ///
-    /// `phalanx up` does this by itself. Use it for a directory that you have moved or restored into the fleet.
+    /// `phalanx up` does this automatically. Use this command for a data directory that you have moved or restored into the fleet.
     Add {
-        /// The name of the cluster's directory
+        /// Cluster directory name
         name: String,
-        /// The fleet's directory
+        /// Fleet directory
         #[arg(long, env = "PHALANX_FLEET_DIR", value_name = "DIR", default_value = ".")]
         fleet_dir: PathBuf,
     },
-    /// End a cluster's membership in the fleet, and free its ports
+    /// Remove a cluster from the fleet and release its ports
     ///
-    /// Its node has to be stopped. Its directory is moved into `.removed`, and nothing is deleted.
+    /// Stop the node first. Its directory is moved to `.removed`; nothing is deleted.
     Remove {
-        /// The name of the cluster's directory
+        /// Cluster directory name
         name: String,
-        /// Do not ask for a confirmation
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
-        /// The fleet's directory
+        /// Fleet directory
         #[arg(long, env = "PHALANX_FLEET_DIR", value_name = "DIR", default_value = ".")]
         fleet_dir: PathBuf,
     },
-    /// Show one line for each cluster, the worst first
+    /// Show one line per cluster, worst first
     ///
-    /// The exit code is 1 if `phalanx status` would end with 1 at any node.
+    /// Exits with code 1 if `phalanx status` would do so for any node.
     Status(FleetFlags),
-    /// Examine what every node needs
+    /// Run `phalanx check` on every node
     ///
-    /// The exit code is 1 if something is wrong at any node.
+    /// Exits with code 1 if a check fails on any node.
     Check(FleetFlags),
-    /// Write a backup of every node and of the fleet's settings, under one passphrase
+    /// Back up every node and the fleet's settings with one passphrase
     Backup {
-        /// The directory for the backups. Each cluster gets a directory in it
+        /// Output directory. Each cluster gets its own subdirectory
         directory: PathToWrite,
-        /// A file with the passphrase for the backups; otherwise it is asked for
+        /// File containing the backup passphrase. If omitted, you are prompted
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
         #[command(flatten)]
@@ -53,70 +53,70 @@ pub(crate) enum Fleet {
     },
     /// Restore a fleet from its latest backups
     ///
-    /// It overwrites no node and no setting. The same command goes on after every stop.
+    /// Never overwrites existing nodes or settings. If interrupted, run the same command to resume.
     Restore {
-        /// The directory that `phalanx fleet backup` has written
+        /// Directory written by `phalanx fleet backup`
         directory: PathBuf,
-        /// A file with the passphrase of the backups; otherwise it is asked for
+        /// File containing the backup passphrase. If omitted, you are prompted
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
         #[command(flatten)]
         fleet: FleetFlags,
     },
-    /// Show what each cluster has earned
+    /// Show each cluster's earnings
     Report {
-        /// The first day, in UTC, as in 2026-11-01 [default: 29 days before the last]
+        /// Start date (UTC), for example 2026-11-01 [default: 29 days before the end date]
         #[arg(long, value_name = "DATE")]
         from: Option<Date>,
-        /// The last day, which is included [default: today]
+        /// End date, inclusive [default: today]
         #[arg(long, value_name = "DATE")]
         to: Option<Date>,
         #[command(flatten)]
         fleet: FleetFlags,
     },
-    /// Suggest one change in many clusters
+    /// Suggest the same change in many clusters
     #[command(subcommand, arg_required_else_help = true)]
     Suggest(FleetSuggest),
-    /// See what the waiting suggestions change, and approve them
+    /// Review and approve pending suggestions
     Approve {
-        /// The suggestions, each by at least eight digits of its hash [default: all that wait]
+        /// Suggestion IDs, at least eight digits each [default: all pending suggestions]
         #[arg(value_name = "ID")]
         ids: Vec<String>,
-        /// With a newcomer, --yes needs the number that all have compared. It then stands for the suggestions' digits
+        /// Verification code that all operators compared. Required with --yes if an operator is joining; suggestion IDs are then optional
         #[arg(long)]
         number: Option<String>,
         #[command(flatten)]
         answer: FleetAnswer,
     },
-    /// Join many clusters as a newcomer, with one file of invitations
+    /// Join many clusters using one invitations file
     ///
-    /// Each cluster gets a directory of the name that the file gives it. The same command goes on after every stop.
+    /// Each cluster gets a directory with the name given in the file. If interrupted, run the same command to resume.
     Join {
-        /// The file that `phalanx fleet suggest replace-operator` has written
+        /// File written by `phalanx fleet suggest replace-operator`
         #[arg(value_name = "FILE")]
         invitations: PathBuf,
-        /// The number that all have compared, in place of the question
+        /// Verification code that all operators compared. Skips the confirmation prompt
         #[arg(long)]
         number: Option<String>,
-        /// The fleet's directory
+        /// Fleet directory
         #[arg(long, env = "PHALANX_FLEET_DIR", value_name = "DIR", default_value = ".")]
         fleet_dir: PathBuf,
     },
-    /// Restart the nodes in turn, each only if its cluster can spare it
+    /// Restart the nodes one at a time, skipping any whose cluster cannot spare it
     ///
-    /// It runs `systemctl restart phalanx@NAME`, so it needs root. It ends when a node does not work again.
+    /// Runs `systemctl restart phalanx@NAME`, so it requires root. Stops if a node does not recover.
     Restart {
-        /// Restart a node although `phalanx config check` fails, as when only its service has the keystores' passphrase
+        /// Restart even if `phalanx config check` fails, for example when only the service has the keystore passphrase
         #[arg(long)]
         no_check: bool,
         #[command(flatten)]
         fleet: FleetFlags,
     },
-    /// Write the nodes' addresses as targets for Prometheus
+    /// Write the nodes' addresses as Prometheus targets
     Targets {
-        /// The file for `file_sd_configs`, which is replaced [default: standard output]
+        /// Output file for `file_sd_configs`; will be overwritten [default: standard output]
         file: Option<PathToWrite>,
-        /// The fleet's directory
+        /// Fleet directory
         #[arg(long, env = "PHALANX_FLEET_DIR", value_name = "DIR", default_value = ".")]
         fleet_dir: PathBuf,
     },
@@ -125,56 +125,56 @@ pub(crate) enum Fleet {
 /// What an operator can suggest in many clusters.
 #[derive(Debug, Subcommand)]
 pub(crate) enum FleetSuggest {
-    /// Another fee recipient or gas limit for all validators
+    /// Change the fee recipient or gas limit for all validators
     #[command(group = clap::ArgGroup::new("wanted").required(true).multiple(true))]
     FeeRecipient {
-        /// The address that gets the fees of the validators' blocks [default: as now]
+        /// New fee recipient [default: unchanged]
         #[arg(value_parser = address, group = "wanted")]
         address: Option<Address>,
-        /// The gas limit asked of builders [default: as now]
+        /// Gas limit to request from builders [default: unchanged]
         #[arg(long, value_name = "GAS", group = "wanted")]
         gas_limit: Option<Gas>,
         #[command(flatten)]
         answer: FleetAnswer,
     },
-    /// The builders that proposers ask for bids from Gloas on
+    /// Set the builders to request bids from after the Gloas fork
     Builders {
         #[command(flatten)]
         list: super::changes::BuilderFlags,
         #[command(flatten)]
         answer: FleetAnswer,
     },
-    /// Exits that are signed now and published later, as by Lido's ejector
+    /// Pre-sign exits to broadcast later, for example with Lido's ejector
     ///
-    /// It does not wait. The same command writes the files when the others have approved.
+    /// Does not wait for approvals. Once the other operators have approved, run the same command to write the files.
     ExitFiles {
-        /// The directory for the files of all clusters
+        /// Output directory for the exit files from all clusters
         #[arg(value_name = "DIR")]
         directory: PathToWrite,
         #[command(flatten)]
         answer: FleetAnswer,
     },
-    /// Resharing: new key shares for the same operators
+    /// Reshare: generate new key shares for the same operators
     NewShares(FleetAnswer),
-    /// One newcomer in the place of an operator
+    /// Replace an operator
     ///
-    /// It writes a file of invitations, which the newcomer gives to `phalanx fleet join`.
+    /// Writes an invitations file for the joining operator to pass to `phalanx fleet join`.
     ReplaceOperator {
-        /// The operator that leaves: its nickname, or its number if that is the same person's in all these clusters
+        /// Departing operator: nickname, or number if it refers to the same person in every selected cluster
         #[arg(value_name = "OPERATOR")]
         leaving: Operator,
-        /// The file for the invitations
+        /// Output file for the invitations
         #[arg(value_name = "FILE")]
         invitations: PathToWrite,
-        /// Write the file and end. `phalanx fleet approve` goes on when the newcomer has joined
+        /// Write the file and exit. Run `phalanx fleet approve` once the new operator has joined
         #[arg(long)]
         no_wait: bool,
         #[command(flatten)]
         choice: FleetChoice,
     },
-    /// One operator less
+    /// Remove an operator
     RemoveOperator {
-        /// The operator that leaves: its nickname, or its number if that is the same person's in all these clusters
+        /// Departing operator: nickname, or number if it refers to the same person in every selected cluster
         #[arg(value_name = "OPERATOR")]
         leaving: Operator,
         #[command(flatten)]
@@ -185,10 +185,10 @@ pub(crate) enum FleetSuggest {
 /// Which clusters a command is about.
 #[derive(Debug, Args)]
 pub(crate) struct FleetChoice {
-    /// The fleet's directory
+    /// Fleet directory
     #[arg(long, env = "PHALANX_FLEET_DIR", value_name = "DIR", default_value = ".")]
     pub(crate) fleet_dir: PathBuf,
-    /// Only these clusters, by the names of their directories [default: all]
+    /// Only these clusters, by directory name [default: all]
     #[arg(long, value_name = "NAME", value_parser = item::<String>, value_delimiter = ',')]
     pub(crate) clusters: Vec<String>,
 }
@@ -206,7 +206,7 @@ pub(crate) struct FleetFlags {
 /// Flags of the commands that approve.
 #[derive(Debug, Args)]
 pub(crate) struct FleetAnswer {
-    /// Do not ask for a confirmation. Suggestions of others have to be named then
+    /// Skip the confirmation prompt. Other operators' suggestions must then be given by ID
     #[arg(long)]
     pub(crate) yes: bool,
     #[command(flatten)]

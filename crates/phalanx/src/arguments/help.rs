@@ -6,13 +6,13 @@ use super::Arguments;
 
 /// The program's commands by their purposes, a staker's first.
 const GROUPS: [(&str, &str); 7] = [
-    ("Set up and watch your node", "up status check deposit validators report backup restore notify"),
-    ("Change the cluster together", "suggest approve decline retract changes"),
-    ("Practise without money", "rehearsal devnet"),
-    ("Many clusters", "fleet"),
-    ("Take each step by hand, as with Charon", "run create dkg edit exit fee-recipient cluster enr relay"),
-    ("Keys and repairs", "keys slashing combine replay config"),
-    ("The program", "version completions manual"),
+    ("Set up and monitor your node", "up status check deposit validators report backup restore notify"),
+    ("Change the cluster", "suggest approve decline retract changes"),
+    ("Practise without real funds", "rehearsal devnet"),
+    ("Manage many clusters", "fleet"),
+    ("Manual, Charon-style workflow", "run create dkg edit exit fee-recipient cluster enr relay"),
+    ("Keys and troubleshooting", "keys slashing combine replay config"),
+    ("Other", "version completions manual"),
 ];
 
 /// The short help describes the commands of so many groups, and only names the others.
@@ -21,12 +21,12 @@ const COMMON_GROUPS: usize = 3;
 /// Each command, the flags of its short help, and an example. The help of a group has the first example of its commands.
 #[rustfmt::skip]
 const SHORT: &[(&str, &str, &str)] = &[
-    ("up", "beacon-node-endpoints data-dir new network withdrawal-addresses nodes notify",
+    ("up", "beacon-node-endpoints data-dir new network withdrawal-addresses fee-recipient-addresses num-validators nodes notify",
         "--new --network hoodi --withdrawal-addresses 0x… \\\n    --beacon-node http://127.0.0.1:5052"),
     ("run", "beacon-node-endpoints data-dir builder-api validator-keys-dir p2p-tcp-address p2p-peers notify",
         "--beacon-node http://127.0.0.1:5052"),
-    ("check", "beacon-node-endpoints data-dir uplink-mbit json", "--uplink-mbit 25"),
-    ("status", "data-dir monitoring-address json", "--json"),
+    ("check", "beacon-node-endpoints data-dir uplink-mbit verbose json", "--uplink-mbit 25"),
+    ("status", "data-dir monitoring-address verbose json", "--json"),
     ("backup", "data-dir password-file", "/media/usb"),
     ("restore", "data-dir password-file", "phalanx-operator2-2027-01-31-120000.tar.age"),
     ("notify test", "notify heartbeat data-dir", "--notify https://ntfy.sh/YOUR-SECRET-TOPIC"),
@@ -129,7 +129,10 @@ const SHORT: &[(&str, &str, &str)] = &[
 const FIRST_FLAGS_OF_UP: [&str; 5] =
     ["beacon-node-endpoints", "data-dir", "nickname", "notify", "ask-passphrase"];
 
-const FOR_EXPERTS: &str = "For experts";
+const DASHBOARD: &str =
+    "A running node serves a dashboard at http://127.0.0.1:3620/ by default (--monitoring-address).";
+
+const FOR_EXPERTS: &str = "Advanced";
 
 /// The headings that follow them.
 const HEADINGS_OF_UP: [&str; 10] = [
@@ -183,7 +186,7 @@ fn with_groups(program: Command, is_short: bool) -> Command {
     let mut commands: String = described.iter().map(group).collect();
     if is_short {
         let names: String = named.iter().flat_map(|(_, names)| ["  ", names, "\n"]).collect();
-        commands += &format!("{header}More commands, which --help describes:{header:#}\n{names}\n");
+        commands += &format!("{header}More commands (see --help):{header:#}\n{names}\n");
     }
     let options = format!("{header}Options:{header:#}\n{{options}}{{after-help}}");
     program
@@ -213,7 +216,13 @@ fn with_first_things_first(up: Command) -> Command {
 fn with_help(mut command: Command, path: &str, is_short: bool) -> Command {
     let is_below = |name: &str| path.is_empty() || name == path || name.starts_with(&format!("{path} "));
     let Some((name, flags, example)) = SHORT.iter().find(|(name, ..)| is_below(name)) else { return command };
-    command = command.after_help(format!("Example:\n  phalanx {name} {example}").trim_end().to_owned());
+    let example = format!("Example:\n  phalanx {name} {example}").trim_end().to_owned();
+    let is_long_help_of_program = path.is_empty() && !is_short;
+    command = command.after_help(if is_long_help_of_program {
+        format!("{example}\n\n{DASHBOARD}")
+    } else {
+        example
+    });
     if is_short {
         command = command.term_width(80);
     }

@@ -10,26 +10,26 @@ use super::values::PathToWrite;
 /// The commands that change how keystores are protected, or delete former ones.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Keys {
-    /// Encrypt the keystores under one passphrase, or under another one
+    /// Encrypt the keystores with a single passphrase, or change the passphrase
     ///
-    /// Their password files are removed when the new keystores are on disk and have been decrypted again. If the command is
-    /// interrupted, either all old or all new keystores count: run it again.
+    /// The password files are deleted once the new keystores have been written and verified. If the command is interrupted, either all the
+    /// old or all the new keystores remain in use; run it again.
     Encrypt(KeysEncrypt),
-    /// Give each keystore a password file beside it, as validator clients and remote signers expect
+    /// Write a password file next to each keystore, as validator clients and remote signers expect
     PasswordFiles(KeysPlace),
-    /// Delete the key shares from before a change of the cluster
+    /// Delete the old (former) key shares left over from a cluster change
     ///
-    /// A running node does that by itself when all operators sign with their new shares and have a backup of them. This command is
-    /// for an operator that has left, and for one that does not want to wait.
+    /// A running node does this automatically once all operators are signing with their new key shares and have backed them up. Use this
+    /// command if you have left the cluster, or do not want to wait.
     DropFormer(KeysDropFormer),
 }
 
 /// Flags of `phalanx keys encrypt`.
 #[derive(Debug, Args)]
 pub(crate) struct KeysEncrypt {
-    /// A file with the new passphrase; otherwise it is asked for
+    /// File containing the new passphrase. If omitted, you are prompted
     ///
-    /// Keystores that all have password files get the passphrase that the node is set up with, if there is one.
+    /// If all keystores have password files and the node is already configured with a passphrase, that one is used.
     #[arg(long, value_name = "FILE")]
     pub(crate) new_password_file: Option<PathBuf>,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub(crate) struct KeysEncrypt {
 /// Where the keystores are, and where they go.
 #[derive(Debug, Args)]
 pub(crate) struct KeysPlace {
-    /// The directory of this node's keystores [default: validator_keys in the node's directory]
+    /// Keystore directory [default: validator_keys in the data directory]
     #[arg(
         long,
         env = "PHALANX_VALIDATOR_KEYS_DIR",
@@ -47,10 +47,10 @@ pub(crate) struct KeysPlace {
         hide_default_value = true
     )]
     pub(crate) validator_keys_dir: PathBuf,
-    /// A file with the present passphrase of the keystores
+    /// File containing the current keystore passphrase
     #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) validator_keys_password_file: Option<PathBuf>,
-    /// Write the new keystores into this new directory, and leave the old ones as they are
+    /// Write the new keystores to this new directory and leave the old ones unchanged
     #[arg(long, value_name = "DIR")]
     pub(crate) output_dir: Option<PathToWrite>,
     #[command(flatten)]
@@ -62,10 +62,10 @@ pub(crate) struct KeysPlace {
 pub(crate) struct KeysDropFormer {
     #[command(flatten)]
     pub(crate) running: super::shared::RunningNode,
-    /// Do not ask for a confirmation
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub(crate) yes: bool,
-    /// The keystores of the present key shares, which need a backup first [default: validator_keys in the node's directory]
+    /// Directory of the current keystores, which must be backed up first [default: validator_keys in the data directory]
     #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", value_name = "DIR")]
     pub(crate) validator_keys_dir: Option<PathBuf>,
     #[command(flatten)]

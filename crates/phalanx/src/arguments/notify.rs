@@ -11,9 +11,9 @@ use super::values::{bare, service};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Notify {
-    /// Send a message to each receiver of alerts, and one heartbeat
+    /// Send a test message to each alert destination, and one heartbeat
     ///
-    /// Without flags it takes the node's settings. The exit code is 1 if one of them fails.
+    /// Uses the node's settings unless you pass flags. Exits with code 1 if any delivery fails.
     Test(NotifyTest),
 }
 
@@ -27,10 +27,10 @@ pub(crate) struct NotifyTest {
 
 #[derive(Debug, Args)]
 pub(crate) struct AlertFlags {
-    /// Where alerts go: a topic of ntfy, a bot of Telegram, or a webhook of Discord, Slack or your own. May be repeated
+    /// Alert destination: an ntfy topic, a Telegram bot, or a Discord, Slack or custom webhook. Can be repeated
     #[arg(long, env = "PHALANX_NOTIFY", value_name = "URL", value_delimiter = ',', help_heading = "Alerts")]
     notify: Vec<Secret<Receiver>>,
-    /// An address that is requested once a minute while the node works, for a service that alerts when that stops. May be repeated
+    /// URL to ping once a minute while the node is healthy, for a service that alerts you when the pings stop. Can be repeated
     #[arg(
         long,
         env = "PHALANX_HEARTBEAT",
@@ -48,7 +48,7 @@ impl AlertFlags {
         for (flag, given) in [("--notify", receivers.len()), ("--heartbeat", heartbeats.len())] {
             ensure!(
                 given <= MOST_RECEIVERS,
-                "{flag} names {given} addresses, and {MOST_RECEIVERS} are the most"
+                "{flag} has {given} addresses, but the limit is {MOST_RECEIVERS}"
             );
         }
         Ok(alerts::Config { receivers, heartbeats })

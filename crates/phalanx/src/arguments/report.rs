@@ -7,10 +7,10 @@ use super::NodeFiles;
 
 #[derive(Debug, Args)]
 pub(crate) struct Report {
-    /// The first day, in UTC, as in 2026-11-01 [default: 29 days before the last]
+    /// Start date (UTC), for example 2026-11-01 [default: 29 days before the end date]
     #[arg(long, value_name = "DATE")]
     pub(crate) from: Option<Date>,
-    /// The last day, which is included [default: today]
+    /// End date, inclusive [default: today]
     #[arg(long, value_name = "DATE")]
     pub(crate) to: Option<Date>,
     /// Print JSON

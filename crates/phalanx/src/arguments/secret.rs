@@ -75,7 +75,8 @@ fn without_stray_word(error: Error) -> Error {
             let place =
                 std::env::args_os().position(|argument| argument == word.as_str()).unwrap_or_default();
             let why = format!(
-                "argument {place} belongs to no flag. Write its flag before it, as --help shows. Put quotes around values with spaces\n"
+                "unexpected argument at position {place}. Put its flag in front of it (see --help), and quote values that contain \
+                 spaces\n"
             );
             Error::raw(ErrorKind::UnknownArgument, why)
         }
@@ -88,7 +89,10 @@ fn without_password(error: Error) -> Error {
     let has_password = |value: &str| value.split_once('@').is_some_and(|(user, _)| user.contains(':'));
     match (error.get(ContextKind::InvalidArg), error.get(ContextKind::InvalidValue)) {
         (Some(ContextValue::String(flag)), Some(ContextValue::String(value))) if has_password(value) => {
-            Error::raw(error.kind(), format!("'{flag}' takes no address with a user and a password\n"))
+            Error::raw(
+                error.kind(),
+                format!("'{flag}' does not accept an address with a username and password\n"),
+            )
         }
         _ => error,
     }
@@ -120,8 +124,7 @@ impl Readable for net::RelaySource {
 impl Readable for (String, String) {
     fn read(text: &str) -> Result<(String, String), String> {
         let (name, value) = bare(text).split_once(['=', ':']).ok_or(
-            "write a header as name=value or name: value. A comma begins the next header, so a value cannot contain \
-             one",
+            "write a header as name=value or name: value. Commas separate headers, so a value cannot contain one",
         )?;
         Ok((name.trim().to_owned(), bare(value).to_owned()))
     }

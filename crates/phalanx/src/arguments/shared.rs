@@ -23,7 +23,7 @@ pub(crate) const P2P_PORT: u16 = 3610;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Node")]
 pub(crate) struct NodeFiles {
-    /// The node's directory [default: .charon, or the current one if it has the cluster lock]
+    /// Data directory [default: .charon, or the current directory if it contains the cluster lock]
     #[arg(
         long,
         env = "PHALANX_DATA_DIR",
@@ -32,16 +32,16 @@ pub(crate) struct NodeFiles {
         hide_default_value = true
     )]
     pub(crate) data_dir: PathBuf,
-    /// The cluster lock. Its directory is the node's [default: cluster-lock.json in the node's directory]
+    /// Cluster lock file. Its directory is used as the data directory [default: cluster-lock.json in the data directory]
     #[arg(long, env = "PHALANX_LOCK_FILE", value_name = "FILE", default_value = names::LOCK, hide_default_value = true)]
     pub(crate) lock_file: PathBuf,
-    /// The node's private key [default: charon-enr-private-key in the node's directory]
+    /// Node private key file [default: charon-enr-private-key in the data directory]
     #[arg(long, env = "PHALANX_PRIVATE_KEY_FILE", value_name = "FILE", default_value = names::PRIVATE_KEY, hide_default_value = true)]
     pub(crate) private_key_file: PathBuf,
-    /// The slashing protection database [default: slashing-ledger.sqlite next to the lock]
+    /// Slashing protection database [default: slashing-ledger.sqlite next to the cluster lock]
     #[arg(long, env = "PHALANX_SLASHING_LEDGER_FILE", value_name = "FILE")]
     slashing_ledger_file: Option<PathBuf>,
-    /// The file with changed fee recipients and gas limits [default: builder_registrations_overrides.json next to the lock]
+    /// File with fee recipient and gas limit overrides [default: builder_registrations_overrides.json next to the cluster lock]
     #[arg(long, env = "PHALANX_OVERRIDES_FILE", value_name = "FILE")]
     pub(crate) overrides_file: Option<PathBuf>,
 }
@@ -67,7 +67,7 @@ impl NodeFiles {
 /// Where a command asks the running node.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct RunningNode {
-    /// The address of metrics and health of the node
+    /// Address of the node's dashboard, metrics and health checks
     #[arg(long, env = "PHALANX_MONITORING_ADDRESS", value_parser = listen_address, default_value = "127.0.0.1:3620")]
     pub(crate) monitoring_address: SocketAddr,
 }
@@ -76,23 +76,23 @@ pub(crate) struct RunningNode {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Signing")]
 pub(crate) struct Signing {
-    /// The keystores of the node's key shares. With it `phalanx run` signs without a validator client [default: validator_keys
-    /// in the node's directory, except for `phalanx run`]
+    /// Directory containing the key share keystores. If set, `phalanx run` signs without a validator client [default: validator_keys in the
+    /// data directory, except for `phalanx run`]
     #[arg(long, env = "PHALANX_VALIDATOR_KEYS_DIR", value_name = "DIR")]
     pub(crate) validator_keys_dir: Option<PathBuf>,
-    /// The passphrase of all keystores that have no password file beside them, and of new ones
+    /// File containing the passphrase for new keystores, and for keystores with no password file
     #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) validator_keys_password_file: Option<PathBuf>,
-    /// Sign with the key shares in a remote signer that speaks the remote signing API, as Web3Signer does. May be repeated
+    /// Sign with key shares held by Web3Signer or a compatible remote signer. Can be repeated
     #[arg(long, env = "PHALANX_WEB3SIGNER_URL", value_name = "URL", value_delimiter = ',')]
     web3signer_url: Vec<Secret<Url>>,
-    /// The certificate of the remote signers, or of their authority, PEM [default: the system's authorities]
+    /// Remote signer certificate or CA certificate (PEM) [default: the system's trusted CAs]
     #[arg(long, env = "PHALANX_WEB3SIGNER_CA_FILE", value_name = "FILE", requires = "web3signer_url")]
     web3signer_ca_file: Option<PathBuf>,
-    /// The certificate that is shown to remote signers, PEM
+    /// Client certificate to present to remote signers (PEM)
     #[arg(long, env = "PHALANX_WEB3SIGNER_CERT_FILE", value_name = "FILE", requires = "web3signer_key_file")]
     web3signer_cert_file: Option<PathBuf>,
-    /// The private key of that certificate, PEM
+    /// Private key for the client certificate (PEM)
     #[arg(long, env = "PHALANX_WEB3SIGNER_KEY_FILE", value_name = "FILE", requires = "web3signer_cert_file")]
     web3signer_key_file: Option<PathBuf>,
 }
@@ -141,11 +141,11 @@ impl Signing {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Passphrase")]
 pub(crate) struct NewKeystores {
-    /// The passphrase of the new keystores, and of those that are read and have no password file [default: a password file
-    /// beside each new keystore]
+    /// File containing the passphrase for the new keystores, and for input keystores with no password file [default: a password file next
+    /// to each new keystore]
     #[arg(long, env = "PHALANX_VALIDATOR_KEYS_PASSWORD_FILE", value_name = "FILE")]
     pub(crate) validator_keys_password_file: Option<PathBuf>,
-    /// Ask for a passphrase for the new keystores
+    /// Prompt for a passphrase for the new keystores
     #[arg(long)]
     ask_passphrase: bool,
 }
@@ -160,7 +160,7 @@ impl NewKeystores {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Beacon node")]
 pub(crate) struct BeaconNodes {
-    /// Beacon nodes, in order of preference [default: those of the node's last start]
+    /// Beacon node URLs, in order of preference [default: as at the last start]
     #[arg(
         long,
         visible_alias = "beacon-node",
@@ -170,20 +170,20 @@ pub(crate) struct BeaconNodes {
         required = true
     )]
     pub(crate) beacon_node_endpoints: Vec<Secret<Url>>,
-    /// Beacon nodes that have a say on source and target only while none of those answers
+    /// Fallback beacon nodes, which only influence the attestation source and target while no main beacon node is responding
     #[arg(long, env = "PHALANX_FALLBACK_BEACON_NODE_ENDPOINTS", value_name = "URL", value_delimiter = ',')]
     pub(crate) fallback_beacon_node_endpoints: Vec<Secret<Url>>,
-    /// Beacon nodes with a rate limit. They get all submissions, and are asked only while no other one is healthy
+    /// Rate-limited beacon nodes. They receive all submissions, but are only queried while no other beacon node is healthy
     #[arg(long, env = "PHALANX_SPARE_BEACON_NODE_ENDPOINTS", value_name = "URL", value_delimiter = ',')]
     pub(crate) spare_beacon_node_endpoints: Vec<Secret<Url>>,
-    /// Longest wait for a beacon node's answer [default: a node waits until the answer is useless, a command 30s]
+    /// Timeout for beacon node requests [default: a node waits until the response is no longer useful; other commands wait 30s]
     #[arg(long, env = "PHALANX_BEACON_NODE_TIMEOUT", value_name = "TIME", value_parser = duration)]
     pub(crate) beacon_node_timeout: Option<Duration>,
-    /// Longest wait for a beacon node to accept a submission. A block is different: the node waits until the duty is
-    /// over, and sends the block again after this time [default: the node waits until the submission is useless]
+    /// Timeout for beacon node submissions. For a block, the node resends after this time and keeps waiting until the duty's deadline
+    /// [default: until the submission is no longer useful]
     #[arg(long, env = "PHALANX_BEACON_NODE_SUBMIT_TIMEOUT", value_name = "TIME", value_parser = duration)]
     pub(crate) beacon_node_submit_timeout: Option<Duration>,
-    /// Headers for every request to a beacon node: name=value, or "name: value" as for curl
+    /// Headers to send with every beacon node request: name=value, or "name: value" as in curl
     #[arg(long, env = "PHALANX_BEACON_NODE_HEADERS", value_name = "HEADER", value_delimiter = ',')]
     pub(crate) beacon_node_headers: Vec<Secret<(String, String)>>,
 }
@@ -205,19 +205,19 @@ impl BeaconNodes {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Services")]
 pub(crate) struct ValidatorApi {
-    /// The address of the validator API
+    /// Listen address for the validator API
     #[arg(long, env = "PHALANX_VALIDATOR_API_ADDRESS", value_name = "IP:PORT", value_parser = listen_address, default_value = "127.0.0.1:3600")]
     validator_api_address: SocketAddr,
-    /// The node does not listen for validator clients: it signs with its keystores or a remote signer
+    /// Disable the validator API. The node then signs with its own keystores or a remote signer
     #[arg(long, env = "PHALANX_NO_VALIDATOR_API", num_args = 0..=1, default_value = "false", default_missing_value = "true", require_equals = true, value_parser = clap::builder::BoolishValueParser::new())]
     no_validator_api: bool,
-    /// The certificate of the validator API, PEM. With it the API accepts only TLS
+    /// TLS certificate for the validator API (PEM). If set, the API only accepts TLS
     #[arg(long, env = "PHALANX_VC_TLS_CERT_FILE", value_name = "FILE", requires = "vc_tls_key_file")]
     vc_tls_cert_file: Option<PathBuf>,
-    /// The private key of the certificate, PEM
+    /// Private key for the TLS certificate (PEM)
     #[arg(long, env = "PHALANX_VC_TLS_KEY_FILE", value_name = "FILE", requires = "vc_tls_cert_file")]
     vc_tls_key_file: Option<PathBuf>,
-    /// The authorities whose clients may use the validator API, PEM; without it all clients may
+    /// CA certificates for authenticating validator API clients (PEM). If unset, any client can connect
     #[arg(long, env = "PHALANX_VC_TLS_CLIENT_CA_FILE", value_name = "FILE", requires = "vc_tls_cert_file")]
     vc_tls_client_ca_file: Option<PathBuf>,
 }

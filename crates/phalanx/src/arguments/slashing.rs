@@ -9,21 +9,21 @@ use super::values::{IndexOrAll, PathToWrite};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Slashing {
-    /// Declare that the validators have never signed, or only with Charon. The first start then creates the ledger.
+    /// Declare that the validators have never signed, or only with Charon. The first start then creates the slashing protection database
     Init(SlashingInit),
-    /// Import an EIP-3076 slashing protection history into the ledger. Creates the ledger if it is missing.
+    /// Import an EIP-3076 signing history, creating the slashing protection database if needed
     Import(SlashingImport),
-    /// Export the ledger as an EIP-3076 file. The node may run.
+    /// Export the slashing protection database as an EIP-3076 file. Works while the node is running
     Export(SlashingExport),
-    /// Show the content of the ledger. The node may run.
+    /// Show the contents of the slashing protection database. Works while the node is running
     Show(SlashingShow),
-    /// Sign again after a slashing, a failed change or a restore.
+    /// Resume signing after a slashing, a failed change or a restore
     ///
-    /// --slashed releases the brake, which has stopped all validators because one was slashed. The node may run.
+    /// --slashed releases the slashing brake, which stops all validators when one is slashed. The node can keep running.
     ///
-    /// --no-new-shares goes on with the present key shares, and cancels their expiry. Use it after a DKG that has given no
-    /// operator a new lock, with the node stopped. It is also for a restored node that cannot reach all other operators while the cluster
-    /// stands still; that node may run.
+    /// --no-new-shares cancels the expiry of the current key shares and continues with them. Use it, with the node stopped, after a key
+    /// ceremony in which no operator received a new cluster lock. You can also use it on a restored node that cannot reach all other
+    /// operators while the cluster is down; in that case the node can keep running.
     Resume(SlashingResume),
 }
 
@@ -32,8 +32,8 @@ pub(crate) struct SlashingInit {
     /// Confirm that none of the validators has ever signed anything.
     #[arg(long, required_unless_present = "after_charon", conflicts_with = "after_charon")]
     pub(crate) no_signing_history: bool,
-    /// Begin a ledger in the directory of a Charon node, which keeps none. Stop Charon first. The node signs only above what
-    /// Charon can have signed: blocks after a slot or two, attestations from the next epoch on.
+    /// Create a slashing protection database in a Charon node's directory (Charon does not keep one). Stop Charon first. The node only
+    /// signs above anything Charon could have signed: blocks after a slot or two, and attestations from the next epoch
     #[arg(long)]
     pub(crate) after_charon: bool,
     #[command(flatten)]
@@ -42,20 +42,20 @@ pub(crate) struct SlashingInit {
 
 #[derive(Debug, Args)]
 pub(crate) struct SlashingImport {
-    /// EIP-3076 files, or the answer of a keymanager that deleted keys. The keys may be the validators' own, or share
-    /// keys of this cluster.
+    /// EIP-3076 files, or a keymanager API response from deleting keys. They can refer to the full validator keys or to this cluster's key
+    /// shares
     #[arg(required_unless_present = "signing_history")]
     pub(crate) history: Vec<PathBuf>,
-    /// The same files, comma separated.
+    /// Alternative way to pass the files, comma-separated
     #[arg(long, value_name = "FILE")]
     pub(crate) signing_history: Vec<PathBuf>,
-    /// Confirm that validators without a signature in these files and in the ledger have never signed anything.
+    /// Confirm that any validators with no signatures in these files or in the slashing protection database have never signed anything
     #[arg(long)]
     pub(crate) others_never_signed: bool,
-    /// Keep only the highest epochs and slots. The node signs nothing below them.
+    /// Keep only the highest epochs and slots. The node will not sign anything below them
     #[arg(long)]
     pub(crate) minimal: bool,
-    /// Import signatures that lie far in the future, too. Their validators sign nothing until then.
+    /// Also import signatures that are far in the future. Those validators cannot sign until then
     #[arg(long)]
     pub(crate) accept_future: bool,
     #[command(flatten)]
@@ -64,7 +64,7 @@ pub(crate) struct SlashingImport {
 
 #[derive(Debug, Args)]
 pub(crate) struct SlashingExport {
-    /// The file to write, which must not exist; - prints to the terminal.
+    /// Output file (must not exist), or - for standard output
     pub(crate) output: PathToWrite,
     #[command(flatten)]
     pub(crate) node: NodeFiles,
@@ -81,14 +81,14 @@ pub(crate) struct SlashingShow {
 
 #[derive(Debug, Args)]
 pub(crate) struct SlashingResume {
-    /// Confirm that no operator has a cluster lock with newer key shares. Otherwise old and new shares sign at the same
-    /// time, and the validators are slashed.
+    /// Confirm that no operator has a cluster lock with newer key shares. If one does, old and new key shares will sign at the same time
+    /// and the validators will be slashed
     #[arg(long)]
     pub(crate) no_new_shares: bool,
-    /// The indices of slashed validators, or `all`. Confirm that you have stopped whatever else signed with their keys
+    /// Indices of the slashed validators, or `all`. Confirms that you have stopped whatever else was signing with their keys
     #[arg(long, value_name = "INDEX", value_delimiter = ',', conflicts_with = "no_new_shares")]
     pub(crate) slashed: Vec<IndexOrAll>,
-    /// Do not ask for a confirmation
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub(crate) yes: bool,
     #[command(flatten)]

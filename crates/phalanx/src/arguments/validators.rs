@@ -12,21 +12,21 @@ use super::{BeaconNodes, NodeFiles, Secret};
 pub(crate) enum Validators {
     /// Show each validator's stage, balance and addresses [default]
     ///
-    /// It asks the beacon nodes, so the node need not run.
+    /// Queries the beacon nodes directly, so the node does not need to be running.
     List(Box<ValidatorsList>),
-    /// Print the transaction that adds ETH to validators
+    /// Print a transaction to top up validators
     TopUp(Box<ValidatorsTopUp>),
-    /// Print the transaction that lets validators hold up to 2048 ETH
+    /// Print a transaction to switch validators to compounding (up to 2048 ETH)
     Compound(Box<ForWallet>),
-    /// Print the transaction that moves stake into the cluster
+    /// Print a transaction to consolidate validators into the cluster
     ///
-    /// The named validators exit, and their stake goes into the cluster's validator of --into. No key is split or moved.
+    /// The source validators exit, and their stake moves to the cluster's validator given by --into. No keys are split or moved.
     Consolidate(Box<ValidatorsConsolidate>),
-    /// Print the transaction that takes ETH from compounding validators
+    /// Print a transaction to withdraw ETH from compounding validators
     Withdraw(Box<ValidatorsWithdraw>),
-    /// Print the transaction that exits validators without the operators
+    /// Print a transaction to exit validators without the operators
     ///
-    /// It is for a cluster that cannot sign any more. One that runs exits with `phalanx suggest exit`, which costs no gas.
+    /// Use this if the cluster can no longer sign. On a working cluster, use `phalanx suggest exit`, which costs no gas.
     Exit(Box<ForWallet>),
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct ForWallet {
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// An execution node, which tells the fee of a request
+    /// Execution client RPC URL, used to look up the request fee
     #[arg(long, env = "PHALANX_EXECUTION_CLIENT_RPC_ENDPOINT", value_name = "URL")]
     pub(crate) execution_client_rpc_endpoint: Option<Secret<Url>>,
     #[command(flatten)]
@@ -63,10 +63,10 @@ pub(crate) struct ForWallet {
 /// Flags of `phalanx validators top-up`.
 #[derive(Debug, Args)]
 pub(crate) struct ValidatorsTopUp {
-    /// What each validator gets, at least 1 ETH
+    /// ETH to add to each validator, at least 1
     #[arg(long, value_name = "ETH")]
     pub(crate) amount: Eth,
-    /// Confirm the validator's withdrawal address, if it is not the lock's
+    /// Confirm the validator's withdrawal address, if it differs from the cluster lock
     #[arg(long, value_parser = address, value_name = "ADDRESS")]
     pub(crate) stake_goes_to: Option<eth::Address>,
     #[command(flatten)]
@@ -76,10 +76,10 @@ pub(crate) struct ValidatorsTopUp {
 /// Flags of `phalanx validators consolidate`.
 #[derive(Debug, Args)]
 pub(crate) struct ValidatorsConsolidate {
-    /// The cluster's validator that gets the stake
+    /// Target validator in this cluster
     #[arg(long, value_parser = validator, value_name = "VALIDATOR")]
     pub(crate) into: Named,
-    /// Confirm its withdrawal address, if that is not the lock's or not that of all sources
+    /// Confirm the target's withdrawal address, if it differs from the cluster lock or from any source validator
     #[arg(long, value_parser = address, value_name = "ADDRESS")]
     pub(crate) stake_goes_to: Option<eth::Address>,
     #[command(flatten)]
@@ -89,7 +89,7 @@ pub(crate) struct ValidatorsConsolidate {
 /// Flags of `phalanx validators withdraw`.
 #[derive(Debug, Args)]
 pub(crate) struct ValidatorsWithdraw {
-    /// What each validator pays to its withdrawal address
+    /// ETH to withdraw from each validator
     #[arg(long, value_name = "ETH")]
     pub(crate) amount: Eth,
     #[command(flatten)]

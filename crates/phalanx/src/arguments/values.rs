@@ -21,12 +21,12 @@ pub(super) fn address(text: &str) -> Result<eth::Address, cluster::Error> {
 
 /// Parses `NODE@SLOT`.
 pub(super) fn node_at_slot(text: &str) -> Result<(usize, u64), String> {
-    at_slot(text).ok_or_else(|| format!("{text:?} is not of the form NODE@SLOT"))
+    at_slot(text).ok_or_else(|| format!("expected NODE@SLOT, got {text:?}"))
 }
 
 /// Parses `VALIDATOR@SLOT`.
 pub(super) fn validator_at_slot(text: &str) -> Result<(u64, u64), String> {
-    at_slot(text).ok_or_else(|| format!("{text:?} is not of the form VALIDATOR@SLOT"))
+    at_slot(text).ok_or_else(|| format!("expected VALIDATOR@SLOT, got {text:?}"))
 }
 
 fn at_slot<T: std::str::FromStr>(text: &str) -> Option<(T, u64)> {
@@ -40,7 +40,7 @@ pub(crate) fn optional_requests(text: &str) -> Result<node::OptionalRequests, St
         "off" => Ok(node::OptionalRequests::Off),
         "recent" => Ok(node::OptionalRequests::Recent),
         "all" => Ok(node::OptionalRequests::All),
-        _ => Err("it is off, recent or all".to_owned()),
+        _ => Err("expected off, recent or all".to_owned()),
     }
 }
 
@@ -59,9 +59,11 @@ mod tests {
             PathToWrite::new_file(matches.get_one("path"), "usual", "here").map_err(|error| error.to_string())
         };
         assert_eq!(["new", ""].map(new_file), ["new", "usual"].map(|name| Ok(place.path().join(name))));
-        for (name, part) in
-            [("usb/", "usb/ does not exist"), ("usb/file", "usb/ does not exist"), ("old", "not overwritten")]
-        {
+        for (name, part) in [
+            ("usb/", "usb/ does not exist"),
+            ("usb/file", "usb/ does not exist"),
+            ("old", "will not be overwritten"),
+        ] {
             assert!(new_file(name).expect_err(name).contains(part), "{name}");
         }
     }

@@ -18,11 +18,12 @@ const LOOKALIKES: [(&[&str], &str); 4] = [
             "suggested-fee-recipient",
             "validators-proposer-default-fee-recipient",
         ],
-        "The cluster decides where fees go: use `phalanx suggest fee-recipient ADDRESS` or `phalanx fee-recipient sign` instead",
+        "The fee recipient is set for the whole cluster: use `phalanx suggest fee-recipient ADDRESS` or `phalanx fee-recipient sign` \
+         instead",
     ),
     (
         &["gas-limit", "target-gas-limit", "suggested-gas-limit"],
-        "The cluster decides the gas limit: use `phalanx suggest fee-recipient --gas-limit GAS` instead",
+        "The gas limit is set for the whole cluster: use `phalanx suggest fee-recipient --gas-limit GAS` instead",
     ),
     (&["builder", "builder-proposals", "enable-builder", "payload-builder"], "Use builder-api instead"),
 ];

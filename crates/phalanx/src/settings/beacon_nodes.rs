@@ -25,9 +25,9 @@ impl Settings {
             // Earlier releases combined these with any beacon nodes, but did not read the node's directory.
             let counts = [HEADERS, FALLBACKS, SPARES].contains(&name) && setting.origin.node_file().is_none();
             self.warnings.push(if counts {
-                format!("{setting} is used, although other beacon nodes replace those beside it")
+                format!("{setting} still applies, although the beacon nodes configured with it have been overridden")
             } else {
-                format!("{setting} is not used, because other beacon nodes replace those beside it")
+                format!("ignoring {setting}, because the beacon nodes configured with it have been overridden")
             });
             counts
         });

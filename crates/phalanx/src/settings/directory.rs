@@ -82,7 +82,7 @@ impl Settings {
         if path.join(names::LOCK).try_exists().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
         {
             self.warnings.push(format!(
-                "this user has no permission to enter {}, so the node's files and settings are not read. Run the command as the node's user",
+                "permission denied for {}, so the node's files and settings cannot be read. Run the command as the node's user",
                 path.display()
             ));
         }
@@ -143,14 +143,14 @@ impl Settings {
         {
             ensure!(
                 lock.value == Path::new(DEFAULT).join(names::LOCK),
-                Explanation::new(format!("{lock} names the lock of another node than --data-dir does"))
-                    .help("leave one of them out")
+                Explanation::new(format!("{lock} and --data-dir point to different nodes"))
+                    .help("remove one of them")
             );
             let is_of_default = |setting: &mut Setting| {
                 is_overruled(setting) && Path::new(&setting.value).starts_with(DEFAULT)
             };
             let dropped = self.taken.extract_if(.., is_of_default);
-            self.warnings.extend(dropped.map(|setting| format!("{setting} has no effect beside {named}")));
+            self.warnings.extend(dropped.map(|setting| format!("{setting} is overridden by {named}")));
         }
         for (flag, name) in [("lock-file", names::LOCK), ("private-key-file", names::PRIVATE_KEY)] {
             let Some(setting) = self.get(flag).cloned() else { continue };
@@ -160,7 +160,7 @@ impl Settings {
             if is_default || (is_overruled(&setting) && own.exists() && (had_flag || flag != "lock-file")) {
                 self.remove(flag);
                 if !is_same(setting.value.as_ref(), &own) {
-                    self.warnings.push(format!("{setting} has no effect beside {named}"));
+                    self.warnings.push(format!("{setting} is overridden by {named}"));
                 }
             }
         }
@@ -186,15 +186,16 @@ impl Settings {
             let parent = Path::new(&lock.value).parent().filter(|parent| *parent != Path::new(""));
             let parent = parent.map_or_else(current, |parent| Ok(parent.to_owned()))?;
             if let Some(named) = named.filter(|named| !is_same(named.value.as_ref(), &parent)) {
-                self.warnings
-                    .push(format!("{named} is not the node's directory: that is where {lock} has the lock"));
+                self.warnings.push(format!(
+                    "{named} is not used as the data directory, because {lock} points to another one"
+                ));
             }
             return Ok(parent);
         }
         if let Some(named) = named {
             if named.origin == Origin::Flag && self.follows(Rule::NeedsNamedDirectory) {
                 let path = Path::new(&named.value);
-                ensure!(path.is_dir(), "--data-dir: there is no directory {}", path.display());
+                ensure!(path.is_dir(), "--data-dir: directory {} does not exist", path.display());
             }
             // Earlier releases ran the other commands in the default directory, whatever the variable or the key said.
             let always_counted = named.origin == Origin::Flag || self.follows(Rule::AlwaysTakesDataDir);
@@ -204,13 +205,13 @@ impl Settings {
             let is_node = has_lock(named.value.as_ref());
             ensure!(
                 !(is_node && self.follows(Rule::RefusesTwoNodes)),
-                Explanation::new(format!("{named} names one node, and {DEFAULT} is another"))
-                    .help("say with --data-dir which is meant")
+                Explanation::new(format!("{named} points to one node, but {DEFAULT} contains another"))
+                    .help("choose one with --data-dir")
             );
             self.warnings.push(if is_node {
-                format!("{named} has no effect, because {DEFAULT} has a node too, which is used. Choose with --data-dir")
+                format!("ignoring {named} and using the node in {DEFAULT}. To choose, pass --data-dir")
             } else {
-                format!("{named} names a directory without a cluster lock, so {DEFAULT} is used")
+                format!("{named} points to a directory with no cluster lock; using {DEFAULT} instead")
             });
             self.remove("data-dir");
         }

@@ -44,7 +44,7 @@ impl Settings {
         };
         if pairs.len() > MAX_SETTINGS {
             bail!(
-                "{} has {} settings; a configuration file has at most {MAX_SETTINGS}",
+                "{} has {} settings; the limit for a config file is {MAX_SETTINGS}",
                 path.display(),
                 pairs.len()
             );
@@ -65,7 +65,8 @@ impl Settings {
             let is_lost = |key: &str| key == "data-dir" || (key == "lock-file" && is_elsewhere);
             for (key, _) in pairs.iter().filter(|(key, _)| origin.node_file().is_some() && is_lost(key)) {
                 self.warnings.push(format!(
-                    "{key} in {origin} has no effect: the file is in the node's directory already. It counts with --config-file"
+                    "ignoring {key} in {origin}: the file is already in the data directory. The setting only applies if you pass the \
+                     file with --config-file"
                 ));
             }
             pairs.retain(|(key, _)| own_name(key).is_none());
@@ -132,10 +133,10 @@ pub(crate) fn quoted(text: &str) -> String {
 }
 
 pub(super) fn read(path: &Path) -> anyhow::Result<String> {
-    let cannot_read = || format!("cannot read the configuration file {}", path.display());
+    let cannot_read = || format!("cannot read config file {}", path.display());
     let length = std::fs::metadata(path).with_context(cannot_read)?.len();
     if length > MAX_BYTES {
-        bail!("{} has {length} bytes; a configuration file has at most {MAX_BYTES}", path.display());
+        bail!("{} is {length} bytes; the limit for a config file is {MAX_BYTES}", path.display());
     }
     let bytes = std::fs::read(path).with_context(cannot_read)?;
     Ok(cluster::text::decode(&bytes).with_context(cannot_read)?.into_owned())
@@ -167,9 +168,9 @@ pub(super) fn parse_toml(path: &Path, text: &str, warnings: &mut Vec<String>) ->
             value => toml_scalar(value),
         };
         let value = value
-            .with_context(|| format!("{}: {key} is neither a value nor a list of values", path.display()))?;
+            .with_context(|| format!("{}: {key} must be a value or a list of values", path.display()))?;
         if value.contains('\0') {
-            bail!("{}: the value of {key} has a NUL character; remove it", path.display());
+            bail!("{}: the value of {key} contains a NUL character; remove it", path.display());
         }
         Ok((flag_name(&key), value))
     };
@@ -195,7 +196,7 @@ fn joined(path: &Path, flag: &str, mut items: Vec<String>, warnings: &mut Vec<St
     items.retain(|item| !breaks_list(item));
     if items.len() < count {
         warnings.push(format!(
-            "{}: {flag} has an address with a comma, a space or a control character, which is not used. Remove it",
+            "{}: ignoring an address in {flag} that contains a comma, space or control character. Remove it",
             path.display()
         ));
     }
@@ -215,7 +216,7 @@ fn toml_scalar(value: toml::Value) -> Option<String> {
 /// Reads values as they are written, since YAML takes an address without quotes for a number.
 fn read_yaml(path: &Path) -> anyhow::Result<Pairs> {
     let text = read(path)?;
-    let flat = || format!("{}: a flag has a value or a list of values", path.display());
+    let flat = || format!("{}: each setting must be a value or a list of values", path.display());
     let mut settings = Vec::new();
     let mut key = None::<String>;
     let mut list = None::<Vec<String>>;
@@ -317,6 +318,6 @@ mod tests {
             assert!(settings(read_toml, text).is_err(), "{text:?}");
         }
         let long = format!("a: {}", "x".repeat(MAX_BYTES as usize));
-        assert!(settings(read_yaml, &long).expect_err("too long").contains("at most"));
+        assert!(settings(read_yaml, &long).expect_err("too long").contains("the limit for a config file"));
     }
 }

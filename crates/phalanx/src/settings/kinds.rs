@@ -37,9 +37,9 @@ const SERVICE: Table = &[
     ("127.0.0.1:5052/", Means("http://127.0.0.1:5052/")),
     ("[::1]:5052", Means("http://[::1]:5052/")),
     ("a.example:443", Means("https://a.example/")),
-    ("a.example", Refused("begin the address with http://")),
-    ("a.example:8443/secret", Refused("begin the address with http://")),
-    ("ws://a.example:8546", Refused("begin the address with http://")),
+    ("a.example", Refused("must start with http://")),
+    ("a.example:8443/secret", Refused("must start with http://")),
+    ("ws://a.example:8546", Refused("must start with http://")),
     ("http://user:12#3@a.example", Refused("%23")),
 ];
 
@@ -85,7 +85,7 @@ const OPERATOR: Table = &[
     ("operator 2 (iron-horse)", Means("Number(2)")),
     ("Anna", Means("Name(\"anna\")")),
     ("node-at-home", Means("Name(\"node-at-home\")")),
-    ("300", Refused("number, nickname or name")),
+    ("300", Refused("number, nickname or peer name")),
 ];
 
 const INDEX: Table =
@@ -113,7 +113,7 @@ const AMOUNT: Table = &[
 const IN_ETH: Table = &[
     ("32", Means("32000000000")),
     ("32.", Means("32000000000")),
-    ("32000000000", Refused("Gwei need their unit")),
+    ("32000000000", Refused("For Gwei, add the unit")),
     (".5", Refused("ETH")),
 ];
 const FRACTION: Table = &[
@@ -134,7 +134,7 @@ const IN_GWEI: Table = &[
     ("10000000", Means("10000000")),
     ("0.01 ETH", Means("10000000")),
     ("0.05", Refused("whole number of Gwei")),
-    ("50000000000000000", Doubted("it is in Gwei")),
+    ("50000000000000000", Doubted("the unit is Gwei")),
 ];
 
 const GAS: Table = &[
@@ -142,9 +142,9 @@ const GAS: Table = &[
     ("45M", Means("45000000")),
     ("45,000,000", Means("45000000")),
     ("37.5 million", Means("37500000")),
-    ("0", Doubted("it is in gas")),
-    ("60", Doubted("it is in gas")),
-    ("600000000000", Doubted("it is in gas")),
+    ("0", Doubted("the unit is gas")),
+    ("60", Doubted("the unit is gas")),
+    ("600000000000", Doubted("the unit is gas")),
     ("60.5", Refused("whole number of gas")),
 ];
 
@@ -155,7 +155,7 @@ const DURATION: Table = &[
     ("1h0m0s", Means("3600s")),
     ("'1d 12H'", Means("129600s")),
     ("2 weeks", Means("1209600s")),
-    ("2ms", Doubted("far from usual")),
+    ("2ms", Doubted("looks wrong")),
     ("0s", Refused("not be zero")),
     ("2", Refused("like 2s")),
     ("1M", Refused("like 2s")),

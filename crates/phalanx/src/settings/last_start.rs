@@ -124,12 +124,12 @@ impl Settings {
                 continue;
             }
             let reason = match self.get(ENDPOINTS) {
-                _ if self.turns_protection_off(name, value) => "it turns a protection off".to_owned(),
-                Some(source) if !repeats => format!("{} names a beacon node", source.origin),
+                _ if self.turns_protection_off(name, value) => "it disables a safety feature".to_owned(),
+                Some(source) if !repeats => format!("{} sets a beacon node", source.origin),
                 _ => continue,
             };
             warnings.push(format!(
-                "--{name} from the last start is dropped, because {reason}. To make it permanent, set {name} in {}",
+                "not reusing --{name} from the last start, because {reason}. To make it permanent, set {name} in {}",
                 own_file.display()
             ));
         }
@@ -228,7 +228,7 @@ impl Settings {
         // A file that is mounted by itself is overwritten in place, and would keep its mode. Mostly there is none yet.
         let _ = std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600));
         if let Err(error) = store::directory::replace_file(&path, start.to_toml().as_bytes(), 0o600) {
-            tracing::info!(topic = "cmd", %error, "other commands cannot learn this start's settings, and need its flags");
+            tracing::info!(topic = "cmd", %error, "Failed to save settings; other commands will need the same flags");
         }
     }
 

@@ -28,7 +28,7 @@ pub(crate) fn adapt(backup: &mut Backup) -> Vec<String> {
         let text = cluster::text::decode(bytes).ok();
         let (mut text, lost) = match text.and_then(|text| adapted(&text, |flag| place_of(flag, backup))) {
             Some((text, lost)) => (text, lost),
-            None => (String::new(), vec!["its content, which is not valid TOML,".to_owned()]),
+            None => (String::new(), vec!["the content (invalid TOML)".to_owned()]),
         };
         warnings.extend(lost.iter().map(|what| format!("{name}: {what} was not restored")));
         if name == names::LAST_START {

@@ -11,7 +11,7 @@ use super::Settings;
 use super::beacon_nodes::ENDPOINTS;
 use super::rules::Rule;
 
-pub(crate) const RESTORE: &str = "To bring back a node from its backup: phalanx restore FILE";
+pub(crate) const RESTORE: &str = "To restore a node from a backup: phalanx restore FILE";
 
 /// Where the settings say that the node is.
 struct Place {
@@ -27,23 +27,23 @@ impl Place {
     fn no_node(&self) -> Explanation {
         let directory = self.directory.display();
         if self.directory.join(names::SET_UP).exists() {
-            return Explanation::new(format!("The set-up in {directory} is not finished"))
-                .help("see the terminal of `phalanx up`, or run that command again");
+            return Explanation::new(format!("Setup has not finished in {directory}"))
+                .help("check the terminal running `phalanx up`, or run that command again");
         }
-        Explanation::new(format!("There is no node in {directory}"))
-            .help("go into the node's directory, or name it with --data-dir")
+        Explanation::new(format!("No node found in {directory}"))
+            .help("change to the node's data directory, or set it with --data-dir")
     }
 
     fn with_taken_port(&self, error: Explanation) -> Explanation {
         if custody::SqliteStore::is_in_use(&self.ledger) {
-            return Explanation::new(format!("the node in {} runs already", self.directory.display()))
-                .help("`phalanx status` shows it")
+            return Explanation::new(format!("the node in {} is already running", self.directory.display()))
+                .help("Check it with `phalanx status`")
                 .help("To restart it, stop it first");
         }
         // A node has its ports before it has its ledger.
         if self.directory.join(names::LAST_START).exists() {
             return error.help(
-                "That program may be this very node, which must not run twice: `phalanx status` shows it",
+                "The other program may be this same node, which must never run twice. Check with `phalanx status`",
             );
         }
         error
@@ -84,7 +84,7 @@ impl Settings {
         if place.has_node {
             let directory = place.directory.display();
             return Some(format!(
-                "No start of the node is saved in {directory}, so name its beacon node with --beacon-node"
+                "No saved settings found in {directory}, so set the beacon node with --beacon-node"
             ));
         }
         if place.is_vacant { Some(place.no_node().to_string()) } else { None }
@@ -98,10 +98,10 @@ impl Settings {
         }
 
         let error = Explanation::new(format!(
-            "no beacon node was given, and there is no node in {} to start",
+            "no beacon node given, and no existing node found in {}",
             place.directory.display()
         ));
-        Some(error.help("To set one up, name its beacon node with --beacon-node").help(RESTORE))
+        Some(error.help("To set up a node, pass its beacon node with --beacon-node").help(RESTORE))
     }
 
     /// clap tells a missing flag only in its form for the usage.

@@ -146,18 +146,18 @@ fn no_empty_value_passes_in_silence() {
     for (command, name, _) in flags(|flag| flag.get_env().is_some() && flag.get_long() != Some("output-dir"))
     {
         let (settings, error) = resolved(&command, &[&format!("--{name}=")]);
-        let is_named = warns(&settings, &format!("--{name} has no value"))
-            || error.contains(&format!("--{name} has no value"));
-        if name == "validator-keys-dir" && !error.contains("has no value") {
+        let is_named =
+            warns(&settings, &format!("--{name} is empty")) || error.contains(&format!("--{name} is empty"));
+        if name == "validator-keys-dir" && !error.contains("is empty") {
             assert!(!is_named, "the manual tells {command} so that another program signs");
         } else {
             assert!(is_named || settings.text(&name) == Some(""), "{command} {name}");
         }
         let (settings, _) = with_file(&command, &format!("{name} = \"null\""));
-        assert!(settings.given(&name).is_none() && warns(&settings, "has no value"), "{command} {name}");
+        assert!(settings.given(&name).is_none() && warns(&settings, "is empty"), "{command} {name}");
     }
     assert!(
-        resolved("exit sign", &["--all", "--output-dir="]).1.contains("has no value"),
+        resolved("exit sign", &["--all", "--output-dir="]).1.contains("is empty"),
         "the exit would be sent"
     );
 }
@@ -171,7 +171,7 @@ fn what_the_first_release_ignored_still_starts() {
         }
     }
     let (settings, error) = resolved("run", &["--p2p-udp-address=node0:3630", "--beacon-node=http://a"]);
-    assert!(error.is_empty() && warns(&settings, "--p2p-udp-address is not used"), "{error}");
+    assert!(error.is_empty() && warns(&settings, "--p2p-udp-address is ignored"), "{error}");
 }
 
 #[test]
@@ -195,24 +195,20 @@ fn a_spelling_that_one_command_takes_is_taken_by_all() {
 fn a_setting_without_effect_or_reason_is_named() {
     let (_place, data_dir) = directory(&[(names::LAST_START, "of-a-later-release = \"1\"")]);
     for (command, words, part) in [
-        ("up", "--p2p-external-ip=2001:db8::7 --p2p-tcp-address=10.0.0.1:3610", "name [::]:3610"),
-        (
-            "relay",
-            "--p2p-external-hostname=[2001:db8::7]:1 --p2p-tcp-address=10.0.0.1:3610",
-            "name [::]:3610",
-        ),
-        ("dkg", "--p2p-external-ip=192.0.2.1 --p2p-tcp-address=[fd00::1]:7", "name 0.0.0.0:7"),
-        ("run", "--p2p-external-ip=192.0.2.1 --p2p-tcp-address=localhost:7", "name 0.0.0.0:7"),
+        ("up", "--p2p-external-ip=2001:db8::7 --p2p-tcp-address=10.0.0.1:3610", "add [::]:3610"),
+        ("relay", "--p2p-external-hostname=[2001:db8::7]:1 --p2p-tcp-address=10.0.0.1:3610", "add [::]:3610"),
+        ("dkg", "--p2p-external-ip=192.0.2.1 --p2p-tcp-address=[fd00::1]:7", "add 0.0.0.0:7"),
+        ("run", "--p2p-external-ip=192.0.2.1 --p2p-tcp-address=localhost:7", "add 0.0.0.0:7"),
         ("run", "--p2p-external-hostname=a.example", "add --p2p-tcp-address"),
-        ("run", "--no-validator-api --vc-tls-cert-file=a", "no effect beside"),
-        ("run", "--no-validator-api --validator-api-address=:9", "no effect beside"),
+        ("run", "--no-validator-api --vc-tls-cert-file=a", "no effect with"),
+        ("run", "--no-validator-api --validator-api-address=:9", "no effect with"),
         ("run", "--testnet-chain-id=5", "without --testnet-fork-version"),
         ("run", "--web3signer-cert-file=a", "without --web3signer-url"),
-        ("run", &data_dir, "this release has no flag --of-a-later-release"),
-        ("run", "--builder-boost-factor=1", "in percent"),
-        ("run", "--execution-client-rpc-endpoint=ws://a:8546", "is not used"),
-        ("suggest new-shares", "--valid-for=1m", "far from usual"),
-        ("up", "--invitation-validity=3650d", "far from usual"),
+        ("run", &data_dir, "this version does not support --of-a-later-release"),
+        ("run", "--builder-boost-factor=1", "the unit is percent"),
+        ("run", "--execution-client-rpc-endpoint=ws://a:8546", "is ignored"),
+        ("suggest new-shares", "--valid-for=1m", "looks wrong"),
+        ("up", "--invitation-validity=3650d", "looks wrong"),
     ] {
         assert!(
             warns(&resolved(command, &words.split(' ').collect::<Vec<_>>()).0, part),
@@ -220,7 +216,7 @@ fn a_setting_without_effect_or_reason_is_named() {
         );
     }
     let both = ["--p2p-external-ip=2001:db8::7", "--p2p-tcp-address=:7"];
-    assert!(!warns(&resolved("up", &both).0, "nothing listens"));
+    assert!(!warns(&resolved("up", &both).0, "not listening"));
 }
 
 /// The format of the file, which later releases have to read.
@@ -307,15 +303,15 @@ fn for_run_a_beacon_node_in_a_file_drops_the_flags_of_the_last_start_with_a_warn
         let settings = resolved(command, &[&data_dir]).0;
         for name in dropped {
             assert!(
-                warns(&settings, &format!("--{name} from the last start is dropped")),
+                warns(&settings, &format!("not reusing --{name} from the last start")),
                 "{command} {name}"
             );
         }
         assert!(!warns(&settings, "secret"), "{command}: {:?}", settings.warnings);
     }
-    assert!(!warns(&resolved("check", &[&data_dir]).0, "is dropped"));
+    assert!(!warns(&resolved("check", &[&data_dir]).0, "not reusing"));
     resolved("up", &[&data_dir]).0.save();
-    assert!(!warns(&resolved("up", &[&data_dir]).0, "is dropped"), "defaults are not dropped");
+    assert!(!warns(&resolved("up", &[&data_dir]).0, "not reusing"), "defaults are not dropped");
 }
 
 #[test]
@@ -326,7 +322,7 @@ fn a_default_of_a_package_yields_to_what_was_typed_and_pins_nothing() {
         fs::write(&package, text).expect("written");
         let (settings, error) =
             resolved("up", &[&[&data_dir, "--config-file", &*package.to_string_lossy()], words].concat());
-        assert!(error.is_empty() && !warns(&settings, "is dropped"), "{error} {:?}", settings.warnings);
+        assert!(error.is_empty() && !warns(&settings, "not reusing"), "{error} {:?}", settings.warnings);
         settings.save();
         ["beacon-node-endpoints", "nickname"].map(|name| settings.text(name).unwrap_or("-")).join(" ")
     };
@@ -416,7 +412,7 @@ fn no_list_loses_an_empty_item_in_silence() {
         flags(|flag| flag.get_value_delimiter().is_some() && flag.get_num_args().is_none())
     {
         let (settings, _) = resolved(&command, &[&format!("--{name}=1,")]);
-        let is_left_out = settings.is_of_run(&name) && warns(&settings, "has an empty item");
+        let is_left_out = settings.is_of_run(&name) && warns(&settings, "ignoring an empty item");
         assert!(is_left_out || settings.text(&name) == Some("1,"), "{command} {name}");
     }
 }
@@ -432,7 +428,7 @@ fn no_command_mixes_the_named_directory_with_another_nodes_lock() {
         fs::write(&file, of_up(&other.path().display().to_string(), "")).expect("written");
         for data_dir in [data_dir.as_str(), "--data-dir=/no/such/node"] {
             let (_, error) = resolved(command, &[data_dir, &config_file(&other)]);
-            assert!(error.contains("the lock of another node"), "{command}: {error}");
+            assert!(error.contains("point to different nodes"), "{command}: {error}");
         }
     }
 }
@@ -460,7 +456,7 @@ fn paths_that_were_changed_in_the_file_of_up_count_or_are_named() {
 fn the_file_of_up_is_like_any_other_when_it_is_named() {
     for (line, part) in [
         ("a = b.pem", "not valid TOML"),
-        ("builder-apy = true", "no flag"),
+        ("builder-apy = true", "unknown flag"),
         ("record-minutes = \"all\"", "invalid"),
     ] {
         let (place, data_dir) = directory(&[(names::CONFIGURATION, &of_up(".charon", line))]);
@@ -477,7 +473,7 @@ fn the_file_of_up_is_like_any_other_when_it_is_named() {
         }
     }
     let (_place, data_dir) = directory(&[(names::CONFIGURATION, "overides-file = \"a\"")]);
-    assert!(warns(&resolved("fee-recipient list", &[&data_dir]).0, "no flag --overides-file"));
+    assert!(warns(&resolved("fee-recipient list", &[&data_dir]).0, "unknown flag --overides-file"));
 }
 
 #[test]
@@ -557,13 +553,13 @@ fn unknown_and_invalid_lines_are_mistakes_and_overridden_ones_are_named() {
         assert!(error.is_empty(), "{command} goes on: {error}");
         let keys: Vec<_> = settings.mistakes.iter().filter_map(|mistake| mistake.split(' ').next()).collect();
         assert_eq!(keys, ["notifiy", "beacon-node-timeout"]);
-        assert_eq!(warns(&settings, "has no effect, because --nickname counts"), command == "config check");
+        assert_eq!(warns(&settings, "is overridden by --nickname"), command == "config check");
     }
 }
 
 #[test]
 fn deposits_that_may_be_one_number_are_named() {
     let said = |amounts| resolved("create cluster", &["--deposit-amounts", amounts]).0;
-    assert!(warns(&said("1,500"), "is read as 2 deposits: 1 ETH, 500 ETH"));
-    assert!(!warns(&said("1,32"), "is read as") && !warns(&said("500"), "is read as"));
+    assert!(warns(&said("1,500"), "is interpreted as 2 deposits: 1 ETH, 500 ETH"));
+    assert!(!warns(&said("1,32"), "is interpreted as") && !warns(&said("500"), "is interpreted as"));
 }

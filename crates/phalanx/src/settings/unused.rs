@@ -13,51 +13,57 @@ use super::value::{list, parsed, switch};
 use super::{Origin, Setting, Settings, is_named};
 use crate::arguments::values::{ip_address, listen_address};
 
-const NO_TRACES: &str = "there are no traces: phalanx replay shows each step of a duty";
-const TRUST_PER_BUILDER: &str = "trust is set for each builder: see phalanx suggest builders";
+const NO_TRACES: &str = "tracing is not supported; phalanx replay shows each step of a duty";
+const TRUST_PER_BUILDER: &str = "trust is set per builder; see phalanx suggest builders";
 
 /// Flags of Charon's `run` that Phalanx accepts and ignores, so that existing compose files still work.
 pub(crate) const IGNORED: &[(&str, &str)] = &[
-    ("p2p-disable-reuseport", "outgoing connections have ports of their own"),
-    ("private-key-file-lock", "the slashing ledger's own lock keeps a second node out"),
-    ("manifest-file", "only the cluster lock is read: see --lock-file"),
-    ("debug-address", "there is no debug endpoint: phalanx replay shows what a node did"),
-    ("consensus-protocol", "there is only qbft"),
+    ("p2p-disable-reuseport", "outgoing connections always use their own ports"),
+    (
+        "private-key-file-lock",
+        "the slashing protection database is locked, which already keeps a second node out",
+    ),
+    ("manifest-file", "only the cluster lock is read; see --lock-file"),
+    ("debug-address", "there is no debug endpoint; phalanx replay shows what a node did"),
+    ("consensus-protocol", "only qbft is supported"),
     ("feature-set", "there are no feature sets"),
     ("feature-set-enable", "there are no feature sets"),
     ("feature-set-disable", "there are no feature sets"),
-    ("loki-addresses", "collect the log with --log-format=logfmt instead"),
-    ("loki-service", "collect the log with --log-format=logfmt instead"),
+    ("loki-addresses", "collect logs with --log-format=logfmt instead"),
+    ("loki-service", "collect logs with --log-format=logfmt instead"),
     ("otlp-address", NO_TRACES),
     ("otlp-service-name", NO_TRACES),
     ("otlp-headers", NO_TRACES),
     ("otlp-insecure", NO_TRACES),
     ("jaeger-address", NO_TRACES),
     ("jaeger-service", NO_TRACES),
-    ("fetch-feerecipient-updates", "there is no central service: see phalanx fee-recipient"),
+    ("fetch-feerecipient-updates", "there is no central service; see phalanx fee-recipient"),
     ("publish-address", "there is no central service"),
     ("publish-timeout", "there is no central service"),
     ("graffiti-disable-client-append", "nothing is appended to the graffiti"),
-    ("proc-directory", "phalanx check examines what the node needs"),
+    ("proc-directory", "phalanx check covers the node's requirements"),
     ("builder-max-execution-payment", TRUST_PER_BUILDER),
     ("proposer-config-builder-max-execution-payment", TRUST_PER_BUILDER),
     ("proposer-config-builder-urls", "use --builder-urls, or phalanx suggest builders"),
     ("proposer-config-builder-min-bid", "use --builder-min-bid"),
     ("proposer-config-builder-boost-factor", "use --builder-boost-factor"),
-    ("proposer-config-gas-limit", "the cluster chooses it: see phalanx suggest fee-recipient"),
-    ("synthetic-block-proposals", "there are no synthetic duties: see phalanx devnet"),
-    ("simnet-slot-duration", "there is no simnet: see phalanx devnet"),
-    ("simnet-validator-keys-dir", "there is no simnet: see phalanx devnet"),
-    ("simnet-beacon-mock", "there is no simnet: see phalanx devnet"),
-    ("simnet-beacon-mock-fuzz", "there is no simnet: see phalanx devnet"),
-    ("simnet-validator-mock", "there is no simnet: see phalanx devnet"),
+    (
+        "proposer-config-gas-limit",
+        "the gas limit is set for the whole cluster; see phalanx suggest fee-recipient",
+    ),
+    ("synthetic-block-proposals", "synthetic duties are not supported; see phalanx devnet"),
+    ("simnet-slot-duration", "there is no simnet; see phalanx devnet"),
+    ("simnet-validator-keys-dir", "there is no simnet; see phalanx devnet"),
+    ("simnet-beacon-mock", "there is no simnet; see phalanx devnet"),
+    ("simnet-beacon-mock-fuzz", "there is no simnet; see phalanx devnet"),
+    ("simnet-validator-mock", "there is no simnet; see phalanx devnet"),
 ];
 
 /// The same for Charon's `create dkg`.
 const IGNORED_BY_DKG: &[(&str, &str)] = &[
-    ("publish", "there is no central service: send the definition to the operators"),
+    ("publish", "there is no central service; send the definition to the operators yourself"),
     ("publish-address", "there is no central service"),
-    ("execution-client-rpc-endpoint", "wallets sign afterwards, see phalanx cluster sign"),
+    ("execution-client-rpc-endpoint", "wallets sign later; see phalanx cluster sign"),
 ];
 
 /// Settings of a node, each with the one that it needs. The limits on bids need none, because the peers or the cluster's list can
@@ -96,7 +102,8 @@ impl Settings {
         let warning = match (self.ignores(name), command_with(&self.program, name)) {
             (Some(why), _) => format!("{setting} is ignored: {why}"),
             (_, None) if matches!(origin, Origin::LastStart(_)) && self.describes_node() => format!(
-                "{setting} has no effect, and a start forgets it: this release has no flag --{name}. After an upgrade, set it again"
+                "{setting} has no effect and will be dropped when the node starts: this version does not support --{name}. Set it \
+                 again after you upgrade"
             ),
             _ if matches!(origin, Origin::LastStart(_)) => return Ok(()),
             _ if !self.describes_node() && origin.is_charons() => return Ok(()),
@@ -106,7 +113,7 @@ impl Settings {
             _ if IGNORED.iter().any(|(ignored, _)| *ignored == name) => return Ok(()),
             (_, None) if matches!(origin, Origin::File(_)) => {
                 bail!(
-                    Explanation::new(format!("{origin}: there is no flag --{name}"))
+                    Explanation::new(format!("{origin}: unknown flag --{name}"))
                         .help(self.advice_for_unknown(name))
                 )
             }
@@ -114,12 +121,12 @@ impl Settings {
                 let advice = self.advice_for_unknown(name);
                 self.report_mistake(
                     origin,
-                    format!("{setting} has no effect: there is no flag --{name}. {advice}"),
+                    format!("{setting} has no effect: unknown flag --{name}. {advice}"),
                 );
                 return Ok(());
             }
             _ if self.flag(name).is_some() => {
-                format!("{setting} has no effect here: give --{name} on the command line")
+                format!("{setting} has no effect here: pass --{name} on the command line")
             }
             (_, Some(other)) if self.describes_node() => {
                 self.report_foreign(setting, &other);
@@ -211,9 +218,9 @@ impl Settings {
         }
 
         if let Err(why) = parsed(flag, value.as_ref()) {
-            self.report_mistake(&setting.origin, format!("{setting} is not used: {why}"));
+            self.report_mistake(&setting.origin, format!("{setting} is ignored: {why}"));
         } else if let Some(winner) = self.given(&setting.name) {
-            self.warnings.push(format!("{setting} has no effect, because {winner} counts"));
+            self.warnings.push(format!("{setting} is overridden by {winner}"));
         }
     }
 
@@ -241,7 +248,7 @@ impl Settings {
                 ["vc-tls-cert-file", "validator-api-address"].into_iter().filter_map(|name| self.get(name));
             let unused: Vec<String> = given
                 .filter(|it| !self.fleet_ports.contains(it) && !self.package_defaults.contains(it))
-                .map(|it| format!("{it} has no effect beside --no-validator-api"))
+                .map(|it| format!("{it} has no effect with --no-validator-api"))
                 .collect();
             self.warnings.extend(unused);
         }
@@ -260,7 +267,7 @@ impl Settings {
         }
         let Some(port) = listeners.first().map(SocketAddr::port) else {
             return Some(format!(
-                "{external} names an address at which nothing listens: add --p2p-tcp-address"
+                "{external} advertises an address, but the node is not listening for peers: add --p2p-tcp-address"
             ));
         };
         let text = external.value.to_str()?;
@@ -274,8 +281,8 @@ impl Settings {
             return None;
         }
         Some(format!(
-            "{external} is an {version} address, but nothing listens for {version} connections of other machines. Unless a \
-             proxy passes them on, name {all}:{port} in --p2p-tcp-address"
+            "{external} is an {version} address, but the node is not listening for external {version} connections. Unless a proxy \
+             forwards them, add {all}:{port} to --p2p-tcp-address"
         ))
     }
 }

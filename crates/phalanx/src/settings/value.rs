@@ -38,13 +38,17 @@ const CLIENTS: &str = "beacon-node-clients";
 
 /// The usual numbers of flags beside zero, with durations in milliseconds. Others are most likely in another unit.
 const USUAL: [(&str, RangeInclusive<u64>, &str); 7] = [
-    ("builder-min-bid", 1_000..=10_000_000_000, "it is in Gwei, and 0.01 ETH is 10000000"),
-    ("builder-boost-factor", 10..=u64::MAX, "it is in percent, and 100 weighs both blocks alike"),
-    ("beacon-node-timeout", 100..=300_000, "a few seconds are usual, such as 2s"),
-    ("beacon-node-submit-timeout", 100..=300_000, "a few seconds are usual, such as 2s"),
-    ("valid-for", 600_000..=u64::MAX, "the other operators need time to approve, such as 7d"),
-    ("invitation-validity", 600_000..=90 * 86_400_000, "a few hours or days are usual, such as 24h"),
-    ("testnet-genesis-timestamp", 1..=100_000_000_000, "it is in seconds since 1970"),
+    ("builder-min-bid", 1_000..=10_000_000_000, "the unit is Gwei (0.01 ETH is 10000000)"),
+    (
+        "builder-boost-factor",
+        10..=u64::MAX,
+        "the unit is percent (100 weighs builder and local blocks equally)",
+    ),
+    ("beacon-node-timeout", 100..=300_000, "a typical value is a few seconds, such as 2s"),
+    ("beacon-node-submit-timeout", 100..=300_000, "a typical value is a few seconds, such as 2s"),
+    ("valid-for", 600_000..=u64::MAX, "the other operators need time to approve, so use a value such as 7d"),
+    ("invitation-validity", 600_000..=90 * 86_400_000, "a typical value is a few hours or days, such as 24h"),
+    ("testnet-genesis-timestamp", 1..=100_000_000_000, "expected a Unix timestamp in seconds"),
 ];
 
 impl Settings {
@@ -60,7 +64,7 @@ impl Settings {
             if is_list && self.is_of_run(&setting.name) && setting.name != "peer-names" {
                 let full = list(&flag, &text, false);
                 if !full.is_empty() && text.split(',').any(str::is_empty) {
-                    self.warnings.push(format!("{setting} has an empty item, which is left out"));
+                    self.warnings.push(format!("ignoring an empty item in {setting}"));
                 }
                 text = full;
             }
@@ -73,7 +77,7 @@ impl Settings {
         }
         if is::<WholeEth>(&flag) && is_one_number(&setting.value.to_string_lossy()) {
             return Err(wrong_usage(format!(
-                "{setting}: commas and spaces separate deposits, so write each as a plain number, such as 1024 or 1,32"
+                "{setting}: commas and spaces separate deposits, so write each amount as a plain number, such as 1024 or 1,32"
             )));
         }
         if setting.name == "network" {
@@ -90,7 +94,7 @@ impl Settings {
             && !Path::new(&setting.value).exists()
         {
             // It is no mistake, because `up` writes such a line, and the operator may have moved the keys to a remote signer since.
-            self.warnings.push(format!("{setting} is not used: there is no {}", setting.value.display()));
+            self.warnings.push(format!("{setting} is ignored: {} does not exist", setting.value.display()));
             return Ok(());
         }
         let is_excused = is_of_directory
@@ -102,7 +106,7 @@ impl Settings {
         }
         match value {
             Err(why) if is_excused => {
-                self.report_mistake(&setting.origin, format!("{setting} is not used: {why}"))
+                self.report_mistake(&setting.origin, format!("{setting} is ignored: {why}"))
             }
             Err(why) if !is_flag => return Err(wrong_usage(format!("{}: {why}", setting.origin))),
             Err(_) => self.taken.push(setting),
@@ -121,11 +125,12 @@ impl Settings {
         if setting.origin == Origin::Flag {
             let has_harmless_default = self.is_of_run(name) || name == "consensus-protocol";
             if !has_harmless_default || ["data-dir", CLIENT_CA_FILE].contains(&name) {
-                let mut error = Explanation::new(format!("{setting} has no value"))
-                    .help("give it one, or leave the flag out");
+                let mut error =
+                    Explanation::new(format!("{setting} is empty")).help("set a value, or remove the flag");
                 if name == CLIENT_CA_FILE {
                     error = error.help(format!(
-                        "if a start reuses the flag, delete its line in {}. Then every client that reaches the node may use it",
+                        "if the flag is reused from the last start, delete its line in {}. Any client that can reach the node will \
+                         then be able to use the validator API",
                         names::LAST_START
                     ));
                 }
@@ -138,7 +143,7 @@ impl Settings {
                 return Ok(());
             }
         }
-        self.warnings.push(format!("{setting} has no value, so it is not set"));
+        self.warnings.push(format!("{setting} is empty, so it is ignored"));
         Ok(())
     }
 
@@ -149,14 +154,14 @@ impl Settings {
             // An earlier release has made a directory of that name, which may have the keys.
             if path.exists() {
                 self.warnings.push(format!(
-                    "{setting} names ./{}, which exists, and not the home directory",
+                    "{setting} refers to the existing path ./{}, not to your home directory",
                     path.display()
                 ));
                 return Ok(path);
             }
             let home = std::env::home_dir().filter(|home| home.is_absolute());
             let no_home = || {
-                wrong_usage(format!("{setting}: the home directory is not known, so write the whole path"))
+                wrong_usage(format!("{setting}: cannot determine the home directory, so use the full path"))
             };
             return Ok(path::whole(&home.ok_or_else(no_home)?, rest, &path));
         }
@@ -280,19 +285,19 @@ fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
             .map(|amount| format!("{} ETH", cluster::words::eth(amount.0)))
             .collect();
         return Some(format!(
-            "{setting} is read as {} deposits: {}. For one deposit, write its amount without a comma",
+            "{setting} is interpreted as {} deposits: {}. For a single deposit, write the amount without a comma",
             amounts.len(),
             amounts.join(", ")
         ));
     }
     if is_service(flag) {
         if bare(text).contains(char::is_whitespace) {
-            return Some(format!("{setting} has an address with a space in it"));
+            return Some(format!("{setting} contains a URL with a space in it"));
         }
         if setting.name == "builder-urls" {
             let mut addresses = parsed.try_get_many::<Secret<Url>>("value").ok()??;
             let mistake = addresses.find_map(|address| builder_address_mistake(&address.0))?;
-            return Some(format!("{setting} has an address that may get no bids: {mistake}"));
+            return Some(format!("{setting} contains a URL that may not receive bids: {mistake}"));
         }
         return None;
     }
@@ -300,7 +305,7 @@ fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
         if GAS_LIMITS.contains(&gas) {
             return None;
         }
-        "it is in gas, such as 60000000"
+        "the unit is gas, such as 60000000"
     } else {
         let (_, usual, hint) = USUAL.iter().find(|(name, ..)| *name == setting.name)?;
         let milliseconds = || u64::try_from(get::<Duration>(parsed)?.as_millis().max(1)).ok();
@@ -310,5 +315,5 @@ fn doubt(flag: &Arg, setting: &Setting, parsed: &ArgMatches) -> Option<String> {
         }
         *hint
     };
-    Some(format!("{setting} is {text}, which is far from usual: {hint}"))
+    Some(format!("{setting} is {text}, which looks wrong: {hint}"))
 }

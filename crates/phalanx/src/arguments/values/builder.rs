@@ -63,10 +63,10 @@ impl NamedBuilder {
         for part in parts {
             match part.split_once('=') {
                 Some(("key", key)) => {
-                    builder.keys.push(key.parse().map_err(|_| "a key is 0x and 96 hex digits")?)
+                    builder.keys.push(key.parse().map_err(|_| "a key must be 0x followed by 96 hex digits")?)
                 }
                 Some(("trust", _)) if trust.is_some() => {
-                    return Err("a builder has only one trust".to_owned());
+                    return Err("trust= can only be given once per builder".to_owned());
                 }
                 Some(("trust", amount)) => trust = Some(amount.parse::<Eth>()?),
                 _ => return Err(format!("{FORM}. Put spaces between builders")),
@@ -94,8 +94,8 @@ pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
     }
     if url.username().starts_with("0x") {
         return Some(
-            "leave out the key before the @. It identifies an MEV relay to MEV-Boost, and may not be the key that signs bids from Gloas on. \
-             Ask the builder for that key, and add it as ,key=0x… in `phalanx suggest builders`",
+            "remove the key before the @. It identifies an MEV relay to MEV-Boost, and may not be the key that signs bids after the \
+             Gloas fork. Ask the builder for that key, and add it as ,key=0x… in `phalanx suggest builders`",
         );
     }
 
@@ -190,14 +190,14 @@ mod tests {
             ("https://a.example,https://b.example".to_owned(), "Put spaces between builders"),
             (format!("https://a.example#b.example;key={KEY}"), "Put a comma"),
             ("http://127.0.0.1:18550".to_owned(), "host name after #"),
-            ("https://a.example,trust=1".to_owned(), "only together with the key"),
+            ("https://a.example,trust=1".to_owned(), "you must also give the key"),
             (format!("https://a.example,key={KEY},trust=0,5"), "write a builder as"),
-            (format!("https://a.example,key={KEY},trust=1,trust=2"), "only one trust"),
-            (format!("https://a.example,key={KEY},trust=500000000"), "Gwei need their unit"),
-            (format!("https://{KEY}@a.example"), "leave out the key"),
+            (format!("https://a.example,key={KEY},trust=1,trust=2"), "only be given once"),
+            (format!("https://a.example,key={KEY},trust=500000000"), "For Gwei, add the unit"),
+            (format!("https://{KEY}@a.example"), "remove the key"),
             ("https://a.example,key=0x12".to_owned(), "96 hex digits"),
-            ("https://user:hunter2@a.example".to_owned(), "no user name, password or query"),
-            ("https://a.example?token=hunter2".to_owned(), "no user name, password or query"),
+            ("https://user:hunter2@a.example".to_owned(), "must not contain a username, password or query"),
+            ("https://a.example?token=hunter2".to_owned(), "must not contain a username, password or query"),
         ] {
             let error = NamedBuilder::parse(&text).expect_err(&text);
             assert!(error.contains(words) && !error.contains("hunter2"), "{text}: {error}");

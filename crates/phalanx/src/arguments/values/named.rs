@@ -26,7 +26,7 @@ impl FromStr for Operator {
         match after(&["operator", "node"], &text).parse() {
             Ok(number) => Ok(Operator::Number(number)),
             Err(_) if after(&["operator"], &text).contains(char::is_alphabetic) => Ok(Operator::Name(text)),
-            Err(_) => Err("write the operator's number, nickname or name, as `phalanx status` shows them"),
+            Err(_) => Err("expected an operator number, nickname or peer name, as shown by `phalanx status`"),
         }
     }
 }
@@ -37,7 +37,7 @@ pub(crate) fn validator(text: &str) -> Result<Named, &'static str> {
     let text = after(&["validator"], &text);
     let index = text.parse().map(Named::Index).ok();
     let key = || text.parse().map(|key| Named::Key(GroupKey(key))).ok();
-    index.or_else(key).ok_or("write an index, or a public key with 0x and 96 hex digits")
+    index.or_else(key).ok_or("expected a validator index, or a public key (0x and 96 hex digits)")
 }
 
 /// The same for a flag that works without the chain, and so cannot look an index up.
@@ -45,9 +45,9 @@ pub(crate) fn validator_key(text: &str) -> Result<PublicKeyBytes, &'static str> 
     match validator(text) {
         Ok(Named::Key(key)) => Ok(key.0),
         Ok(Named::Index(_)) => {
-            Err("this flag takes a public key, and no index: `phalanx validators` shows both")
+            Err("this flag takes a public key, not an index; `phalanx validators` shows both")
         }
-        Err(_) => Err("write a public key with 0x and 96 hex digits"),
+        Err(_) => Err("expected a public key (0x and 96 hex digits)"),
     }
 }
 
@@ -56,9 +56,9 @@ pub(crate) fn validator_index(text: &str) -> Result<ValidatorIndex, &'static str
     match validator(text) {
         Ok(Named::Index(index)) => Ok(index),
         Ok(Named::Key(_)) => {
-            Err("this flag takes an index, and no public key: `phalanx validators` shows both")
+            Err("this flag takes an index, not a public key; `phalanx validators` shows both")
         }
-        Err(_) => Err("write an index, which is a whole number"),
+        Err(_) => Err("expected a validator index (a whole number)"),
     }
 }
 
@@ -73,7 +73,7 @@ impl FromStr for IndexOrAll {
         if bare(text).eq_ignore_ascii_case("all") {
             return Ok(IndexOrAll(None));
         }
-        let index = validator_index(text).map_err(|why| format!("{why}. `all` names them all"))?;
+        let index = validator_index(text).map_err(|why| format!("{why}. Use `all` to select all of them"))?;
         Ok(IndexOrAll(Some(index)))
     }
 }

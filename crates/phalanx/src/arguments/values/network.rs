@@ -9,7 +9,7 @@ use super::text::bare;
 
 /// How to write a password in an address.
 const ESCAPES: &str =
-    "In a user name or password, write # as %23, / as %2F, : as %3A, ? as %3F, @ as %40 and % as %25";
+    "In a username or password, encode # as %23, / as %2F, : as %3A, ? as %3F, @ as %40 and % as %25";
 
 /// Parses the address of a service. Its errors repeat nothing of the text, which may have a secret.
 pub(crate) fn service(text: &str) -> Result<Url, String> {
@@ -17,13 +17,12 @@ pub(crate) fn service(text: &str) -> Result<Url, String> {
     let scheme = text.split_once("://").map(|(scheme, _)| scheme.to_lowercase());
     if !matches!(scheme.as_deref(), Some("http" | "https")) {
         return Err(
-            "begin the address with http:// or https://. A comma that is part of an address is written %2C"
-                .to_owned(),
+            "the URL must start with http:// or https://. Encode any comma inside a URL as %2C".to_owned()
         );
     }
     // The URL parser drops these characters, and would so make one address of two lines.
     if text.contains(['\n', '\r', '\t']) {
-        return Err("an address has no line break or tab in it".to_owned());
+        return Err("a URL cannot contain line breaks or tabs".to_owned());
     }
     let url = Url::parse(&text)
         .map_err(|why| if text.contains('@') { format!("{why}. {ESCAPES}") } else { why.to_string() })?;
@@ -55,7 +54,7 @@ pub(crate) fn listen_address(text: &str) -> Result<SocketAddr, String> {
         Some(("localhost", given)) => port(given).map(|port| (Ipv4Addr::LOCALHOST, port).into()),
         _ => None,
     };
-    let whole = || text.parse().map_err(|_| format!("{text:?} is not of the form IP:PORT"));
+    let whole = || text.parse().map_err(|_| format!("expected IP:PORT, got {text:?}"));
     short.map_or_else(whole, Ok)
 }
 
@@ -64,6 +63,6 @@ pub(crate) fn ip_address(text: &str) -> Result<IpAddr, &'static str> {
     let inner = bare(text).strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     let parsed = inner.unwrap_or(bare(text)).parse();
     parsed.map_err(
-        |_| "write an IP address without a port. --p2p-external-hostname takes a name, and HOST:PORT",
+        |_| "expected an IP address without a port. For a hostname or HOST:PORT, use --p2p-external-hostname",
     )
 }

@@ -25,13 +25,13 @@ impl PathToWrite {
         let directory = path.with_file_name("");
         ensure!(
             Path::new(".").join(&directory).is_dir(),
-            "the directory {} does not exist: mount its disk, make it, or name another one {place}",
+            "directory {} does not exist: mount the disk, create the directory, or give another path {place}",
             directory.display()
         );
         ensure!(
             path.symlink_metadata().is_err(),
-            Explanation::new(format!("{} exists already and is not overwritten", path.display()))
-                .help(format!("name another file {place}"))
+            Explanation::new(format!("{} already exists and will not be overwritten", path.display()))
+                .help(format!("give another file name {place}"))
         );
         Ok(path)
     }

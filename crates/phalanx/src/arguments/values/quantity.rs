@@ -42,7 +42,7 @@ impl FromStr for Eth {
     fn from_str(text: &str) -> Result<Eth, &'static str> {
         let gwei = exact(text, IN_ETH).filter(|gwei| *gwei < 10_000 * GWEI_PER_ETH);
         gwei.map(Eth)
-            .ok_or("write ETH below 10000 with at most nine decimals, such as 1.5. Gwei need their unit")
+            .ok_or("expected an ETH amount below 10000 with at most nine decimals, such as 1.5. For Gwei, add the unit")
     }
 }
 
@@ -52,7 +52,7 @@ impl FromStr for WholeEth {
     fn from_str(text: &str) -> Result<WholeEth, &'static str> {
         let gwei =
             exact(text, IN_ETH).filter(|gwei| gwei % GWEI_PER_ETH == 0 && *gwei < 1_000_000 * GWEI_PER_ETH);
-        gwei.map(WholeEth).ok_or("write whole ETH, such as 32. Gwei need their unit")
+        gwei.map(WholeEth).ok_or("expected a whole ETH amount, such as 32. For Gwei, add the unit")
     }
 }
 
@@ -62,7 +62,7 @@ impl FromStr for Gwei {
     fn from_str(text: &str) -> Result<Gwei, &'static str> {
         exact(text, IN_GWEI)
             .map(Gwei)
-            .ok_or("write a whole number of Gwei, or ETH with their unit, such as 0.01ETH")
+            .ok_or("expected a whole number of Gwei, or an ETH amount with its unit, such as 0.01ETH")
     }
 }
 
@@ -70,7 +70,7 @@ impl FromStr for Gas {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Gas, &'static str> {
-        exact(text, IN_GAS).map(Gas).ok_or("write a whole number of gas, such as 60000000 or 60M")
+        exact(text, IN_GAS).map(Gas).ok_or("expected a whole number of gas, such as 60000000 or 60M")
     }
 }
 

@@ -59,11 +59,11 @@ impl Fleet {
         };
         let ports = preferred
             .or_else(first_free)
-            .with_context(|| format!("no ports are free. A fleet has at most {MOST_CLUSTERS} clusters"))
-            .help("end former ones with `phalanx fleet remove`")?;
+            .with_context(|| format!("no free ports left. A fleet can have at most {MOST_CLUSTERS} clusters"))
+            .help("remove unused clusters with `phalanx fleet remove`")?;
         all.insert(name.to_owned(), ports);
         self.write_ports(&all)
-            .context("the cluster has no ports yet")
+            .context("cannot assign ports to the cluster")
             .help(format!("Run `phalanx fleet add {name}` as the fleet's user"))?;
         Ok(ports)
     }

@@ -93,11 +93,11 @@ impl Settings {
                 // This line has to stay, or the next start would send the edited headers to any beacon node.
                 Some(_) if setting.name == ENDPOINTS && has_edited_headers => has_other_beacon_nodes = true,
                 Some(reason) => {
-                    self.warnings.push(format!("{setting} is not used: it was kept from 0.7.0, and {reason}"));
+                    self.warnings.push(format!("{setting} is ignored: it was carried over from 0.7.0, and {reason}"));
                     self.outdated.push(setting);
                 }
                 None if checksums.is_none() && has_other_beacon_nodes => self.warnings.push(format!(
-                    "{setting} is not used, because it is for other beacon nodes. To use it, delete {ENDPOINTS} in that file"
+                    "{setting} is ignored, because it was set for different beacon nodes. To use it, delete {ENDPOINTS} from that file"
                 )),
                 None if setting.name == ENDPOINTS => {}
                 None => self.offer(vec![setting])?,
@@ -108,7 +108,7 @@ impl Settings {
 
     fn why_outdated(&self, name: &str, checksums: &str) -> Option<String> {
         if self.contradicted_flags().contains(&name) {
-            return Some("the command line contradicts it".to_owned());
+            return Some("the command line overrides it".to_owned());
         }
 
         let has_changed = |other: &&&str| {
@@ -118,7 +118,7 @@ impl Settings {
                 && !is_harmless
                 && !checksums.contains(&checksum(other, &self.joined(other)))
         };
-        dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has changed since"))
+        dependencies(name).iter().find(has_changed).map(|other| format!("--{other} has since changed"))
     }
 
     /// Keeps the lines that this start does not use from coming back.

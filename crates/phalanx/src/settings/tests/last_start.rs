@@ -69,7 +69,7 @@ impl Node {
 
     fn is_outdated(&self, settings: &Settings, name: &str) -> bool {
         settings.given(name).is_none()
-            && warns(settings, &format!("{name} in {} is not used", self.own_file().display()))
+            && warns(settings, &format!("{name} in {} is ignored", self.own_file().display()))
     }
 
     fn resolve(&self, command: &str, words: &[&str]) -> Settings {
@@ -96,7 +96,7 @@ impl Node {
 
 fn is_dropped(settings: &Settings, name: &str) -> bool {
     settings.given(name).is_none()
-        && warns(settings, &format!("--{name} from the last start is dropped"))
+        && warns(settings, &format!("not reusing --{name} from the last start"))
         && warns(settings, &format!("To make it permanent, set {name} in "))
 }
 
@@ -471,5 +471,5 @@ fn nothing_is_migrated_from_0_6_or_by_a_plain_start() {
 fn an_unusable_builder_in_the_nodes_file_does_not_stop_the_start() {
     let node = Node::with(&[(names::CONFIGURATION, "builder-urls = [\"https://a.example#x%y\"]")]);
     let settings = node.up(&[A]);
-    assert!(settings.given("builder-urls").is_none() && warns(&settings, "is not used"));
+    assert!(settings.given("builder-urls").is_none() && warns(&settings, "is ignored"));
 }
