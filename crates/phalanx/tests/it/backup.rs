@@ -25,18 +25,18 @@ fn a_running_node_is_backed_up_and_two_commands_start_it_elsewhere() {
     command.arg("--slashing-ledger-file").arg(old.path().join("ledger"));
     command.arg("--validator-keys-dir").arg(node.join("validator_keys"));
     let mut running = Running::start(command.arg(format!("--p2p-tcp-address={}", free_address())));
-    running.wait_for("This node has no backup. Run `phalanx backup`");
+    running.wait_for("This node has not been backed up. Run `phalanx backup`");
 
     let key = keys(&node, 1).0;
     assert!(slashing(&node, &["show"]).well().stdout.contains(&key));
     let exported = slashing(&node, &["export", "-"]).well();
-    assert!(exported.stdout.contains(&key) && exported.stderr.contains("the node runs"));
+    assert!(exported.stdout.contains(&key) && exported.stderr.contains("the node is running"));
     let file = new.path().join("backup.tar.age").display().to_string();
     let made = with_passphrase(&node, &["backup", &file], PASSPHRASE).well();
-    assert!(made.stdout.starts_with(&format!("The backup of operator 1 with 2 validators is in {file}.\n")));
+    assert!(made.stdout.starts_with(&format!("Backed up operator 1 with 2 validators to {file}.\n")));
     assert_eq!(made.stderr, "");
     with_passphrase(&node, &["backup", &file], PASSPHRASE)
-        .refused(&["exists already and is not overwritten"]);
+        .refused(&["already exists and will not be overwritten"]);
     running.end("KILL");
     drop(old);
 
@@ -47,10 +47,10 @@ fn a_running_node_is_backed_up_and_two_commands_start_it_elsewhere() {
         restored.stderr
     );
     let mut running = Running::start(phalanx().current_dir(new.path()).args(["up", "--trust-ledger"]));
-    running.wait_for("this node signs with its own key shares");
+    running.wait_for("Key shares loaded");
     let (code, said) = running.end("TERM");
     assert!(code == Some(0) && said.contains("was restored from a backup"), "{said}");
-    assert!(said.contains("ignoring --trust-ledger") && !said.contains("no backup"), "{said}");
+    assert!(said.contains("Ignoring --trust-ledger") && !said.contains("New backup needed"), "{said}");
 }
 
 #[test]
@@ -60,9 +60,11 @@ fn a_backup_without_key_shares_has_to_be_confirmed() {
     let (node, file) = (cluster.join("node1"), place.path().join("backup.tar.age"));
     fs::remove_dir_all(node.join("validator_keys")).expect("it was there");
     let words = ["backup", file.to_str().expect("text"), "--data-dir", ".", "--without-key-shares"];
-    with_passphrase(&node, &words[..4], PASSPHRASE).refused(&["no backup was made", "--without-key-shares"]);
+    with_passphrase(&node, &words[..4], PASSPHRASE).refused(&["backup failed", "--without-key-shares"]);
     assert!(!file.exists() && !node.join("last-backup").exists());
-    assert!(with_passphrase(&node, &words, PASSPHRASE).well().stderr.contains("are not in the backup"));
+    assert!(
+        with_passphrase(&node, &words, PASSPHRASE).well().stderr.contains("does not include the key shares")
+    );
 }
 
 /// The sample pins the format: later releases have to restore it.
@@ -72,19 +74,19 @@ fn the_first_format_is_restored_once_and_only_with_its_passphrase() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/samples/backup-format-1.tar.age");
     let place = tempfile::tempdir().expect("a directory");
     let restore = |file: &str, passphrase| with_passphrase(place.path(), &["restore", file], passphrase);
-    restore(sample, "another").refused(&["nothing was restored", "the passphrase is wrong"]);
+    restore(sample, "another").refused(&["failed to restore", "wrong passphrase"]);
     restore(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"), PASSPHRASE)
-        .refused(&["no backup of Phalanx"]);
+        .refused(&["not a Phalanx backup"]);
     finish(phalanx().current_dir(place.path()).args(["restore", sample])).refused(&["--password-file"]);
     assert_eq!(fs::read_dir(place.path()).expect("readable").count(), 0);
 
     let said = restore(sample, PASSPHRASE).well().stdout;
-    let expected = "Restored operator 0 with 1 validator into .charon, from the backup of 2026-12-26 15:18:23 UTC.\n\
-                    Make sure that the old node never runs again. Then start this one:\n\n  phalanx up --beacon-node URL\n";
+    let expected = "Restored operator 0 with 1 validator to .charon from the backup made at 2026-12-26 15:18:23 UTC.\nMake sure the old node \
+         never runs again, then start this one:\n\n  phalanx up --beacon-node URL\n";
     assert_eq!(said, expected);
     let shown = slashing(&place.path().join(".charon"), &["show"]).well().stdout;
     assert!(shown.split_whitespace().rev().take(3).eq(["170", "5", "4"]), "{shown}");
-    restore(sample, PASSPHRASE).refused(&[".charon is not empty", "overwrites nothing"]);
+    restore(sample, PASSPHRASE).refused(&[".charon is not empty", "never overwrites"]);
 }
 
 /// The sample was made between a ceremony and its switch.
@@ -102,7 +104,7 @@ fn the_second_format_is_restored_with_its_next_lock_and_no_confirmation_withdraw
     );
     assert_eq!(fs::read_to_string(node.join("backed-up-shares")).expect("it is noted").lines().count(), 2);
     assert!(slashing(&node, &["resume", "--no-new-shares"]).well().stdout.starts_with("You have confirmed"));
-    assert!(slashing(&node, &["show"]).well().stdout.contains("its key shares stop after epoch"));
+    assert!(slashing(&node, &["show"]).well().stdout.contains("key shares expire after epoch"));
 }
 
 #[test]
@@ -157,14 +159,14 @@ fn the_third_format_is_restored_with_a_parcel_that_fits_it_and_with_no_other() {
         )
     };
     let (backup, parcel, lock) = ("backup-format-3.tar.age", "parcel.json", "lock-of-parcel.json");
-    restore([backup, lock, lock]).refused(&["nothing was restored", "another kind of file"]);
+    restore([backup, lock, lock]).refused(&["failed to restore", "not an encrypted share bundle"]);
     restore(["backup-format-1.tar.age", parcel, lock]).refused(&["an earlier release"]);
     assert_eq!(fs::read_dir(place.path()).expect("readable").count(), 0);
     assert!(
         restore([backup, parcel, lock])
             .well()
             .stdout
-            .starts_with("The parcel has the key shares of 2 validators.")
+            .starts_with("The encrypted share bundle contains key shares for 2 validators.")
     );
     assert!(!store::recovery::read_keys(&store::DataDirectory::at(&place.path().join(".charon"))).is_empty());
 }

@@ -49,7 +49,7 @@ fn a_node_tells_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_sha
     let lock_hash = store::cluster_files::load_lock(data.lock()).expect("a lock").lock_hash;
     let start = |directory: &Path, flags: [&str; 4]| {
         let mut running = Running::start(run_in(directory, &url).args(flags));
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
         running
     };
     let _running = start(&node, ["--p2p-tcp-address", &p2p, "--monitoring-address", &monitoring]);

@@ -116,10 +116,10 @@ fn four_operators_make_a_cluster() {
     let lock = operators.check();
     for said in said {
         let said = said.well();
-        assert!(said.stdout.contains(&format!("cluster {} is made", lock.lock_hash)), "{}", said.stdout);
+        assert!(said.stdout.contains(&format!("Created cluster {}", lock.lock_hash)), "{}", said.stdout);
         assert!(said.stdout.contains("phalanx run --lock-file"), "what comes next: {}", said.stdout);
-        assert!(said.stderr.contains("The stake goes to 1 withdrawal address"), "{}", said.stderr);
-        assert!(said.stdout.contains("Make no deposit yet"), "{}", said.stdout);
+        assert!(said.stderr.contains("Withdrawal address:"), "{}", said.stderr);
+        assert!(said.stdout.contains("Do not deposit yet"), "{}", said.stdout);
         assert!(said.stderr.contains("waiting for all operators"), "progress: {}", said.stderr);
     }
     // The second run overwrites nothing.
@@ -192,7 +192,7 @@ fn a_smart_contract_wallet_approves_a_cluster_that_is_made_and_run() {
     all((0..4).map(dkg)).into_iter().for_each(|said| drop(said.well()));
     let mut run = run_in(&operators.result(0), "http://127.0.0.1:1");
     finish(&mut run).refused(&["creator.config_signature", "--execution-client-rpc-endpoint"]);
-    Running::start(run.arg(&node)).wait_for("waiting for a beacon node");
+    Running::start(run.arg(&node)).wait_for("Waiting for a beacon node");
 }
 
 /// Adds validators, then replaces all key shares. The ledgers promise when the old shares expire.
@@ -224,7 +224,7 @@ fn a_cluster_gets_more_validators_and_new_key_shares() {
         .map(|flag| format!("{flag}=0x{}", "11".repeat(20)));
     let (more, said) = change("result", "more", &["add-validators", &addresses[0], &addresses[1]]);
     assert_eq!((more.validators.len(), &more.validators[0]), (2, &first.validators[0]));
-    assert!(said[0].stdout.contains("keep their ledger"), "{}", said[0].stdout);
+    assert!(said[0].stdout.contains("keep their slashing protection database"), "{}", said[0].stdout);
 
     let past = |validator: &cluster::Validator| serde_json::json!({ "pubkey": validator.group_key, "signed_blocks": [], "signed_attestations": [] });
     let root = crate::beacon_node::GENESIS_VALIDATORS_ROOT;
@@ -248,7 +248,7 @@ fn a_cluster_gets_more_validators_and_new_key_shares() {
         assert_eq!(old.group_key, new.group_key);
         assert!(old.shares.iter().zip(&new.shares).all(|(old, new)| old != new));
     }
-    assert!(said[0].stdout.contains("old shares sign until the end of epoch"), "{}", said[0].stdout);
+    assert!(said[0].stdout.contains("old key shares sign through epoch"), "{}", said[0].stdout);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn a_killed_node_resumes_the_ceremony() {
     let others: Vec<Running> =
         [0, 1, 2].map(|node| Running::start(&mut operators.dkg(node))).into_iter().collect();
     let mut victim = Running::start(&mut operators.dkg(3));
-    victim.wait_for("making keys");
+    victim.wait_for("generating keys");
     let (code, _) = victim.end("KILL");
     assert_eq!(code, None, "it was killed in the middle");
     assert!(!operators.result(3).exists());
@@ -279,8 +279,8 @@ fn nodes_with_different_definitions_refuse_each_other() {
     fs::write(&other, definition.with_hashes().expect("hashes").to_json()).expect("written");
     let mut changed = Running::start(&mut operators.dkg(0));
     let mut honest = Running::start(&mut operators.dkg(1));
-    changed.wait_for("refuses this node");
-    honest.wait_for("refuses this node");
+    changed.wait_for("rejected this node");
+    honest.wait_for("rejected this node");
     let (code, said) = honest.end("INT");
     assert_eq!(code, Some(1));
     assert!(said.contains("run the same command again to resume"), "{said}");
@@ -297,7 +297,7 @@ fn a_ceremony_that_could_not_end_here_is_refused_before_any_other_operator_has_c
     assert!(!operators.directory(0).join("ceremony-journal.sqlite").exists());
     drop(used);
     finish(operators.dkg(0).arg("--journal-file").arg(operators.result(0).join("journal")))
-        .refused(&["cannot hold the journal"]);
+        .refused(&["cannot contain the journal"]);
 
     // No node has run, so there is no ledger that could promise an end of the old shares.
     let mut reshare = phalanx();
@@ -313,12 +313,12 @@ fn a_refused_definition_or_key_is_explained() {
     let definition = operators.directory(0).join("cluster-definition.json");
     let text = fs::read_to_string(&definition).expect("a definition");
     fs::write(&definition, text.replacen("\"threshold\": 3", "\"threshold\": 4", 1)).expect("written");
-    finish(&mut operators.dkg(0)).refused(&["hash", "edited or damaged"]);
+    finish(&mut operators.dkg(0)).refused(&["hash", "edited or is corrupt"]);
     let mut lost = Definition::parse(text.as_bytes()).expect("a definition");
     let (fee_recipient, withdrawal) = (Address([1; 20]).into(), Address([0; 20]).into());
     lost.addresses = Addresses::Each(vec![ValidatorAddresses { fee_recipient, withdrawal }]);
     fs::write(&definition, lost.with_hashes().expect("hashes").to_json()).expect("written");
-    finish(&mut operators.dkg(0)).refused(&["withdrawal address is zero"]);
+    finish(&mut operators.dkg(0)).refused(&["withdrawal address is the zero address"]);
     fs::remove_file(&definition).expect("removed");
     finish(&mut operators.dkg(0)).refused(&["cannot read cluster definition", "phalanx create dkg"]);
     fs::write(&definition, text).expect("written");
@@ -340,7 +340,7 @@ fn operators_meet_through_a_relay() {
     let mut relay = phalanx();
     relay.current_dir(place.path()).args(["relay", "--data-dir=relay", "--p2p-tcp-address=127.0.0.1:0"]);
     let mut relay = Running::start(relay.arg(format!("--http-address={http}")));
-    relay.wait_for("the relay is running");
+    relay.wait_for("Relay started");
     let dkg = |node: usize| {
         let mut command = phalanx();
         command.args(["dkg", "--insecure-keys", &format!("--p2p-relays=http://{http}")]);

@@ -38,9 +38,9 @@ fn a_fallback_with_other_constants_is_named_and_the_node_runs() {
     let (place, fallback) = (node_directory(), start_telling(Spec { slot_duration_ms: 6_000, ..hoodi() }).0);
     let mut command = run_in(place.path(), &start(HOODI));
     let mut running = Running::start(command.args(["--fallback-beacon-node-endpoints", &fallback]));
-    let named = running.wait_for("is not used, because its SLOT_DURATION_MS is 6000");
+    let named = running.wait_for("is not being used because its SLOT_DURATION_MS is 6000");
     assert!(named.contains(&fallback), "{named}");
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     assert_eq!(running.end("TERM").0, Some(0));
     assert_eq!(json(&place.path().join("chain.json"))["spec"]["SLOT_DURATION_MS"], "12000");
 }

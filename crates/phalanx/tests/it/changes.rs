@@ -123,17 +123,17 @@ fn an_approver_sees_old_and_new_and_who_has_answered_and_its_shares_sign_just_th
   needs       3 of the 4 operators
   approved    operator 0
   declined    operator 3
-  missing     operators 1 and 2
+  waiting for operators 1 and 2
   you are     operator 1
 
-2 validators: fee recipient {OLD} → {NEW}, gas limit stays 60000000
+2 validators: fee recipient {OLD} → {NEW}, gas limit 60000000 (unchanged)
   {}
   {}
 
-You have approved it. The nodes carry it out as soon as it is approved by operator 2.
-Ask them to type this at their own nodes:
+You have approved this change. The change will be applied once it is approved by operator 2.
+Ask them to run this on their own nodes:
   phalanx approve {id}
-With --yes, name it by these digits: {}
+With --yes, use this ID: {}
 ",
         time("created_s"),
         time("expires_s"),
@@ -142,7 +142,7 @@ With --yes, name it by these digits: {}
         &entry["id"].as_str().expect("a hash")[..32]
     );
     assert_eq!(said.stdout, expected);
-    assert_has(&said.stderr, &["node does not run", "With --yes, give the 32 digits"]);
+    assert_has(&said.stderr, &["node is not running", "With --yes, use the 32-digit ID"]);
     for (key, value) in [
         ("state", json!("open")),
         ("approved", json!([0, 1])),
@@ -174,17 +174,22 @@ fn nothing_is_stored_without_a_yes_and_a_script_has_to_name_what_it_approves() {
     let scene = Scene::new();
     scene.at(0, "suggest new-shares").refused(&["--yes"]);
     assert!(!scene.node(0).join(names::CHANGES).exists());
-    scene.at(1, "approve").refused(&["no suggestion waits for you", "does not run"]);
+    scene.at(1, "approve").refused(&["no suggestion needs your approval", "is not running"]);
     let (id, _) = scene.suggest(0, "new-shares");
-    scene.at(1, "approve --yes").refused(&["--yes needs the suggestion's digits"]);
+    scene.at(1, "approve --yes").refused(&["--yes requires a suggestion ID"]);
     scene.at(1, &format!("approve {} --yes", &id[..4])).refused(&["at least 8"]);
-    scene.at(1, "approve 0123456789ab --yes").refused(&["knows no suggestion"]);
-    scene.at(1, &format!("approve {id} --yes --number 12345")).refused(&["has no newcomer"]);
+    scene.at(1, "approve 0123456789ab --yes").refused(&["not found on this node"]);
+    scene.at(1, &format!("approve {id} --yes --number 12345")).refused(&["adds no operator"]);
     for (answer, approved) in [("no", json!([0])), ("yes", json!([0, 1]))] {
         let screen = scene.typed(1, "approve", answer);
         assert_has(
             &screen,
-            &["make new key shares", "begin about 64 minutes later", "A new backup is due", "Approve?"],
+            &[
+                "reshare the validator keys",
+                "take effect about 64 minutes later",
+                "Make a new backup",
+                "Approve?",
+            ],
         );
         assert_eq!(scene.listed(1)[0]["approved"], approved);
     }
@@ -194,11 +199,13 @@ fn nothing_is_stored_without_a_yes_and_a_script_has_to_name_what_it_approves() {
 fn edit_makes_no_directory_that_would_lack_an_unfinished_doppelganger_check() {
     let scene = Scene::new();
     std::fs::write(scene.node(0).join(names::KEYS_WATCHED), "").expect("written");
-    scene.at(0, "edit reshare").refused(&["still watches", "Stop that client"]);
+    scene
+        .at(0, "edit reshare")
+        .refused(&["still running its doppelganger check", "Permanently stop any other client"]);
     std::fs::write(scene.node(0).join(names::CHANGE_JOURNAL), "").expect("written");
-    scene.at(0, "edit reshare").refused(&["still watches"]);
+    scene.at(0, "edit reshare").refused(&["still running its doppelganger check"]);
     std::fs::write(scene.node(1).join(names::KEYS_SPLIT), "").expect("written");
-    scene.at(1, "edit reshare").refused(&["has not watched yet", "Let it run"]);
+    scene.at(1, "edit reshare").refused(&["has not run its doppelganger check yet", "Let the node run"]);
 }
 
 #[test]
@@ -209,22 +216,22 @@ fn of_two_suggestions_that_conflict_an_operator_approves_one_at_a_time() {
     let (second, screen) = scene.suggest(1, &format!("fee-recipient {NEW}"));
     assert_has(
         &screen,
-        &[&format!("warning: suggestion {first} of operator 0 (make new key shares) waits too")],
+        &[&format!("warning: suggestion {first} by operator 0 (reshare the validator keys) is also pending")],
     );
     assert_has(
-        &scene.at(2, "approve").refused(&["2 suggestions fit"]).stdout,
-        &[&first, &second, "it waits for you"],
+        &scene.at(2, "approve").refused(&["2 suggestions match"]).stdout,
+        &[&first, &second, "needs your approval"],
     );
     scene.at(2, &format!("approve {second} --yes")).well();
     scene.at(2, &format!("approve {first} --yes")).refused(&[&format!("phalanx decline {second}")]);
-    scene.at(2, "withdraw").refused(&["moves no ETH"]);
-    scene.at(2, &format!("retract {second} --yes")).refused(&["only its author, operator 1"]);
+    scene.at(2, "withdraw").refused(&["To withdraw ETH"]);
+    scene.at(2, &format!("retract {second} --yes")).refused(&["only the author, operator 1"]);
     assert_has(
         &scene.at(1, &format!("withdraw {second} --yes")).well().stdout,
-        &["It is withdrawn by its author."],
+        &["Suggestion status: withdrawn by its author."],
     );
     scene.exchange();
-    scene.at(3, &format!("approve {second} --yes")).refused(&["waits no more: withdrawn"]);
+    scene.at(3, &format!("approve {second} --yes")).refused(&["is no longer open: withdrawn"]);
     scene.at(2, &format!("approve {first} --yes")).well();
 }
 
@@ -234,12 +241,12 @@ fn between_a_ceremony_and_its_new_lock_the_commands_say_what_is_waited_for() {
     scene.suggest(0, "new-shares");
     let mut stored = scene.board(0);
     stored.finish(stored.board.entries()[0].id).expect("it is stored");
-    scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["has made a new lock"]);
-    assert_has(&scene.at(0, "changes").well().stdout, &["carried out; `phalanx status` says when"]);
+    scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["produced a new cluster lock"]);
+    assert_has(&scene.at(0, "changes").well().stdout, &["completed; `phalanx status` shows when"]);
     let note = store::lock_rotation::UnusedSharesMarker::of(&store::DataDirectory::at(&scene.node(1)));
     note.write(stored.board.lock().lock_hash, Epoch(12)).expect("it is written");
     let address = crate::beacon_node::nowhere().replace("http://", "");
-    scene.at(1, &format!("status --monitoring-address {address}")).refused(&["begin with epoch 13"]);
+    scene.at(1, &format!("status --monitoring-address {address}")).refused(&["take effect at epoch 13"]);
 }
 
 #[test]
@@ -257,7 +264,7 @@ fn digits_that_two_suggestions_begin_with_name_neither() {
     });
     let twins = twins.expect("there are only so many beginnings");
     twins.iter().for_each(|one| scene.board(1).store(one).expect("it is stored"));
-    scene.at(1, &format!("approve {}", &twins[0].id().hex()[..4])).refused(&["2 suggestions fit"]);
+    scene.at(1, &format!("approve {}", &twins[0].id().hex()[..4])).refused(&["2 suggestions match"]);
 }
 
 #[test]
@@ -267,7 +274,7 @@ fn an_approver_compares_an_exit_with_its_own_beacon_node() {
     scene.at(0, "suggest exit --all --yes").refused(&["--beacon-node"]);
     scene
         .at(0, &format!("suggest exit --validators 1 {beacon} --yes"))
-        .refused(&["has the index 1 on the chain"]);
+        .refused(&["in this cluster has index 1"]);
     let (id, _) = scene.suggest(0, &format!("exit --validators 1001 {beacon}"));
     let screen = scene.at(1, &format!("approve {id} {beacon} --yes")).well().stdout;
     assert_has(
@@ -275,7 +282,7 @@ fn an_approver_compares_an_exit_with_its_own_beacon_node() {
         &["exit 1 validator", "cannot be undone", &format!("  1001  {}", keys(&scene.node(0), 1).0)],
     );
     for (index, epoch, why) in
-        [(1001, 1, "your beacon node does not"), (1000, current_epoch() + 9, "has not begun")]
+        [(1001, 1, "your beacon node disagrees"), (1000, current_epoch() + 9, "is in the future")]
     {
         let validators = vec![Exiting { position: 0, index: ValidatorIndex(index) }];
         let lie = scene.made_up(unix_now(), Content::Exit { epoch: Epoch(epoch), validators });
@@ -290,14 +297,21 @@ fn new_validators_get_the_clusters_addresses_unless_others_are_named() {
     let (_, screen) = scene.suggest(0, "validators 3");
     assert_has(
         &screen,
-        &["validators: 2 → 5", &format!("stake goes to {OLD}"), "before `phalanx deposit check` says so"],
+        &[
+            "validators: 2 → 5",
+            &format!("withdrawal address  {OLD}"),
+            "Do not deposit until `phalanx deposit check` tells you to",
+        ],
     );
     scene
         .at(1, &format!("suggest validators 1 --withdrawal-address {NEW} --yes"))
         .refused(&["--fee-recipient-address"]);
     let (_, screen) =
         scene.suggest(1, &format!("validators 1 --withdrawal-address {NEW} --fee-recipient-address {OLD}"));
-    assert_has(&screen, &[&format!("warning: no validator of the cluster has the withdrawal address {NEW}")]);
+    assert_has(
+        &screen,
+        &[&format!("warning: no validator in this cluster uses the withdrawal address {NEW}")],
+    );
 }
 
 #[test]
@@ -309,16 +323,16 @@ fn leaving_operators_help_only_if_they_must_and_a_lost_margin_is_named() {
         ") becomes operator 1",
         "3 of 4 → 2 of 3",
         "needs       operators 0, 2 and 3",
-        "YOU LEAVE",
+        "YOU ARE LEAVING",
     ];
     assert_has(&screen, &parts);
     assert_has(&screen, &["does not need your approval"]);
-    scene.at(1, &format!("approve {id} --yes")).refused(&["takes no part"]);
+    scene.at(1, &format!("approve {id} --yes")).refused(&["is not involved in that change"]);
     let (place, cluster) = create(&["--nodes=7"]);
     let screen = Scene { place, cluster }.at(6, "suggest remove-operator 4 5 6 --yes").well().stdout;
     assert_has(
         &screen,
-        &["operators 0, 1, 2, 3 and 6", "works without 2 nodes, and afterwards only without 1"],
+        &["operators 0, 1, 2, 3 and 6", "tolerates 2 nodes offline, but after this change only 1"],
     );
 }
 
@@ -328,14 +342,14 @@ fn what_cannot_be_done_is_refused_before_anybody_is_asked() {
     for (words, why) in [
         ("fee-recipient", "nothing to change"),
         ("fee-recipient 0x0000000000000000000000000000000000000000", "zero address"),
-        ("fee-recipient --gas-limit 60", "no network has a gas limit of 60"),
-        (&format!("fee-recipient {OLD}"), "nothing would change"),
+        ("fee-recipient --gas-limit 60", "60 is not a realistic gas limit"),
+        (&format!("fee-recipient {OLD}"), "nothing to change"),
         ("validators 0", "1 to 1000 validators"),
         ("validators 4000000000", "1 to 1000 validators"),
         ("remove-operator 4", "no operator 4"),
         ("remove-operator 1 1", "twice"),
         ("replace-operator 9", "no operator 9"),
-        ("replace-operator 2", "does not run"),
+        ("replace-operator 2", "is not running"),
         ("add-operator --invitation-validity 721h", "30 days"),
         ("add-operator --yes", "--no-wait"),
         ("new-shares --valid-for 721h", "30 days"),
@@ -343,8 +357,8 @@ fn what_cannot_be_done_is_refused_before_anybody_is_asked() {
         scene.at(0, &format!("suggest {words}")).refused(&[why]);
     }
     let foreign = format!("--validator-keys-dir={}", scene.node(1).join(names::KEYSTORES).display());
-    scene.at(0, &format!("suggest fee-recipient {NEW} {foreign} --yes")).refused(&["those of operator 1"]);
+    scene.at(0, &format!("suggest fee-recipient {NEW} {foreign} --yes")).refused(&["belong to operator 1"]);
     fs::remove_file(scene.node(0).join("validator_keys/keystore-insecure-1.json")).expect("it is there");
-    scene.at(0, "suggest new-shares --yes").refused(&["cannot take part in the DKG", "restore"]);
+    scene.at(0, "suggest new-shares --yes").refused(&["cannot take part in the key ceremony", "restore"]);
     assert_eq!(scene.listed(0), [] as [Value; 0]);
 }

@@ -68,9 +68,9 @@ fn operators_approve_a_definition_by_files() {
     let scene = Scene::new(operators());
     let said = cluster("verify", &scene.file(), &[]);
     assert_eq!(said.code, Some(1), "{}", said.stderr);
-    assert!(said.stdout.contains("WRONG  operators[0].config_signature: is missing"), "{}", said.stdout);
+    assert!(said.stdout.contains("FAIL  operators[0].config_signature: is missing"), "{}", said.stdout);
     assert!(
-        said.stdout.contains("ok     hashes") && said.stdout.contains("9 checks failed"),
+        said.stdout.contains("OK    hashes") && said.stdout.contains("9 checks failed"),
         "{}",
         said.stdout
     );
@@ -89,10 +89,10 @@ fn operators_approve_a_definition_by_files() {
     assert!(said.stdout.contains(&missing) && !said.stdout.contains(&done), "{}", said.stdout);
     let rest: Vec<&str> = rest.iter().map(String::as_str).collect();
     let said = cluster("merge", &scene.file(), &rest).well();
-    assert!(said.stdout.contains("all have signed"), "{}", said.stdout);
+    assert!(said.stdout.contains("all wallets have signed"), "{}", said.stdout);
 
     let said = cluster("verify", &scene.file(), &[]).well();
-    assert!(said.stdout.ends_with("all is right\n") && !said.stdout.contains("WRONG"), "{}", said.stdout);
+    assert!(said.stdout.ends_with("all checks passed\n") && !said.stdout.contains("FAIL"), "{}", said.stdout);
     let definition = Definition::parse(&fs::read(scene.file()).expect("a file")).expect("a definition");
     assert_eq!((definition.check_signatures(), definition.check_hashes()), (Ok(()), Ok(())));
 }
@@ -129,12 +129,12 @@ fn signatures_of_strangers_change_nothing() {
     let scene = Scene::new(operators());
     let before = fs::read(scene.file()).expect("a file");
     let stranger = wallet(99).to_string();
-    scene.sign(&scene.file(), &key(99)).refused(&[&stranger, "has to be signed by", &wallet(11).to_string()]);
+    scene.sign(&scene.file(), &key(99)).refused(&[&stranger, "must be signed by", &wallet(11).to_string()]);
     let foreign = Statement::Enr("enr:-other").sign(CHAIN_ID, &key(11));
     let foreign = format!("--signature={}", const_hex::encode(foreign));
     cluster("sign", &scene.file(), &[&foreign])
-        .refused(&["matches nothing", "--execution-client-rpc-endpoint"]);
-    cluster("sign", &scene.file(), &["--signature=xyz"]).refused(&["xyz is no signature"]);
+        .refused(&["does not match any message", "--execution-client-rpc-endpoint"]);
+    cluster("sign", &scene.file(), &["--signature=xyz"]).refused(&["xyz is not a hex-encoded signature"]);
     let empty = scene.place.path().join("empty");
     fs::write(&empty, "").expect("a file");
     let key = format!("--wallet-key-file={}", empty.display());
@@ -147,7 +147,7 @@ fn signatures_of_strangers_change_nothing() {
 fn edited_and_different_definitions_are_not_signed() {
     let (scene, other) = (Scene::new(operators()), Scene::new(operators()));
     let copy = other.file().display().to_string();
-    cluster("merge", &scene.file(), &[&copy]).refused(&["copy of another definition", &copy]);
+    cluster("merge", &scene.file(), &[&copy]).refused(&["a different cluster definition", &copy]);
     let edited =
         fs::read_to_string(scene.file()).expect("a file").replace("\"threshold\": 3", "\"threshold\": 4");
     fs::write(scene.file(), &edited).expect("edited");
@@ -197,12 +197,12 @@ fn only_its_contract_verifies_a_smart_contract_wallet() {
 
     let said = cluster("verify", &scene.file(), &[]);
     assert_eq!(said.code, Some(1), "{}", said.stdout);
-    assert!(said.stdout.contains("only its contract can tell"), "{}", said.stdout);
+    assert!(said.stdout.contains("To verify a smart-contract wallet"), "{}", said.stdout);
     cluster("verify", &scene.file(), &[&node]).well();
     let elsewhere = serve(|_| Answer::good(r#"{"jsonrpc":"2.0","id":1,"result":"0x1"}"#));
     let elsewhere = format!("--execution-client-rpc-endpoint={elsewhere}");
     let said = cluster("verify", &scene.file(), &[&elsewhere]);
-    assert!(said.code == Some(1) && said.stdout.contains("it follows chain 0x1"), "{}", said.stdout);
+    assert!(said.code == Some(1) && said.stdout.contains("it is on chain ID 0x1"), "{}", said.stdout);
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn a_lock_is_checked_line_by_line() {
     let node = node_directory();
     let lock = node.path().join("cluster-lock.json");
     let said = cluster("verify", &lock, &[]).well();
-    assert!(said.stdout.lines().rev().skip(1).all(|line| line.starts_with("ok     ")), "{}", said.stdout);
+    assert!(said.stdout.lines().rev().skip(1).all(|line| line.starts_with("OK    ")), "{}", said.stdout);
 
     let mut edited = read_json(&lock);
     edited["distributed_validators"][0]["partial_deposit_data"][0]["amount"] = json!("2000000000");
@@ -219,9 +219,9 @@ fn a_lock_is_checked_line_by_line() {
     let said = cluster("verify", &path, &[]);
     assert_eq!(said.code, Some(1), "{}", said.stderr);
     for part in [
-        "WRONG  hashes: the lock hash in the file",
-        "WRONG  deposits: a deposit of validator 0 is not signed",
-        "ok     signatures of all nodes",
+        "FAIL  hashes: the lock hash in the file",
+        "FAIL  deposits: a deposit for validator 0 is not signed",
+        "OK    node signatures",
         "2 checks failed",
     ] {
         assert!(said.stdout.contains(part), "{part}: {}", said.stdout);
@@ -251,7 +251,7 @@ fn a_file_may_be_fetched_but_redirects_are_refused() {
     let good = url(serve(move |_| Answer::good(served.clone())));
     let said = run(["cluster", "show", "--json", &good]).well();
     assert_eq!(said.stdout.trim_end(), text);
-    assert!(run(["cluster", "show", &good]).well().stdout.contains("3 of 4 operators make a signature"));
+    assert!(run(["cluster", "show", &good]).well().stdout.contains("3 of 4 operators needed to sign"));
 
     let moved = url(serve(|_| Answer {
         status: "302 Found",
@@ -262,9 +262,9 @@ fn a_file_may_be_fetched_but_redirects_are_refused() {
         url(serve(|_| Answer { status: "404 Not Found", headers: String::new(), text: String::new() }));
     let endless = url(serve(|_| Answer::good(" ".repeat((16 << 20) + 1))));
     for (url, part) in
-        [(moved, "redirects to another address"), (gone, "404"), (endless, "longer than 16777216 bytes")]
+        [(moved, "redirects to another URL"), (gone, "404"), (endless, "larger than 16777216 bytes")]
     {
-        let said = run(["cluster", "show", &url]).refused(&["cannot fetch http://127.0.0.1", part]);
+        let said = run(["cluster", "show", &url]).refused(&["failed to fetch http://127.0.0.1", part]);
         assert!(!said.stderr.contains("secret"), "{}", said.stderr);
     }
 }

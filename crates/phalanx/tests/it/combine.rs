@@ -46,7 +46,7 @@ fn a_threshold_of_nodes_recovers_the_whole_keys_and_their_history() {
     let output = place.path().join("whole");
     let said = combine(&[&of_cluster(&cluster)], &output).well();
     assert!(said.stderr.contains("WARNING") && said.stderr.contains("slashed"), "{}", said.stderr);
-    assert!(said.stderr.contains("node1 is left out"), "{}", said.stderr);
+    assert!(said.stderr.contains("node1: no cluster-lock.json found"), "{}", said.stderr);
     assert!(
         !said.stderr.contains("more nodes that ran"),
         "two ledgers of four have seen everything: {}",
@@ -86,7 +86,7 @@ fn the_first_history_of_new_shares_counts_without_a_network() {
     declare(&cluster, 3, 30);
     let output = place.path().join("whole");
     let said = combine(&[&of_cluster(&cluster)], &output).well();
-    assert!(said.stdout.contains("put its genesis_validators_root into the file"), "{}", said.stdout);
+    assert!(said.stdout.contains("Add the network's genesis_validators_root to the file"), "{}", said.stdout);
     signed_up_to(&cluster, 0, 20, 700);
     let output = place.path().join("again");
     combine(&[&of_cluster(&cluster)], &output).well();
@@ -103,10 +103,10 @@ fn too_few_nodes_recover_no_key() {
     let node = |index: usize| format!("--node-dir={}", cluster.join(format!("node{index}")).display());
     let (validator, _) = keys(&cluster.join("node0"), 0);
     combine(&[&node(0), &node(3), &node(0)], &output)
-        .refused(&[&validator, "3 shares are needed for its key, but only 2 are here (1, 4)"]);
+        .refused(&[&validator, "3 key shares are needed, but found only 2 (1, 4)"]);
     assert!(!output.exists());
     let said = combine(&[&node(0), &node(3), &node(1)], &output).well();
-    assert!(said.stdout.contains("Nothing is known here of what they have signed"), "{}", said.stdout);
+    assert!(said.stdout.contains("No signing history was found for these keys"), "{}", said.stdout);
     assert!(said.stderr.contains("add the directories of 2 more nodes that ran"), "{}", said.stderr);
     assert!(!output.join("signing-history.json").exists());
 }
@@ -136,7 +136,7 @@ fn nodes_of_different_clusters_and_foreign_keys_are_named() {
     fs::remove_dir_all(&right).and_then(|()| fs::rename(wrong, &right)).expect("mixed up");
     combine(&[&of_cluster(&cluster)], &output).refused(&[
         "node1/validator_keys",
-        "no share of this cluster",
+        "not a key share of this cluster",
         "--node-dir",
     ]);
     assert!(!output.exists());
@@ -146,7 +146,7 @@ fn nodes_of_different_clusters_and_foreign_keys_are_named() {
 fn keys_are_recovered_only_after_a_confirmation() {
     let (place, cluster) = create(&[]);
     let output = format!("--output-dir={}", place.path().join("whole").display());
-    run(["combine", &of_cluster(&cluster), &output]).refused(&["cannot ask for a confirmation", "--yes"]);
+    run(["combine", &of_cluster(&cluster), &output]).refused(&["cannot prompt for confirmation", "--yes"]);
     assert!(!place.path().join("whole").exists());
     let empty = place.path().join("empty");
     fs::create_dir(&empty).expect("a directory");
@@ -167,7 +167,7 @@ fn the_history_of_former_shares_is_not_called_complete() {
     );
     let said = combine(&[&of_cluster(&cluster)], &place.path().join("whole")).well().stdout;
     assert!(
-        said.contains("after epoch 30, so the signing history here is INCOMPLETE")
+        said.contains("after epoch 30, so this signing history is INCOMPLETE")
             && !said.contains("everything"),
         "{said}"
     );

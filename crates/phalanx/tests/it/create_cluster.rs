@@ -92,8 +92,8 @@ fn deposits_are_for_the_validators_and_their_owner() {
 fn the_terminal_gets_the_summary_and_nothing_else() {
     let place = tempfile::tempdir().expect("a temporary directory");
     let said = run(create_arguments(&place.path().join("cluster"))).well();
-    assert!(said.stdout.starts_with("cluster 0x"), "{}", said.stdout);
-    assert!(said.stdout.contains("4 nodes, 3 of which make a signature"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("Created cluster 0x"), "{}", said.stdout);
+    assert!(said.stdout.contains("4 nodes, 3 needed to sign"), "{}", said.stdout);
     assert!(!said.stdout.contains("writing nodes"), "progress is for standard error: {}", said.stdout);
 }
 
@@ -101,7 +101,7 @@ fn the_terminal_gets_the_summary_and_nothing_else() {
 fn an_existing_cluster_is_never_overwritten() {
     let (_place, cluster) = create(&[]);
     let before = fs::read(cluster.join("node0/cluster-lock.json")).expect("a lock");
-    run(create_arguments(&cluster)).refused(&["exists and is not empty", "Name another directory"]);
+    run(create_arguments(&cluster)).refused(&["exists and is not empty", "Choose a different directory"]);
     assert_eq!(fs::read(cluster.join("node0/cluster-lock.json")).expect("a lock"), before);
 }
 
@@ -142,10 +142,10 @@ fn invalid_options_are_refused_before_anything_is_written() {
     let cases: &[(&[&str], &[&str])] = &[
         (&["--threshold=2"], &["threshold is 2 of 4 nodes", "threshold of 3"]),
         (&["--threshold=5"], &["threshold is 5 of 4 nodes"]),
-        (&["--nodes=2"], &["cannot have 2 nodes", "choose from 3"]),
+        (&["--nodes=2"], &["cannot have 2 nodes", "choose between 3"]),
         (&["--num-validators=0"], &["cannot have 0 validators"]),
         (&["--deposit-amounts=8"], &["less than the 32 ETH"]),
-        (&["--deposit-amounts=0,32"], &["deposit of 0 ETH is refused"]),
+        (&["--deposit-amounts=0,32"], &["invalid deposit amount 0 ETH"]),
         (&["--p2p-addresses=10.0.0.1:3610"], &["1 node addresses for 4 nodes"]),
         (&["--split-keys-dir=/nowhere"], &["--split-keys-dir", "--split-existing-keys"]),
         (&["--signing-history=/nowhere"], &["--signing-history", "--split-existing-keys"]),
@@ -161,10 +161,10 @@ fn invalid_options_are_refused_before_anything_is_written() {
             "--network=atlantis",
             &["--network", "\"atlantis\" is not one of mainnet", "--testnet-fork-version"],
         ),
-        ("--network=", "--network=gnosis", &["cannot run validators on gnosis"]),
+        ("--network=", "--network=gnosis", &["does not support gnosis"]),
         ("--network=", "--testnet-fork-version=0x00000042", &["--testnet-genesis-timestamp"]),
         ("--network=", "--network=mainnet", &["--insecure-keys", "mainnet"]),
-        ("--fee-recipient-addresses=", zero, &["fee recipient address is zero"]),
+        ("--fee-recipient-addresses=", zero, &["fee recipient address is the zero address"]),
     ];
     for (prefix, instead, parts) in others {
         let arguments = create_arguments(&cluster);

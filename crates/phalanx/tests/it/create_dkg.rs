@@ -113,12 +113,12 @@ fn unsafe_options_are_refused_and_nothing_is_written() {
         (&["--threshold=2"], &["threshold is 2 of 4 nodes", "threshold of 3"]),
         (&["--threshold=5"], &["threshold is 5 of 4 nodes"]),
         (&["--num-validators=0"], &["cannot have 0 validators"]),
-        (&[nobody], &["withdrawal address is zero"]),
+        (&[nobody], &["withdrawal address is the zero address"]),
         (&["--deposit-amounts=8"], &["less than the 32 ETH"]),
-        (&["--consensus-protocol=paxos"], &["no consensus protocol called \"paxos\"", "qbft"]),
+        (&["--consensus-protocol=paxos"], &["unknown consensus protocol \"paxos\"", "qbft"]),
         (&["--network=holesky"], &["--network", "holesky"]),
         (&[&wallet], &["1 wallet addresses for 4 operators"]),
-        (&[&wallets], &["name the creator's address"]),
+        (&[&wallets], &["add the creator's address"]),
     ];
     for (more, parts) in cases {
         create_dkg(place.path(), &records(), more).refused(parts);
@@ -138,7 +138,7 @@ fn an_invalid_record_is_wrong_usage() {
     assert!(said.stderr.contains("--operator-enrs"), "{}", said.stderr);
     let mistyped = "--withdrawal-addresses=0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAee";
     let lost = create_dkg(place.path(), &records(), &[mistyped]);
-    assert!(lost.code == Some(2) && lost.stderr.contains("wrong checksum"), "{}", lost.stderr);
+    assert!(lost.code == Some(2) && lost.stderr.contains("invalid checksum"), "{}", lost.stderr);
     let old = create_dkg(place.path(), &records(), &["--definition-version=v1.9.0"]);
     assert!(old.code == Some(2) && old.stderr.contains("v1.10.0 or v1.11.0"), "{}", old.stderr);
 }
@@ -148,7 +148,7 @@ fn a_definition_is_never_overwritten() {
     let place = tempfile::tempdir().expect("a temporary directory");
     create_dkg(place.path(), &records(), &[]).well();
     let before = definition(place.path());
-    create_dkg(place.path(), &records(), &[]).refused(&["exists already", "--output-dir"]);
+    create_dkg(place.path(), &records(), &[]).refused(&["already exists", "--output-dir"]);
     assert_eq!(definition(place.path()), before);
 }
 
@@ -166,5 +166,5 @@ fn no_ceremony_begins_before_all_wallets_have_signed() {
     create_dkg(place.path(), &records(), &[&format!("--creator-address={ADDRESS}")]).well();
     let text = fs::read_to_string(place.path().join("cluster-definition.json")).expect("it was written");
     let url = format!("--definition-file={}", serve(move |_| Answer::good(text.clone())));
-    run(["dkg", &url]).refused(&["creator.config_signature is missing", &format!("have {ADDRESS} sign")]);
+    run(["dkg", &url]).refused(&["creator.config_signature is missing", &format!("sign it with {ADDRESS}")]);
 }

@@ -79,7 +79,7 @@ fn three_of_four_operators_make_further_deposits_by_files() {
         "0x00000000219ab540356cBB839Cbe05303d7705Fa  2 validators",
         "phalanx deposit check",
         "is the deposit contract",
-        "pay nothing yourself",
+        "do not deposit anything yourself",
         "the largest last",
     ] {
         assert!(said.stderr.contains(part) && said.stderr.matches("WARNING").count() == 1, "{}", said.stderr);
@@ -102,7 +102,7 @@ fn whoever_combines_deposits_for_another_address_than_the_locks_is_warned() {
     let (scene, elsewhere) = (Scene::new(), "0x1111111111111111111111111111111111111111");
     (0..3).for_each(|node| drop(scene.sign(node, &["--all", "--withdrawal-addresses", elsewhere]).well()));
     let said = scene.combine(&[0, 1, 2]).well().stderr;
-    assert!(said.contains(elsewhere) && said.contains("not what the cluster lock says"), "{said}");
+    assert!(said.contains(elsewhere) && said.contains("does not match the cluster lock"), "{said}");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_node_that_has_yet_to_take_new_validators_does_not_call_the_deposits_made() 
     let beacon_node = format!("--beacon-node-endpoints=http://{}", free_address());
     let said =
         run(["deposit", "check", &scene.lock(), &beacon_node, "--monitoring-address", &free_address()]);
-    assert!(said.stdout.starts_with("Pay nothing yet") && said.code == Some(1), "{}", said.stderr);
+    assert!(said.stdout.starts_with("Do not deposit yet") && said.code == Some(1), "{}", said.stderr);
 }
 
 #[test]
@@ -126,10 +126,10 @@ fn too_few_or_differing_signatures_make_no_deposit() {
     scene.combine(&[0, 1]).refused(&[
         &validator,
         "1 more operator must sign",
-        "after operator 0, operator 1",
+        "signed so far: operator 0, operator 1",
     ]);
     scene.sign(2, &[&only, "--deposit-amounts=16"]).well();
-    scene.combine(&[0, 1, 2]).refused(&["must sign, after", "the same amount"]);
+    scene.combine(&[0, 1, 2]).refused(&["must sign (signed so far:", "the same amount"]);
     assert!(!scene.output().exists());
 }
 
@@ -141,9 +141,13 @@ fn a_wrong_share_is_named_by_its_file() {
     let mut wrong = read_json(&scene.file(1));
     wrong["share_index"] = json!(4);
     fs::write(scene.file(1), wrong.to_string()).expect("written");
-    scene.combine(&[0, 1, 2]).refused(&["from-1.json", "not by operator 3", "must sign again"]);
+    scene.combine(&[0, 1, 2]).refused(&[
+        "from-1.json",
+        "not a valid signature by operator 3",
+        "must sign again",
+    ]);
     fs::write(scene.file(1), "{}").expect("written");
-    scene.combine(&[0, 1, 2]).refused(&["from-1.json", "not a file of `phalanx deposit sign`"]);
+    scene.combine(&[0, 1, 2]).refused(&["from-1.json", "not a `phalanx deposit sign` file"]);
     assert!(!scene.output().exists());
 }
 
@@ -151,16 +155,16 @@ fn a_wrong_share_is_named_by_its_file() {
 fn invalid_options_are_refused_and_nothing_is_overwritten() {
     let scene = Scene::new();
     let unknown = format!("--validator-public-keys=0x{}", "ab".repeat(48));
-    scene.sign(0, &[&unknown]).refused(&["no validator of this cluster", "phalanx cluster show"]);
-    scene.sign(0, &["--all", "--deposit-amounts=33"]).refused(&["to 32 ETH"]);
+    scene.sign(0, &[&unknown]).refused(&["not a validator in this cluster", "phalanx cluster show"]);
+    scene.sign(0, &["--all", "--deposit-amounts=33"]).refused(&["between 1 and 32 ETH"]);
     let zero = "--withdrawal-addresses=0x0000000000000000000000000000000000000000";
     scene.sign(0, &["--all", zero]).refused(&["no one controls the zero address"]);
     assert!(!scene.file(0).exists());
     let elsewhere = "--withdrawal-addresses=0x1111111111111111111111111111111111111111";
     let said = scene.sign(0, &["--all", "--compounding", "--deposit-amounts=2048", elsewhere]).well();
-    assert!(said.stderr.contains("not what the cluster lock says"), "{}", said.stderr);
+    assert!(said.stderr.contains("does not match the cluster lock"), "{}", said.stderr);
     let before = fs::read(scene.file(0)).expect("a file");
-    scene.sign(0, &["--all"]).refused(&["exists already", "--output"]);
+    scene.sign(0, &["--all"]).refused(&["already exists", "--output"]);
     assert_eq!(fs::read(scene.file(0)).expect("a file"), before);
     assert_eq!(scene.sign(1, &[]).code, Some(2), "which validators must be said");
 }

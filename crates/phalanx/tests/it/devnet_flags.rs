@@ -41,19 +41,19 @@ fn an_impossible_distance_is_refused_with_the_reason() {
         (&["--round-trip-ms=2001"], "0 to 2000"),
         (&["--uplink-mbit=0"], "1 to 10000"),
         (&["--slow-node=1=200,0"], "1 to 10000"),
-        (&["--slow-node=4=200,5"], "no node 4"),
+        (&["--slow-node=4=200,5"], "node 4 does not exist"),
         (&["--slow-node=1=50,5", "--round-trip-ms=80"], "shorter round trip"),
-        (&["--block-at-ms=11900", "--head-spread-ms=100"], "12000 ms into a slot of 12000 ms"),
-        (&["--bad-blocks=300=silent"], "no node 300"),
+        (&["--block-at-ms=11900", "--head-spread-ms=100"], "12000 ms into a 12000 ms slot"),
+        (&["--bad-blocks=300=silent"], "node 300 does not exist"),
         (&["--bad-blocks=1=silent", "--bad-blocks=1=parent"], "two faults"),
         (&["--round-trip-ms=80", "--foreign=1=other {relay}"], "--relay-only"),
         (&["--beacon-nodes=0"], "1 to 8"),
         (&["--beacon-nodes=9"], "1 to 8"),
-        (&["--beacon-fault=4=hung"], "no node 4"),
-        (&["--beacon-nodes=3", "--beacon-fault=all/3=hung"], "no beacon node 3"),
+        (&["--beacon-fault=4=hung"], "node 4 does not exist"),
+        (&["--beacon-nodes=3", "--beacon-fault=all/3=hung"], "beacon node 3 does not exist"),
         (&["--beacon-fault=0=hung@2-99"], "slot 99"),
-        (&["--clients=0/1=teku"], "no beacon node 1"),
-        (&["--node-flags=quorum 2"], "no flag"),
+        (&["--clients=0/1=teku"], "beacon node 1 does not exist"),
+        (&["--node-flags=quorum 2"], "not a flag"),
         (&["--switch=1@2"], "no other program"),
         (&["--switch=1@99", "--foreign=1=older {run}"], "slot 99"),
     ];
@@ -71,7 +71,8 @@ fn report(reference_ms: u64, flags: &[&str]) -> Value {
 
 #[test]
 fn further_flags_reach_the_nodes() {
-    devnet(&["--validators=1", "--node-flags", "--no-such-flag 2"]).refused(&["ended by itself", "--help"]);
+    devnet(&["--validators=1", "--node-flags", "--no-such-flag 2"])
+        .refused(&["exited unexpectedly", "--help"]);
 }
 
 #[test]

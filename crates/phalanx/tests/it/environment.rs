@@ -84,7 +84,7 @@ fn a_compose_file_of_charon_starts_the_node_in_the_node_directory_it_has() {
     command.current_dir(place.path()).arg("run");
     compose(&mut command, &beacon_node::start(HOODI));
     let mut running = Running::start(&mut command);
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     let heard = running.heard();
     for name in ["FEATURE_SET_ENABLE", "LOKI_ADDRESSES", "LOKI_SERVICE"] {
         assert!(heard.contains(&format!("CHARON_{name} is ignored: ")), "{name} in {heard}");
@@ -150,7 +150,7 @@ fn configuration_files_count_after_flags_and_variables() {
     command.env("PHALANX_GRAFFITI", "variable");
     let said = finish(&mut command).well().stdout;
     for line in [
-        "--beacon-node-endpoints http://127.0.0.1:1/ (with a secret)    from phalanx.toml",
+        "--beacon-node-endpoints http://127.0.0.1:1/ (credentials hidden)    from phalanx.toml",
         "--nickname ours    from phalanx.toml",
         "--builder-api true    from phalanx.toml",
         "--graffiti variable    from PHALANX_GRAFFITI",
@@ -166,8 +166,8 @@ fn configuration_files_count_after_flags_and_variables() {
 fn a_wrong_configuration_file_is_refused_by_name() {
     let ours = |text| config_check(&[("phalanx.toml", text)], &[]);
     finish(&mut ours("beacon-node-endpoint = \"a\"\n"))
-        .wrong(&["phalanx.toml", "no flag --beacon-node-endpoint"]);
-    finish(&mut ours("[run]\n")).wrong(&["phalanx.toml", "neither a value nor a list"]);
+        .wrong(&["phalanx.toml", "unknown flag --beacon-node-endpoint"]);
+    finish(&mut ours("[run]\n")).wrong(&["phalanx.toml", "must be a value or a list"]);
     finish(&mut config_check(&[], &["--config-file", "missing.toml"])).wrong(&["missing.toml"]);
     finish(&mut ours("threshold = 3\nbuilder-api = \"maybe\"\n")).wrong(&["--builder-api"]);
 }
@@ -190,10 +190,10 @@ fn the_operator_names_all_nodes_or_none() {
         command
     };
     for (names, why) in
-        [("a,b,c", "4 different names"), ("a,b,c,a", "4 different names"), ("a,b,c,\"d", "is no name")]
+        [("a,b,c", "4 unique names"), ("a,b,c,a", "4 unique names"), ("a,b,c,\"d", "invalid name")]
     {
         finish(&mut named(names)).wrong(&["--peer-names", why]);
     }
-    let said = Running::start(&mut named("far-north, east, south, west")).wait_for("the node is running");
+    let said = Running::start(&mut named("far-north, east, south, west")).wait_for("Node started");
     assert!(said.contains("far-north"), "{said}");
 }

@@ -88,7 +88,7 @@ fn three_of_four_operators_exit_a_validator_by_files() {
         let said = scene.sign(node, &["--validator-index=1000", "--exit-epoch=1", "--yes"]).well();
         assert!(said.stderr.contains("An exit cannot be undone"), "{}", said.stderr);
         assert!(
-            said.stderr.contains("The duties go on") && said.stderr.contains("32 ETH arrive at"),
+            said.stderr.contains("Duties will continue") && said.stderr.contains("32 ETH will arrive at"),
             "{}",
             said.stderr
         );
@@ -96,11 +96,11 @@ fn three_of_four_operators_exit_a_validator_by_files() {
     }
     fs::write(scene.files().join("from-alice.json"), "{}").expect("a file");
     let said = scene.broadcast(&["--dry-run"]).well();
-    assert!(said.stderr.contains("from-alice.json is left out"), "{}", said.stderr);
-    assert_eq!(said.stdout, "validator 1000: the exit is complete and good; nothing was published\n");
+    assert!(said.stderr.contains("from-alice.json: partial exits are named"), "{}", said.stderr);
+    assert_eq!(said.stdout, "validator 1000: the exit is fully signed and valid; nothing was broadcast\n");
     assert_eq!(scene.given(), [] as [Value; 0]);
     let said = scene.broadcast(&[]).well();
-    assert_eq!(said.stdout, "validator 1000: the exit is published\n");
+    assert_eq!(said.stdout, "validator 1000: exit broadcast\n");
     let [exit] = &scene.given()[..] else { panic!("one exit") };
     assert_eq!(
         (&exit["message"]["validator_index"], &exit["message"]["epoch"]),
@@ -117,8 +117,8 @@ fn a_refused_exit_does_not_affect_the_others() {
         scene.sign(node, &["--validator-index=1001", "--exit-epoch=1", "--yes"]).well();
     }
     let said =
-        scene.broadcast(&[]).refused(&["validator 1000", "too young", "1 of 2 exits are not published"]);
-    assert_eq!(said.stdout, "validator 1001: the exit is published\n");
+        scene.broadcast(&[]).refused(&["validator 1000", "too young", "1 of 2 exits were not broadcast"]);
+    assert_eq!(said.stdout, "validator 1001: exit broadcast\n");
     assert_eq!(scene.given().len(), 1);
 }
 
@@ -130,7 +130,7 @@ fn the_number_of_missing_operators_is_reported() {
     scene.broadcast(&[]).refused(&[
         &scene.validators[1],
         "1 more operator must sign",
-        "after operator 0, operator 1",
+        "signed so far: operator 0, operator 1",
     ]);
     assert_eq!(scene.given(), [] as [Value; 0]);
 }
@@ -150,8 +150,8 @@ fn a_file_of_an_earlier_attempt_is_left_out() {
         scene.sign(node, &["--validator-index=1000", &format!("--exit-epoch={epoch}"), "--yes"]).well();
     }
     let said = scene.broadcast(&[]).well();
-    assert_eq!(said.stdout, "validator 1000: the exit is published\n");
-    assert!(said.stderr.contains("share4.json: left out"), "{}", said.stderr);
+    assert_eq!(said.stdout, "validator 1000: exit broadcast\n");
+    assert!(said.stderr.contains("share4.json: skipped"), "{}", said.stderr);
     assert_eq!(scene.given()[0]["message"]["epoch"], "1");
 }
 
@@ -165,14 +165,14 @@ fn a_wrong_signature_is_named_by_its_file() {
     let mut wrong = json(&scene.file(0, 2));
     wrong["signed_exit"]["signature"] = json(&scene.file(0, 3))["signed_exit"]["signature"].clone();
     fs::write(scene.file(0, 2), wrong.to_string()).expect("written");
-    scene.broadcast(&[]).refused(&["share2.json", "the signature is not by operator 1"]);
+    scene.broadcast(&[]).refused(&["share2.json", "not a valid signature by operator 1"]);
     assert_eq!(scene.given(), [] as [Value; 0]);
 }
 
 #[test]
 fn exits_are_signed_only_after_a_confirmation() {
     let scene = Scene::new();
-    scene.sign(0, &["--validator-index=1000"]).refused(&["cannot ask for a confirmation", "--yes"]);
+    scene.sign(0, &["--validator-index=1000"]).refused(&["cannot prompt for confirmation", "--yes"]);
     assert!(!scene.files().exists());
     let said = scene.sign(0, &[]);
     assert_eq!(said.code, Some(2), "which validator must be said: {}", said.stderr);
@@ -184,13 +184,13 @@ fn all_selects_the_validators_that_can_exit_and_lists_the_others() {
     let node = cluster.join("node0");
     let keys: Vec<String> = (0..7).map(|validator| keys(&node, validator).0).collect();
     let activated = current_epoch() - 3;
-    let too_young = format!("is too young: the chain accepts its exit from epoch {} on", activated + 256);
+    let too_young = format!("has not been active long enough: it can exit from epoch {}", activated + 256);
     let validators = [
         ("active_ongoing", Some(activated), too_young.as_str()),
-        ("pending_queued", Some(u64::MAX), "waits for its activation"),
-        ("active_exiting", None, "is exiting already"),
+        ("pending_queued", Some(u64::MAX), "is awaiting activation"),
+        ("active_exiting", None, "is already exiting"),
         ("active_slashed", None, "was slashed"),
-        ("withdrawal_done", None, "has exited already"),
+        ("withdrawal_done", None, "has already exited"),
         ("active_ongoing", None, ""),
     ];
     let known = (1_000..).zip(&validators).zip(&keys);
@@ -208,9 +208,9 @@ fn all_selects_the_validators_that_can_exit_and_lists_the_others() {
     for ((_, _, why), key) in validators.iter().zip(&keys).take(5) {
         assert!(said.stderr.contains(&format!("  {key} {why}")), "{why}: {}", said.stderr);
     }
-    assert!(said.stderr.contains(&format!("  {} is not on the chain yet", keys[6])), "{}", said.stderr);
+    assert!(said.stderr.contains(&format!("  {} is not on chain yet", keys[6])), "{}", said.stderr);
     assert!(said.stderr.contains(&format!("  1005  {}", keys[5])), "{}", said.stderr);
-    sign(&["--validator-index=1001", &to_nobody]).refused(&["nothing to sign", "waits for its activation"]);
+    sign(&["--validator-index=1001", &to_nobody]).refused(&["nothing to sign", "is awaiting activation"]);
 
     // A file can wait until the chain accepts the exit.
     let files = place.path().join("exits");
@@ -222,15 +222,15 @@ fn all_selects_the_validators_that_can_exit_and_lists_the_others() {
 #[test]
 fn invalid_options_are_refused_with_a_remedy() {
     let scene = Scene::new();
-    scene.sign(0, &["--validator-index=7", "--yes"]).refused(&["none of the cluster's 2 validators matches"]);
+    scene.sign(0, &["--validator-index=7", "--yes"]).refused(&["no match among the cluster's 2 validators"]);
     scene
         .sign(0, &["--validator-index=1000", "--exit-epoch=99999999", "--yes"])
-        .refused(&["has not begun", "the current one is"]);
+        .refused(&["is in the future", "the current epoch is"]);
     let foreign = create(&[]);
     let keystores = foreign.1.join("node0/validator_keys");
     let keystores = format!("--validator-keys-dir={}", keystores.display());
     let said = run(["exit", "sign", &scene.lock(), &scene.beacon(), &keystores, "--all", "--yes"]);
-    said.refused(&["no share of this cluster", "--validator-keys-dir"]);
+    said.refused(&["not a key share of this cluster", "--validator-keys-dir"]);
     let node = format!("--node={}", nowhere());
     let keystores = format!("--validator-keys-dir={}", scene.cluster.join("node0/validator_keys").display());
     let said = run(["exit", "sign", &scene.lock(), &scene.beacon(), &keystores, &node, "--all", "--yes"]);
@@ -281,12 +281,12 @@ fn the_list_shows_the_signers_that_the_node_knows_and_that_their_epochs_differ()
     let said = list(&node).stdout;
     for part in [
         "0,2 (2 of 3)",
-        "Validator 1000: signed by operator 1 for epoch 7; operator 0, operator 2 for epoch 8. Different epochs",
-        "Validator 1001: no beacon node takes the exit yet",
+        "Validator 1000: signed by operator 1 for epoch 7; operator 0, operator 2 for epoch 8. Signatures for different epochs",
+        "Validator 1001: no beacon node has accepted the exit yet",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
-    assert!(list(&nowhere()).stderr.contains("only the running node knows who has signed"));
+    assert!(list(&nowhere()).stderr.contains("cannot show who has signed unless the node is running"));
 }
 
 #[test]
@@ -295,9 +295,9 @@ fn a_file_that_is_no_partial_exit_is_named() {
     fs::create_dir_all(scene.files()).expect("a directory");
     let broken = scene.files().join("exit-0x00-share1.json");
     fs::write(&broken, "{}").expect("written");
-    scene.broadcast(&[]).refused(&["exit-0x00-share1.json", "not a file of `phalanx exit sign`"]);
+    scene.broadcast(&[]).refused(&["exit-0x00-share1.json", "not a `phalanx exit sign` file"]);
     fs::File::create(&broken).and_then(|file| file.set_len(1 << 30)).expect("written");
-    scene.broadcast(&[]).refused(&["67108864 bytes, which is the limit"]);
+    scene.broadcast(&[]).refused(&["exceeds the limit of 67108864 bytes"]);
     assert!(Path::new(&broken).exists());
 }
 
@@ -317,7 +317,7 @@ fn exits_are_taken_from_a_list_and_none_from_a_damaged_one() {
         scene.validators.iter().map(|key| json(&kept.join(format!("exit-{key}.json")))).collect();
     let text = serde_json::json!({ "data": complete }).to_string();
     let said = publish(text[..text.len() - 20].to_owned(), &[])
-        .refused(&["a complete exit, but its end is cut off"]);
+        .refused(&["a fully signed exit, but it is truncated"]);
     assert!(!said.stderr.contains("public_key") && scene.given().is_empty(), "{}", said.stderr);
     publish(text, &[]).well();
     assert_eq!(scene.given().len(), 2);
@@ -333,7 +333,10 @@ fn an_exit_is_signed_without_a_network_kept_private_and_published_later_only_by_
     scene.sign(0, &offline).refused(&["--validator-public-key"]);
     for node in 0..3 {
         let said = scene.sign(node, &[&offline[..], &["--validator-public-key", key]].concat()).well().stderr;
-        assert!(said.contains("No beacon node has confirmed") && said.contains("--exit-epoch 1."), "{said}");
+        assert!(
+            said.contains("has not been checked against a beacon node") && said.contains("--exit-epoch 1."),
+            "{said}"
+        );
     }
     scene.broadcast(&["--dry-run", &format!("--output-dir={}", scene.files().display())]).well();
     let kept = scene.files().join(format!("exit-{key}.json"));
@@ -343,15 +346,17 @@ fn an_exit_is_signed_without_a_network_kept_private_and_published_later_only_by_
     let partial = scene.place.path().join("partial.json");
     fs::write(&partial, json(&scene.file(1, 1))["signed_exit"].to_string()).expect("written");
     (1..=3).for_each(|share| fs::remove_file(scene.file(1, share)).expect("it was there"));
-    scene.broadcast(&[]).refused(&["it is a complete exit", "--from FILE"]);
-    scene.broadcast(&[&format!("--from={}", partial.display())]).refused(&["not the complete signature"]);
+    scene.broadcast(&[]).refused(&["it is a fully signed exit", "--from FILE"]);
+    scene.broadcast(&[&format!("--from={}", partial.display())]).refused(&["not a valid full signature"]);
     assert_eq!(
         scene.broadcast(&[&format!("--from={}", kept.display())]).well().stdout,
-        "validator 1001: the exit is published\n"
+        "validator 1001: exit broadcast\n"
     );
     assert!(matches!(&scene.given()[..], [exit] if is_good(&scene, exit, 1)));
     scene.sign(0, &["--validator-index=1000", "--yes"]).well();
-    scene.broadcast(&[&format!("--from={}", kept.display())]).refused(&["among partial exits of others"]);
+    scene
+        .broadcast(&[&format!("--from={}", kept.display())])
+        .refused(&["mixed in with partial exits for other validators"]);
 }
 
 #[test]
@@ -362,13 +367,13 @@ fn a_batch_with_an_incomplete_exit_says_how_each_one_stands() {
     }
     scene.broadcast(&[]).refused(&[
         "1 more operator",
-        "validator 1000: the exit is complete",
-        "nothing was published",
+        "validator 1000: the exit is fully signed",
+        "nothing was broadcast",
     ]);
     assert_eq!(scene.given(), [] as [Value; 0]);
     scene
         .sign(3, &["--validator-index=1000", "--validator-public-key", &scene.validators[1], "--yes"])
-        .refused(&["matches"]);
+        .refused(&["no match"]);
 }
 
 #[test]
@@ -377,7 +382,7 @@ fn a_directory_of_partial_exits_does_not_bring_a_dropped_exit_back() {
     let sign = |node| drop(scene.sign(node, &["--validator-index=1000", "--exit-epoch=1", "--yes"]).well());
     [0, 2, 3].into_iter().for_each(sign);
     run(["exit", "drop", "--all", &scene.lock()]).well();
-    scene.broadcast(&[]).refused(&["validator 1000, whose exit you have dropped", "--from"]);
+    scene.broadcast(&[]).refused(&["validator 1000, whose exit you dropped", "--from"]);
     assert_eq!(scene.given(), [] as [Value; 0]);
     sign(0);
     scene.broadcast(&[]).well();

@@ -75,7 +75,7 @@ fn a_threshold_of_operators_changes_a_fee_recipient() {
     for node in [2, 3] {
         scene.sign(node, &[&scene.file(0)]).well();
     }
-    scene.apply(&[0, 3]).refused(&["1 more operator must sign", "after operator 0, operator 3"]);
+    scene.apply(&[0, 3]).refused(&["1 more operator must sign", "signed so far: operator 0, operator 3"]);
     assert_eq!(scene.list(), before);
     scene.apply(&[0, 2, 3]).well();
     let (changed, same): (Vec<&str>, Vec<&str>) = {
@@ -100,18 +100,18 @@ fn a_change_at_one_running_node_reaches_running_peers_and_those_that_start_later
     };
     let mut nodes = [0, 1].map(|node| {
         let mut running = start(node);
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
         running
     });
     scene.sign(0, &["--all", "--fee-recipient", NEW]).well();
     for node in [2, 3] {
         scene.sign(node, &[&scene.file(0)]).well();
     }
-    assert!(scene.apply(&[0, 2, 3]).well().stdout.contains("a running node takes it within seconds"));
+    assert!(scene.apply(&[0, 2, 3]).well().stdout.contains("A running node will load it within seconds"));
     for node in &mut nodes {
-        assert!(node.wait_for("are in effect").contains(NEW));
+        assert!(node.wait_for("Fee recipient and gas limit updated").contains(NEW));
     }
-    assert!(start(2).wait_for("are in effect").contains(NEW));
+    assert!(start(2).wait_for("Fee recipient and gas limit updated").contains(NEW));
     let overrides = |node| json(&directory(node).join("builder_registrations_overrides.json"));
     assert_eq!([overrides(1), overrides(2)], [overrides(0), overrides(0)]);
 }
@@ -124,16 +124,16 @@ fn what_cannot_be_signed_is_refused_in_words() {
         .sign(0, &["--all", "--fee-recipient=0x0000000000000000000000000000000000000000"])
         .refused(&["zero address"]);
     scene.sign(0, &["--all", "--gas-limit=36000000"]).well();
-    scene.sign(0, &["--all", "--gas-limit=36000000"]).refused(&["exists already"]);
+    scene.sign(0, &["--all", "--gas-limit=36000000"]).refused(&["already exists"]);
     let lock = scene.cluster.join("node0/cluster-lock.json").display().to_string();
     scene
         .sign(1, &[&lock])
-        .refused(&["it seems to be a cluster lock, and not a file of `phalanx fee-recipient sign`"]);
+        .refused(&["it looks like a cluster lock, not a `phalanx fee-recipient sign` file"]);
     // The file of one operator under the name of another's share.
     let mut forged = json(scene.file(0).as_ref());
     forged["share_index"] = 2.into();
     std::fs::write(scene.file(1), forged.to_string()).expect("written");
-    scene.apply(&[0, 1]).refused(&["from-1.json", "not by operator 1"]);
+    scene.apply(&[0, 1]).refused(&["from-1.json", "not a valid signature by operator 1"]);
 }
 
 #[test]
@@ -149,9 +149,9 @@ fn a_file_with_a_harmful_change_is_not_signed() {
         (
             "pubkey",
             honest["registrations"][0]["message"]["pubkey"].as_str().expect("a key").to_owned(),
-            "named twice",
+            "listed twice",
         ),
-        ("pubkey", eth::PublicKeyBytes([1; 48]).to_string(), "no validator of this cluster"),
+        ("pubkey", eth::PublicKeyBytes([1; 48]).to_string(), "not a validator in this cluster"),
     ];
     for (field, value, why) in cases {
         let mut harmful = honest.clone();
@@ -166,7 +166,7 @@ fn a_file_with_a_harmful_change_is_not_signed() {
 fn the_change_is_shown_once_and_signed_at_a_terminal_only_after_yes() {
     let scene = Scene::new();
     let old = cluster::shown_address(ADDRESS.parse().expect("an address"));
-    let shown = format!("2 validators: fee recipient {old} → {NEW}, gas limit stays 60000000");
+    let shown = format!("2 validators: fee recipient {old} → {NEW}, gas limit 60000000 (unchanged)");
     let said = scene.sign(0, &["--all", "--fee-recipient", NEW]).well();
     assert!(said.stdout.starts_with(&shown) && said.stdout.matches(NEW).count() == 1, "{}", said.stdout);
     let keystores = scene.node(1).join("validator_keys");
@@ -219,7 +219,7 @@ fn a_cluster_whose_file_has_the_last_timestamp_can_change_its_fee_recipient() {
     fs::write(scene.node(0).join(OVERRIDES), file.to_string()).expect("written");
 
     let listed = run(["fee-recipient", "list", &scene.lock()]).well();
-    assert!(listed.stderr.contains("does not count before its time"), "{}", listed.stderr);
+    assert!(listed.stderr.contains("is ignored until then"), "{}", listed.stderr);
     assert_eq!(listed.stdout.matches(ADDRESS).count(), 2);
     scene.change(&["--all", "--fee-recipient", NEW]);
     assert_eq!(scene.list().matches(NEW).count(), 2);
@@ -236,7 +236,7 @@ fn a_change_of_the_gas_limit_alone_never_brings_back_a_former_fee_recipient() {
 
     // The first operator lacks the change, and the second one has it.
     scene.sign(0, &["--all", "--gas-limit=45000000"]).well();
-    scene.sign(1, &[&scene.file(0), &named]).refused(&[&format!("from {NEW} back to {ADDRESS}")]);
+    scene.sign(1, &[&scene.file(0), &named]).refused(&[&format!("from {NEW} to {ADDRESS}")]);
 
     // The node runs with the flag, and the command lacks it.
     let (key, _) = keys(&scene.node(0), 0);
@@ -276,7 +276,7 @@ fn a_change_of_the_gas_limit_is_not_applied_over_a_fee_recipient_that_changed_af
     restore(to_new);
     scene.apply(&[0, 1, 2]).well();
     restore(gas_only);
-    scene.apply(&[0, 1, 2]).refused(&[&format!("from {NEW} back to {ADDRESS}")]);
+    scene.apply(&[0, 1, 2]).refused(&[&format!("from {NEW} to {ADDRESS}")]);
     assert_eq!(scene.list().matches(NEW).count(), 2);
 }
 
@@ -318,9 +318,7 @@ fn a_return_to_a_former_fee_recipient_with_another_gas_limit_needs_a_yes_whateve
         }
         fs::write(scene.file(0), file.to_string()).expect("written");
         let address = cluster::shown_address(address.parse().expect("an address"));
-        scene
-            .sign(1, &[&scene.file(0)])
-            .refused(&[&format!("back to the former address {address}"), "--yes"]);
+        scene.sign(1, &[&scene.file(0)]).refused(&[&format!("to the previous address {address}"), "--yes"]);
         scene.sign(1, &[&scene.file(0), "--yes"]).well();
     }
 }

@@ -46,18 +46,14 @@ fn a_node_takes_the_settings_and_its_ports_from_the_fleet_unless_it_has_its_own(
     for part in ["http://a:1", "--nickname own", "0.0.0.0:21907", "127.0.0.1:22907", "127.0.0.1:23907"] {
         assert!(said.stdout.contains(part), "{part} in {}{}", said.stdout, said.stderr);
     }
-    assert!(
-        said.stderr.contains("fleet.toml has no effect, because no two nodes can share it"),
-        "{}",
-        said.stderr
-    );
+    assert!(said.stderr.contains("fleet.toml, because nodes cannot share this setting"), "{}", said.stderr);
     let targets: Value = serde_json::from_str(&typed(&fleet, "fleet targets").well().stdout).expect("JSON");
     assert_eq!(targets, json!([{ "targets": ["127.0.0.1:22907"], "labels": { "fleet_cluster": "node0" } }]));
     for _ in 0..2 {
         typed(&fleet, "fleet targets targets.json").well();
     }
     for taken in ["fleet.toml", "fleet-ports.json", "node0/cluster-lock.json", "node0"] {
-        typed(&fleet, &format!("fleet targets {taken}")).refused(&["is no file of targets"]);
+        typed(&fleet, &format!("fleet targets {taken}")).refused(&["is not a list of Prometheus targets"]);
     }
 }
 
@@ -77,11 +73,11 @@ fn each_cluster_gets_other_ports_once_and_a_copy_or_an_odd_name_gets_none() {
     typed(&fleet, "fleet add copy").refused(&["the same private key as node0"]);
     typed(&fleet, "up --data-dir copy").wrong(&["the same private key as node0"]);
     for name in ["../x", "a%i", "$(x)", ".a", &"a".repeat(41)] {
-        typed(&fleet, &format!("fleet add {name}")).refused(&["cannot name a cluster"]);
+        typed(&fleet, &format!("fleet add {name}")).refused(&["is not a valid cluster name"]);
     }
     assert_eq!(program::json(&fleet.join("fleet-ports.json")), ports);
-    typed(&fleet.join("node0"), "fleet status").refused(&["is no fleet", "--fleet-dir"]);
-    typed(&fleet, "fleet status --clusters nod0").refused(&["has no cluster \"nod0\""]);
+    typed(&fleet.join("node0"), "fleet status").refused(&["is not a fleet directory", "--fleet-dir"]);
+    typed(&fleet, "fleet status --clusters nod0").refused(&["no cluster named \"nod0\""]);
 }
 
 #[test]
@@ -97,14 +93,14 @@ fn a_damaged_directory_is_named_and_stops_no_other_and_a_shared_cause_has_one_li
     assert_eq!(said.code, Some(1));
     assert_eq!(
         said.stdout,
-        "4 clusters: 4 wrong, 0 poor, 0 good
+        "4 clusters: 4 FAIL, 0 WARN, 0 OK
 
-[1] 2 clusters: The node does not run. Start it, or read its log
+[1] 2 clusters: Start the node, or check its log
 
-WRONG  node0      Not running [1]
-WRONG  node1      Not running [1]
-WRONG  node2      Damaged. Its cluster lock is damaged. Get another operator's copy
-WRONG  odd\\nname  No ports. Run `phalanx fleet add NAME`, and start the node
+FAIL  node0      Not running [1]
+FAIL  node1      Not running [1]
+FAIL  node2      Damaged. The cluster lock is corrupt. Get a copy from another operator
+FAIL  odd\\nname  No ports. Run `phalanx fleet add NAME` and start the node
 "
     );
 
@@ -112,13 +108,12 @@ WRONG  odd\\nname  No ports. Run `phalanx fleet add NAME`, and start the node
     fs::create_dir(&backups)
         .and_then(|()| fs::write(&passphrase, "one passphrase for all backups\n"))
         .expect("written");
-    typed(&fleet, "fleet backup . --password-file ../passphrase").refused(&["would be lost with it"]);
+    typed(&fleet, "fleet backup . --password-file ../passphrase").refused(&["would be lost along with it"]);
     let said =
         typed(&fleet, "fleet backup ../backups --password-file ../passphrase --clusters node0,node2 --json");
     let done = rows(&said);
     assert!(
-        done[0] == ("node2".to_owned(), "Failed".to_owned())
-            && done[1].1.starts_with("The backup of operator 0"),
+        done[0] == ("node2".to_owned(), "Failed".to_owned()) && done[1].1.starts_with("Backed up operator 0"),
         "{done:?}"
     );
     assert_eq!((said.code, said.stderr.as_str()), (Some(1), "1 of 2 clusters\n2 of 2 clusters\n"));
@@ -137,11 +132,11 @@ fn a_vanished_directory_is_named_until_it_is_removed_and_a_removal_deletes_nothi
     fs::write(fleet.join("fleet-ports.json"), r#"{"gone": 921, "node0": 922}"#).expect("written");
     assert!(rows(&typed(&fleet, "fleet status --json")).contains(&("gone".to_owned(), "Missing".to_owned())));
     typed(&fleet, "fleet remove gone").well();
-    typed(&fleet, "fleet remove gone").refused(&["has no cluster \"gone\""]);
+    typed(&fleet, "fleet remove gone").refused(&["no cluster named \"gone\""]);
 
     typed(&fleet, "fleet remove node0").refused(&["still an operator", "--yes"]);
     let running = std::net::TcpListener::bind("127.0.0.1:22922").expect("the port is free");
-    typed(&fleet, "fleet remove node0 --yes").refused(&["the node of node0 runs"]);
+    typed(&fleet, "fleet remove node0 --yes").refused(&["node0: its node is still running"]);
     drop(running);
     typed(&fleet, "fleet remove node0 --yes").well();
     let moved =
@@ -158,8 +153,8 @@ fn the_fleet_records_the_port_that_a_node_names_itself_and_gives_it_to_no_other(
         fs::write(fleet.join(node).join("phalanx.toml"), format!("p2p-tcp-address = [\"0.0.0.0:{port}\"]\n"))
             .expect("written");
     }
-    assert!(typed(&fleet, "fleet add node0").well().stdout.contains("the port 21933 for peers"));
-    assert!(typed(&fleet, "fleet add node2").well().stderr.contains("node0 has the port 21933 too"));
+    assert!(typed(&fleet, "fleet add node0").well().stdout.contains("P2P port 21933"));
+    assert!(typed(&fleet, "fleet add node2").well().stderr.contains("node0 also uses port 21933"));
     assert!(!typed(&fleet, "fleet add new").well().stdout.contains("21001"));
 }
 
@@ -182,16 +177,16 @@ fn one_command_restores_a_fleet_with_its_settings_and_ports_but_no_removed_clust
     let new = place.path().join("new");
     fs::create_dir(&new).expect("made");
     fs::write(new.join("fleet.toml"), "beacon-node-endpoints = [\"http://new:1\"]\n").expect("written");
-    typed(&new, "fleet restore ../usb --password-file fleet.toml").refused(&["nothing was restored"]);
+    typed(&new, "fleet restore ../usb --password-file fleet.toml").refused(&["failed to restore"]);
     let restore = "fleet restore ../usb --password-file ../passphrase";
     let said = typed(&new, restore).well();
     assert!(said.stdout.ends_with("systemctl enable --now phalanx@node0\n"), "{}", said.stdout);
-    assert!(said.stderr.contains("keeps its own beacon-node-endpoints"), "{}", said.stderr);
+    assert!(said.stderr.contains("keeping the current values for beacon-node-endpoints"), "{}", said.stderr);
     let settings = typed(&new, "config check --data-dir node0").stdout;
     assert!(
         ["--builder-api true", "http://new:1", ":21941"].iter().all(|part| settings.contains(part)),
         "{settings}"
     );
-    assert!(typed(&new, restore).well().stdout.contains("Has a node already"));
+    assert!(typed(&new, restore).well().stdout.contains("Skipped: node already exists"));
     assert!(!new.join("node1").exists());
 }

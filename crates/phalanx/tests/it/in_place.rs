@@ -87,7 +87,7 @@ impl Cluster {
         let mut running = Running::start(
             command.arg("--validator-keys-dir").arg(self.directory(node).join("validator_keys")),
         );
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
         running
     }
 
@@ -95,7 +95,7 @@ impl Cluster {
     fn status_with(&self, node: usize, text: &str) -> String {
         let mut status = String::new();
         wait_until(|| {
-            status = self.at(node, &["status"]).stdout;
+            status = self.at(node, &["status", "--verbose"]).stdout;
             status.contains(text)
         });
         status
@@ -133,8 +133,8 @@ impl Cluster {
 /// Waits until a node has carried out a change that was just approved, and has switched to the new lock.
 #[track_caller]
 fn wait_for_ceremony_and_switch(node: &mut Running) {
-    node.wait_for_any(&["the new key shares begin at", "this node takes the new validators at"]);
-    node.wait_for("has switched to the new cluster lock");
+    node.wait_for_any(&["the new key shares become active at", "this node will load the new validators at"]);
+    node.wait_for("Switched to the new cluster lock");
 }
 
 fn keystores(directory: &Path) -> Vec<String> {
@@ -150,21 +150,19 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     let mut nodes: Vec<Running> = (0..3).map(|node| cluster.start(node)).collect();
     cluster.agree(&[0, 1, 2], &["fee-recipient", OTHER_ADDRESS]);
     nodes.push(cluster.start(3));
-    nodes
-        .iter_mut()
-        .for_each(|node| drop(node.wait_for("changed fee recipients and gas limits are in effect")));
+    nodes.iter_mut().for_each(|node| drop(node.wait_for("Fee recipient and gas limit updated")));
     for node in 0..4 {
         wait_until(|| cluster.changes(node).last().is_some_and(|change| change["state"] == "done"));
     }
 
     let old_shares = keystores(&cluster.directory(2));
     cluster.agree(&[0, 2, 3], &["remove-operator", "1"]);
-    nodes[2].wait_for("the ceremony is at this step");
+    nodes[2].wait_for("the key ceremony is in progress");
     drop(nodes.remove(2));
     nodes.insert(2, cluster.start(2));
-    nodes[3].wait_for("the new key shares begin at");
+    nodes[3].wait_for("the new key shares become active at");
     let mut leaving = nodes.remove(1);
-    leaving.wait_for("this operator leaves the cluster");
+    leaving.wait_for("you are leaving the cluster");
     assert_eq!(leaving.ended(), Some(0));
     assert_eq!(keystores(&cluster.directory(1)), [""; 0]);
     let kept = cluster.former(1);
@@ -172,16 +170,16 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     cluster.at(1, &["keys", "drop-former"]).refused(&["--yes"]);
     let said = cluster.at(1, &["keys", "drop-former", "--yes"]).well().stdout;
     assert!(
-        said.starts_with("The former key shares are deleted.") && !kept.join("validator_keys").exists(),
+        said.starts_with("Deleted the old key shares.") && !kept.join("validator_keys").exists(),
         "{said}"
     );
     let again = cluster.at(1, &["run", "--beacon-node", &cluster.chain.url()]);
-    assert!(again.code == Some(2) && again.stderr.contains("has left the cluster"), "{}", again.stderr);
+    assert!(again.code == Some(2) && again.stderr.contains("have left this cluster"), "{}", again.stderr);
 
     for node in &mut nodes {
-        node.wait_for("has switched to the new cluster lock");
-        node.wait_for("the node is running");
-        assert!(!node.heard().contains("these keys were split"), "{}", node.heard());
+        node.wait_for("Switched to the new cluster lock");
+        node.wait_for("Node started");
+        assert!(!node.heard().contains("doppelganger check for split keys"), "{}", node.heard());
     }
     assert_eq!(cluster.lock(2)["cluster_definition"]["operators"].as_array().map(Vec::len), Some(3));
     assert!(keystores(&cluster.directory(2)).iter().all(|share| !old_shares.contains(share)));
@@ -235,9 +233,9 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     copy(0, 3, "suggestion-0.json");
     cluster.approve(3, &id);
     copy(3, 0, "approval-3.json");
-    nodes[1].wait_for("the DKG waits for operator 3");
-    cluster.at(1, &["edit", "reshare", "--output-dir=unused"]).refused(&["is carrying out suggestion"]);
-    cluster.at(1, &["keys", "password-files"]).refused(&["is carrying out suggestion"]);
+    nodes[1].wait_for("the key ceremony is waiting for operator 3");
+    cluster.at(1, &["edit", "reshare", "--output-dir=unused"]).refused(&["is applying suggestion"]);
+    cluster.at(1, &["keys", "password-files"]).refused(&["is applying suggestion"]);
     let (ledger, lock_hash) =
         (cluster.directory(1).join(store::names::LEDGER), cluster.lock(1)["lock_hash"].clone());
     let lock_hash = serde_json::from_value(lock_hash).expect("a hash");
@@ -252,16 +250,12 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
         runtime.block_on(other.release()).err(),
         runtime.block_on(other.promise_handover(eth::Epoch(99))).err(),
     ] {
-        assert!(refused.is_some_and(|error| error.to_string().contains("is carrying out suggestion")));
+        assert!(refused.is_some_and(|error| error.to_string().contains("is applying suggestion")));
     }
     // Operator 2 does not wait for the others to give up.
     drop(nodes.remove(2));
     assert!(
-        cluster
-            .at(2, &["slashing", "resume", "--no-new-shares"])
-            .well()
-            .stdout
-            .contains("the change is abandoned")
+        cluster.at(2, &["slashing", "resume", "--no-new-shares"]).well().stdout.contains("Change abandoned")
     );
     assert_eq!(cluster.changes(2)[0]["state"], "failed");
     cluster.at(0, &["withdraw", &id, "--yes"]).well();
@@ -282,28 +276,28 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     cluster.agree(&[1, 0, 2, 3], &["validators", "1"]);
     for node in &mut nodes {
         wait_for_ceremony_and_switch(node);
-        assert!(node.wait_for("the node is running").contains("validators=3"), "{}", node.heard());
+        assert!(node.wait_for("Node started").contains("validators=3"), "{}", node.heard());
     }
     let now = keystores(&cluster.directory(1));
     assert!(now.len() == 3 && shares.iter().all(|share| now.contains(share)), "{now:?}");
     assert!((1..4).all(|node| cluster.lock(node) == cluster.lock(0)));
     assert!(
-        nodes.iter_mut().all(|node| !node.heard().contains("a peer runs another cluster lock")),
+        nodes.iter_mut().all(|node| !node.heard().contains("Peer is using a different cluster lock")),
         "turns are no trouble"
     );
 
-    cluster.status_with(3, "is at 3 of 3 peers");
+    cluster.status_with(3, "is stored on 3 of 3 peers");
     drop(nodes.pop());
     cluster.lose_disk_and_restore(3);
     // A backup of release 0.2.0 has no such key.
     std::fs::remove_dir_all(cluster.directory(3).join("recovery")).expect("it was there");
     let outdated = cluster.start(3);
-    cluster.status_with(3, "This node's cluster lock differs from that of 3 peers");
-    cluster.status_with(0, "connected, RUNS ANOTHER CLUSTER LOCK");
+    cluster.status_with(3, "This node's cluster lock does not match that of 3 peers");
+    cluster.status_with(0, "WRONG LOCK");
 
     drop(outdated);
     cluster.lose_disk_and_restore(3);
-    assert!(cluster.start(3).wait_for("the node is running").contains("validators=3"));
+    assert!(cluster.start(3).wait_for("Node started").contains("validators=3"));
 
     // The operator drops its first backup and moves, so only the peers still have the parcel for that backup.
     let parcel = |node: usize| {
@@ -326,9 +320,9 @@ fn a_node_that_is_stopped_tells_its_peers() {
     let cluster = Cluster::new();
     let [mut staying, leaving, _third, _fourth] = [0, 1, 2, 3].map(|node| cluster.start(node));
     for node in [0, 1] {
-        cluster.status_with(node, "The cluster uses the fast protocol");
+        cluster.status_with(node, "The cluster is using the fast protocol");
     }
     let (code, said) = leaving.end("TERM");
     assert_eq!(code, Some(0), "{said}");
-    assert!(staying.wait_for("a peer leaves").contains("operator 1"));
+    assert!(staying.wait_for("Peer is shutting down").contains("operator 1"));
 }

@@ -6,6 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
+use serde_json::Value;
+
 use crate::beacon_node::{self, HOODI};
 use crate::process::wait_until;
 use crate::program::{Running, finish, node_directory, phalanx, run_in};
@@ -20,8 +22,8 @@ fn require_confinement() {
 /// A running keeper, and the process of its node.
 fn start(command: &mut Command) -> (Running, u32) {
     let mut keeper = Running::start(command);
-    keeper.wait_for("the network code is confined");
-    keeper.wait_for("the node is running");
+    keeper.wait_for("Sandbox enabled");
+    keeper.wait_for("Node started");
     let node = store::usage::with_children(keeper.id())[1];
     (keeper, node)
 }
@@ -42,10 +44,10 @@ fn has_ended(process: u32) -> bool {
 }
 
 fn check(directory: &Path, flags: &[&str]) -> String {
-    let output =
-        phalanx().arg("check").arg("--data-dir").arg(directory).args(flags).output().expect("it runs");
-    let page = String::from_utf8_lossy(&output.stdout).into_owned();
-    page.lines().find(|line| line.contains(" confinement: ")).expect(&page).to_owned()
+    let output = phalanx().args(["check", "--json", "--data-dir"]).arg(directory).args(flags).output();
+    let findings: Vec<Value> = serde_json::from_slice(&output.expect("it runs").stdout).expect("JSON");
+    let finding = findings.iter().find(|finding| finding["subject"] == "confinement").expect("a finding");
+    ["verdict", "text"].map(|key| finding[key].as_str().expect(key)).join(": ")
 }
 
 #[test]
@@ -60,7 +62,7 @@ fn both_processes_end_and_stop_together_and_a_signal_to_both_counts_once() {
 
     let (mut keeper, node) = start(&mut command);
     send("KILL", node);
-    keeper.wait_for("error: the node's sandboxed process has ended (signal: 9 (SIGKILL))");
+    keeper.wait_for("error: the node's sandboxed process exited (signal: 9 (SIGKILL))");
     assert_eq!(keeper.ended(), Some(1));
     assert!(!place.path().join("slashing-ledger.sqlite-wal").exists(), "the keeper has closed the ledger");
 
@@ -78,7 +80,7 @@ fn both_processes_end_and_stop_together_and_a_signal_to_both_counts_once() {
     let (keeper, node) = start(&mut command);
     send("TERM", node);
     let (code, said) = keeper.end("TERM");
-    assert!(code == Some(0) && said.contains("the node has stopped") && has_ended(node), "{said}");
+    assert!(code == Some(0) && said.contains("Node stopped") && has_ended(node), "{said}");
 }
 
 #[test]
@@ -98,15 +100,17 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     let (keeper, _) = start(&mut command());
     assert_eq!(gauge(), Some('1'));
     let expected = match node::process::is_root() {
-        true => "poor   confinement: the network code is in a sandbox, but as root",
-        false => "good   confinement: the network code cannot read the key shares",
+        true => {
+            "poor: networking code is sandboxed, but the sandbox offers no protection when running as root"
+        }
+        false => "good: networking code is sandboxed and cannot read the key shares",
     };
     assert!(check(place.path(), &[]).starts_with(expected));
     keeper.end("TERM");
 
     let mut open = Running::start(command().arg("--confine=false"));
-    open.wait_for("in one process with the key shares, because of --confine=false");
-    open.wait_for("the node is running");
+    open.wait_for("in the same process as the key shares because of --confine=false");
+    open.wait_for("Node started");
     assert_eq!((gauge(), store::usage::with_children(open.id()).len()), (Some('0'), 1));
     assert!(check(place.path(), &[]).ends_with("because of --confine=false"));
     open.end("TERM");
@@ -116,19 +120,18 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     refusing.arg("--confine=true");
     // SAFETY: the function makes only system calls.
     finish(unsafe { refusing.pre_exec(|| refuse(libc::SYS_seccomp)) })
-        .refused(&["has run in the sandbox", "--confine=false"]);
+        .refused(&["previously ran in the sandbox", "--confine=false"]);
     fs::remove_file(place.path().join("ran-confined")).expect("a confined start has made it");
-    for (call, named) in
-        [(libc::SYS_landlock_create_ruleset, "no Landlock"), (libc::SYS_seccomp, "no seccomp")]
-    {
+    for (call, named) in [
+        (libc::SYS_landlock_create_ruleset, "not support Landlock"),
+        (libc::SYS_seccomp, "not support seccomp"),
+    ] {
         let mut command = command();
         // SAFETY: the function makes only system calls.
         let mut open = Running::start(unsafe { command.pre_exec(move || refuse(call)) });
-        assert!(open.wait_for("in one process with the key shares").contains(named));
-        open.wait_for("the node is running");
-        assert!(
-            check(place.path(), &[]).starts_with("poor   confinement: the network code runs in one process")
-        );
+        assert!(open.wait_for("in the same process as the key shares").contains(named));
+        open.wait_for("Node started");
+        assert!(check(place.path(), &[]).starts_with("poor: networking code is running unsandboxed"));
         assert_eq!(open.end("TERM").0, Some(0));
     }
 }
@@ -154,7 +157,7 @@ fn refuse(call: libc::c_long) -> std::io::Result<()> {
 
 #[test]
 fn only_a_keeper_starts_the_confined_process() {
-    finish(phalanx().arg("--confined")).refused(&["only a node starts this command"]);
+    finish(phalanx().arg("--confined")).refused(&["for internal use by a running node"]);
 }
 
 #[test]
@@ -176,7 +179,7 @@ fn a_node_finds_its_files_after_its_working_directory_is_renamed() {
 
         let suggestion = ["suggest", "fee-recipient", "--gas-limit=61000000", "--yes"];
         finish(phalanx().current_dir(renamed.join("node0")).args(suggestion)).well();
-        keeper.wait_for("the suggestion to change the fee recipient");
+        keeper.wait_for("Suggestion to change the fee recipient");
         assert_eq!(keeper.end("TERM").0, Some(0));
     }
 }

@@ -44,20 +44,22 @@ fn keystores_get_a_passphrase_from_a_file_and_open_with_a_credential() {
         let mut check = phalanx();
         check
             .current_dir(cluster.join("node0"))
-            .args(["check", "--validator-keys-dir=validator_keys"])
+            .args(["check", "--json", "--validator-keys-dir=validator_keys"])
             .args(more);
         check.args(["--lock-file=cluster-lock.json", "--private-key-file=charon-enr-private-key"]);
         let nowhere = beacon_node::nowhere();
         check.args(["--beacon-node-endpoints", &nowhere, "--p2p-tcp-address=127.0.0.1:0"]);
         let said = finish(check.args(["--monitoring-address", &nowhere.replace("http://", "")]));
-        said.stdout.lines().find(|line| line.contains("passwords:")).expect(&said.stderr).to_owned()
+        let findings: Vec<serde_json::Value> = serde_json::from_str(&said.stdout).expect(&said.stderr);
+        let finding = findings.iter().find(|finding| finding["subject"] == "passwords").expect(&said.stdout);
+        ["verdict", "text"].map(|key| finding[key].as_str().expect(key)).join(": ")
     };
-    assert!(passwords(&[]).starts_with("good   passwords: those of 1 of 1 keystores lie beside them"));
+    assert!(passwords(&[]).starts_with("good: stored unencrypted next to the keystores"));
     finish(&mut keys(place, &["encrypt"])).refused(&["without a terminal", "--new-password-file"]);
     fs::write(place.join("validator-keys-password"), format!("{PHRASE}\r\n")).expect("written");
     let said = finish(&mut keys(place, &["encrypt", "--new-password-file=validator-keys-password"])).well();
     assert!(
-        said.stdout.contains("are encrypted under the passphrase in validator-keys-password"),
+        said.stdout.contains("are now encrypted with the passphrase in validator-keys-password"),
         "{}",
         said.stdout
     );
@@ -68,7 +70,9 @@ fn keystores_get_a_passphrase_from_a_file_and_open_with_a_credential() {
 
     assert!(passwords(&["--validator-keys-password-file=../../validator-keys-password"]).starts_with("good"));
     fs::write(cluster.join("node0/beside"), PHRASE).expect("written");
-    assert!(passwords(&["--validator-keys-password-file=beside"]).contains("lies beside the keystores"));
+    assert!(
+        passwords(&["--validator-keys-password-file=beside"]).contains("is stored next to the keystores")
+    );
 
     finish(&mut keys(place, &["password-files"])).refused(&["--validator-keys-password-file"]);
     finish(keys(place, &["password-files", "--output-dir=copy"]).env("CREDENTIALS_DIRECTORY", place)).well();
@@ -114,7 +118,7 @@ impl AtTerminal {
 fn a_passphrase_is_typed_unseen_twice_when_it_is_new_and_again_when_it_is_wrong() {
     let (place, cluster) = create(&[]);
     let (new, again, present, line) =
-        ("of the keystores: ", "again: ", "validator_keys: ", format!("{PHRASE}\n"));
+        ("for the keystores: ", "Repeat the passphrase: ", "validator_keys: ", format!("{PHRASE}\n"));
     let start = |command| AtTerminal::start(keys(place.path(), &[command]));
     assert_eq!(start("encrypt").answer(new, "owls\u{3}").ended(), Some(1));
     assert_eq!(files_that_open(&of_node(&cluster), None), 2);
@@ -163,7 +167,7 @@ fn a_node_at_a_terminal_outlives_sighup_and_ends_with_the_terminal() {
         });
     }
     let mut node = AtTerminal::start(command);
-    node.answer("the node is running", "");
+    node.answer("Node started", "");
     assert!(
         Command::new("kill")
             .args(["-s", "HUP", &node.child.id().to_string()])
@@ -171,7 +175,7 @@ fn a_node_at_a_terminal_outlives_sighup_and_ends_with_the_terminal() {
             .expect("kill is there")
             .success()
     );
-    node.answer("received SIGHUP", "");
+    node.answer("Ignoring SIGHUP", "");
     let AtTerminal { mut child, terminal, .. } = node;
     drop(terminal);
     crate::process::wait_until(|| child.try_wait().expect("it is ours").is_some());

@@ -64,7 +64,7 @@ impl Volumes {
     /// Runs the node until it is started, and stops it.
     fn runs(&self) {
         let mut running = Running::start(&mut self.run());
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
         running.end("TERM");
     }
 }
@@ -78,7 +78,7 @@ fn lock_and_key_may_be_read_only() {
     volumes.runs();
     volumes.runs();
     fs::remove_file(volumes.data.path().join("slashing-ledger.sqlite")).expect("a ledger");
-    finish(&mut volumes.run()).refused(&["there is no slashing ledger", "restore it"]);
+    finish(&mut volumes.run()).refused(&["no slashing protection database found", "restore the database"]);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn a_declaration_that_is_mounted_by_itself_creates_no_ledger() {
 fn a_ledger_can_be_shown_from_a_read_only_disk() {
     let node = node_directory();
     let mut running = Running::start(&mut run_in(node.path(), &start(HOODI)));
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     running.end("TERM");
     let mut show = phalanx();
     show.args(["slashing", "show", "--lock-file"]).arg(node.path().join("cluster-lock.json"));
@@ -227,5 +227,5 @@ fn a_node_starts_without_a_name_server() {
     command.arg(run.get_program()).args(run.get_args());
     command.envs(crate::program::variables(&run));
     let mut private = with_mounts(&[], &command);
-    Running::start(&mut private).wait_for("the node is running");
+    Running::start(&mut private).wait_for("Node started");
 }

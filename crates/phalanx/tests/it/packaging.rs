@@ -62,7 +62,7 @@ fn the_images_defaults_hide_no_file_and_a_removed_variable_is_gone() {
     let ports =
         "--monitoring-address=127.0.0.1:0 --validator-api-address=127.0.0.1:0 --p2p-tcp-address=127.0.0.1:0";
     let mut start = in_image(&format!("run --beacon-node={beacon_node} {ports}"));
-    crate::program::Running::start(start.env("PHALANX_NICKNAME", "anna")).wait_for("the node is running");
+    crate::program::Running::start(start.env("PHALANX_NICKNAME", "anna")).wait_for("Node started");
     let shown = || crate::program::finish(&mut in_image("config check")).well().stdout;
     assert!(shown().contains(&beacon_node) && !shown().contains("anna"), "{}", shown());
     fs::write(place.path().join("charon.yaml"), "beacon-node-endpoints: http://a.example").expect("written");
@@ -324,7 +324,7 @@ fn the_dappnode_package_gives_exactly_the_written_answer_and_only_once() {
     ] {
         assert!(start(&wrong).contains("THE ANSWER HAS NOT COUNTED") && !has("approval"), "{wrong}");
     }
-    assert!(start(&format!("approve {hash}")).contains("You have approved it") && has("approval"));
+    assert!(start(&format!("approve {hash}")).contains("You have approved this change") && has("approval"));
     assert!(!start(&format!("approve {hash}")).contains("approved"));
     start(&format!("decline {hash}"));
     assert!(has("decline"));

@@ -50,7 +50,7 @@ fn a_node_cannot_be_dumped_also_after_it_has_restarted_itself() {
     }
     let mut running = Running::start(command.arg(format!("--monitoring-address={address}")));
     for _ in 0..2 {
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
         let owner = fs::metadata(format!("/proc/{}/status", running.id())).expect("it runs");
         let of_dumpable = fs::metadata(format!("/proc/{}", running.id())).expect("it runs");
         assert_ne!((owner.uid(), owner.gid()), (of_dumpable.uid(), of_dumpable.gid()));
@@ -73,7 +73,7 @@ fn idle_connections_do_not_use_up_the_files() {
     command.arg(node.get_program()).args(node.get_args());
     command.args([format!("--validator-api-address={api}"), format!("--monitoring-address={monitoring}")]);
     let mut running = Running::start(&mut command);
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     let before = metric(&monitoring, "process_open_fds");
 
     let connect = |address: &str, count| -> Vec<TcpStream> {
@@ -86,7 +86,7 @@ fn idle_connections_do_not_use_up_the_files() {
     // A quarter for the validator API, a sixteenth for monitoring, and a few that the node opens meanwhile.
     assert!(open <= before + FILES / 4 + FILES / 16 + 8, "{open} files, and {before} before");
     let (code, said) = running.end("TERM");
-    assert!(code == Some(0) && !said.contains("open files"), "{said}");
+    assert!(code == Some(0) && !said.contains("Open file limit"), "{said}");
 }
 
 #[test]
@@ -96,10 +96,11 @@ fn the_validator_api_can_be_switched_off_if_something_else_signs() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let mut command = run_in(place.path(), &beacon_node::start(HOODI));
     command.arg(format!("--validator-api-address={}", taken.local_addr().expect("it is bound")));
-    finish(command.arg("--no-validator-api")).wrong(&["nothing would sign", "--validator-keys-dir"]);
+    finish(command.arg("--no-validator-api"))
+        .wrong(&["no keystores or remote signer to sign with", "--validator-keys-dir"]);
 
     let mut running = Running::start(command.args(["--web3signer-url", &beacon_node::nowhere()]));
-    running.wait_for("a remote signer cannot be used");
+    running.wait_for("Remote signer unavailable");
     let (code, said) = running.end("TERM");
     assert_eq!(code, Some(0), "{said}");
 }

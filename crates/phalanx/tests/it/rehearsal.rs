@@ -65,7 +65,7 @@ fn a_rehearsal_without_a_temporary_directory_says_how_to_name_one() {
     program::finish(
         phalanx().args(["rehearsal", "start", "--slot-ms=4000"]).env("TMPDIR", place.path().join("missing")),
     )
-    .refused(&["cannot make a temporary directory", "TMPDIR"]);
+    .refused(&["cannot create a temporary directory", "TMPDIR"]);
 }
 
 #[test]
@@ -75,8 +75,8 @@ fn a_chain_without_a_slot_length_tells_its_address_first_and_then_what_it_has_me
     let mut chain = Chain(child.expect("the program starts"), String::new());
     let output = BufReader::new(chain.0.stdout.take().expect("a pipe"));
     let lines: Vec<String> = output.lines().take(2).map(|line| line.expect("text")).collect();
-    assert!(lines[0].contains("runs at http://127.0.0.1:"), "{lines:?}");
-    assert!(lines[1].starts_with("This machine checks "), "{lines:?}");
+    assert!(lines[0].contains("is running at http://127.0.0.1:"), "{lines:?}");
+    assert!(lines[1].starts_with("This machine verifies "), "{lines:?}");
 }
 
 #[test]
@@ -100,19 +100,18 @@ fn the_chain_takes_only_intact_deposits_of_its_own_network_and_tells_of_them() {
     deposits[1]["amount"] = json!(31_000_000_000_u64);
     std::fs::write(&changed, deposits.to_string()).expect("written");
 
-    chain.pay(&changed).refused(&["deposit 2", "the file was changed"]);
+    chain.pay(&changed).refused(&["deposit 2", "the file has been modified"]);
     chain.pay(&program::node_directory().path().join("deposit-data.json")).refused(&["--network rehearsal"]);
     chain
         .pay(&file.with_file_name("cluster-lock.json"))
-        .refused(&["it seems to be a cluster lock, and not a file of complete deposits"]);
-    assert!(chain.pay(&file).well().stdout.starts_with("The chain has queued 2 deposits with 64 ETH."));
-    assert!(chain.pay(&file).well().stdout.contains("For 2 deposits the key was paid before"));
+        .refused(&["it looks like a cluster lock, not a deposit data file"]);
+    assert!(chain.pay(&file).well().stdout.starts_with("Queued 2 deposits totalling 64 ETH."));
+    assert!(chain.pay(&file).well().stdout.contains("2 deposits went to an already funded key"));
 
-    let text = "The chain is in epoch 0, and has finalized epoch 0.\nyour validators: 2 queued\n\
-                CLEAN: 0 of 0 duties done, 0 slashable messages.\n";
+    let text = "Current epoch 0, finalized epoch 0.\nyour validators: 2 queued\nCLEAN: 0 of 0 duties done, 0 slashable messages.\n";
     assert_eq!(chain.ask(&["verdict"]).well().stdout, text);
     let address = chain.1.clone();
-    chain.ask(&["chain", "--slot-ms=4000"]).refused(&["Name another --address"]);
+    chain.ask(&["chain", "--slot-ms=4000"]).refused(&["Choose a different --address"]);
     drop(chain);
     run(["rehearsal", "verdict", "--address", &address]).refused(&["start `phalanx rehearsal chain`"]);
 }

@@ -10,7 +10,7 @@ fn a_relay_tells_its_addresses_in_the_log_and_over_http() {
     let mut command = phalanx();
     command.current_dir(place.path()).args(["relay", "--data-dir=relay", "--p2p-tcp-address=127.0.0.1:0"]);
     let mut running = Running::start(command.arg(format!("--http-address={http}")));
-    let line = running.wait_for("the relay is running");
+    let line = running.wait_for("Relay started");
     assert!(line.contains("/ip4/127.0.0.1/tcp/") && line.contains("/p2p/16Uiu2"), "{line}");
     let (code, list) = get(&http, "/");
     assert_eq!((code, list.contains("/ip4/127.0.0.1/tcp/")), (200, true), "{list}");
@@ -26,5 +26,5 @@ fn the_state_of_a_node_that_does_not_run_is_asked_for_in_vain() {
         .output();
     let said = Said::from(status.expect("the program starts"));
     assert_eq!(said.code, Some(1));
-    assert!(said.stderr.contains("Check that the node runs"), "{}", said.stderr);
+    assert!(said.stderr.contains("Check that the node is running"), "{}", said.stderr);
 }

@@ -45,7 +45,7 @@ fn opens_whole(place: &TempDir, steps: usize) {
     let lock = path("cluster-lock.json");
 
     let verified = run(["cluster", "verify", &lock]).well();
-    assert!(verified.stdout.ends_with("all is right\n"), "{}", verified.stdout);
+    assert!(verified.stdout.ends_with("all checks passed\n"), "{}", verified.stdout);
 
     let exported = path("again.json");
     run(["slashing", "export", "--lock-file", &lock, &exported]).well();
@@ -61,7 +61,7 @@ fn recordings_of_every_release_are_replayed() {
     for (release, steps) in [("b3f0f0c", 110), ("da49d79", 144), ("format-3", 458)] {
         let replayed = run(["replay", &copy_of(release).path().join("record").display().to_string()]).well();
         assert!(replayed.stderr.contains(&format!("{steps} steps")), "{release}: {}", replayed.stderr);
-        assert!(replayed.stdout.contains("the beacon node tells the duties of epoch 0"), "{release}");
+        assert!(replayed.stdout.contains("duties for epoch 0 received"), "{release}");
     }
 }
 
@@ -84,7 +84,7 @@ fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
     let (url, told) = start_telling(spec.clone());
     fs::remove_dir_all(path("record")).expect("it was there");
     let mut running = Running::start(&mut run_in(place.path(), &url));
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     let (code, said) = running.end("TERM");
     assert_eq!((code, said.contains("cannot read")), (Some(0), false), "{said}");
 

@@ -42,11 +42,11 @@ fn stored_checks_of_fees_read_the_same_and_name_the_leader() {
     assert_eq!(printed(&["--csv", "fees"]), include_str!("report/fees.csv").replace('\n', "\r\n"));
     let text = printed(&[]);
     assert!(
-        text.contains("On the chain, 2 blocks paid the fee recipient; 2 DID NOT, or too little;"),
+        text.contains("Fee check: 2 blocks paid the fee recipient; 2 DID NOT pay, or underpaid;"),
         "{text}"
     );
     let line = text.lines().find(|line| line.starts_with("  Slot 83, diverted: ")).expect("a line");
-    assert!(line.ends_with("It was chosen by operator 1 (hidden-guard)."), "{line}");
+    assert!(line.ends_with("The block was chosen by operator 1 (hidden-guard)."), "{line}");
 }
 
 #[test]
@@ -58,8 +58,8 @@ fn stored_promises_show_what_was_promised_and_what_was_paid() {
     assert_eq!(printed(&["--csv", "fees"]), include_str!("report/promises.csv").replace('\n', "\r\n"));
     let text = printed(&[]);
     for expected in [
-        "  Slot 79, underpaid: The builder relay.example has promised 0.05 ETH, but the payload pays at most 0.01 ETH.",
-        "  1 block, unknown: Only an execution node shows whether a builder's payment has arrived. Name one with --execution",
+        "  Slot 79, underpaid: The builder relay.example promised 0.05 ETH, but the payload paid at most 0.01 ETH.",
+        "  1 block not checked: Verifying a builder's payment requires an execution client. Set one with --execution",
         "Builder  Blocks  Paid from stake\n7             1         0.000000\n\n",
         "Builder        Promises  Broken  Unknown  Promised      Paid\n\
          relay.example         2       1        0  0.100000  0.060000\n\
@@ -74,14 +74,13 @@ fn wrong_days_and_a_missing_or_damaged_history_are_refused_with_their_cause() {
     let whole = directory(HISTORY);
     report(&whole, &["--from=2026-01-02", "--to=2026-01-01"]).refused(&["--from 2026-01-02 is after"]);
     let said = report(&whole, &["--from=2026-02-30"]);
-    assert!(said.code == Some(2) && said.stderr.contains("a day of the calendar"), "{}", said.stderr);
-    assert!(report(&whole, &["--to=2025-12-31"]).well().stdout.contains("Nothing is known of these days"));
+    assert!(said.code == Some(2) && said.stderr.contains("expected a date"), "{}", said.stderr);
+    assert!(report(&whole, &["--to=2025-12-31"]).well().stdout.contains("No data for this period"));
     for damaged in [&HISTORY[7..], &HISTORY[..5_000], &[]] {
-        report(&directory(damaged), &[])
-            .refused(&["cannot read the history of earnings", "empty or damaged"]);
+        report(&directory(damaged), &[]).refused(&["cannot read the earnings history", "empty or corrupt"]);
     }
     report(&tempfile::tempdir().expect("a directory"), &[])
-        .refused(&["there is no history of earnings", "--data-dir"]);
+        .refused(&["no earnings history found", "--data-dir"]);
 }
 
 #[test]
@@ -90,7 +89,7 @@ fn a_table_comes_with_a_warning_of_what_its_sums_lack() {
     for (from, begins_later) in [("--from=2025-06-01", true), ("--from=2026-01-02", false)] {
         let warned = report(&directory, &[from, "--to=2026-01-02", "--csv=validators"]).well().stderr;
         assert_eq!(
-            (warned.contains("history begins at"), warned.contains("gaps take")),
+            (warned.contains("history starts at"), warned.contains("no data for")),
             (begins_later, true)
         );
     }

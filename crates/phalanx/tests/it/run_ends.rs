@@ -35,8 +35,8 @@ fn a_node_waits_for_its_beacon_node_until_a_signal() {
         let address = free_address();
         let mut command = run_in(place.path(), &beacon_node::nowhere());
         let mut running = Running::start(command.arg(format!("--monitoring-address={address}")));
-        let line = running.wait_for("waiting for a beacon node");
-        assert!(line.contains("unreachable") && line.contains("check that it runs"), "{line}");
+        let line = running.wait_for("Waiting for a beacon node");
+        assert!(line.contains("unreachable") && line.contains("check that it is running"), "{line}");
         assert_eq!(get(&address, "/livez"), (200, "ok".to_owned()));
         let (code, why) = get(&address, "/readyz");
         assert_eq!((code, why.contains("--beacon-node-endpoints")), (503, true), "{why}");
@@ -59,7 +59,7 @@ fn a_node_starts_creates_its_ledger_once_and_ends_cleanly() {
         let mut command = run_in(place.path(), &url);
         command.args([&format!("--monitoring-address={address}"), "--nickname=nick", "--log-format=logfmt"]);
         let mut running = Running::start(&mut command);
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
         assert_eq!(get(&address, "/livez"), (200, "ok".to_owned()));
         let metrics = get(&address, "/metrics").1;
         let undocumented: Vec<_> = metrics_on(&metrics).difference(&documented_metrics()).cloned().collect();
@@ -73,12 +73,12 @@ fn a_node_starts_creates_its_ledger_once_and_ends_cleanly() {
             assert!(labelled.contains(label), "{label} in {labelled}");
         }
         assert!(get(&address, "/").1.contains("dashboard.js"));
-        let shown = phalanx().args(["status", "--monitoring-address", &address]).output();
+        let shown = phalanx().args(["status", "--verbose", "--monitoring-address", &address]).output();
         let shown = Said::from(shown.expect("the program starts")).stdout;
-        assert!(shown.contains("epoch") && shown.contains("this node"), "{shown}");
+        assert!(shown.contains("epoch") && shown.contains("This node is"), "{shown}");
         let (code, said) = running.end("TERM");
         assert_eq!(code, Some(0), "{said}");
-        assert!(said.contains("the node has stopped"), "{said}");
+        assert!(said.contains("Node stopped"), "{said}");
         assert!(!said.contains("panicked"), "{said}");
         assert!(place.path().join("signing-history.json.imported").exists());
         assert!(!place.path().join("signing-history.json").exists());
@@ -97,7 +97,7 @@ fn a_stop_during_the_wait_for_new_shares_keeps_the_note_of_the_first_start() {
     let written = fs::read(&note).expect("it is there");
     for signal in ["TERM", "INT"] {
         let mut running = Running::start(&mut run_in(place.path(), &url));
-        running.wait_for("this node's key shares begin at");
+        running.wait_for("Key shares become active at");
         let (code, said) = running.end(signal);
         assert_eq!(code, Some(0), "{said}");
         assert_eq!(fs::read(&note).ok().as_ref(), Some(&written), "{said}");
@@ -105,7 +105,7 @@ fn a_stop_during_the_wait_for_new_shares_keeps_the_note_of_the_first_start() {
     // Only a start that gets to run uses the note up.
     begin_after(beacon_node::current_epoch() - 1);
     let mut running = Running::start(&mut run_in(place.path(), &url));
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     assert!(!note.exists());
     assert_eq!(running.end("TERM").0, Some(0));
 }
@@ -139,7 +139,7 @@ fn a_peer_that_cannot_be_reached_is_named_with_the_cause() {
     let mut command = run_in(place.path(), &beacon_node::start(HOODI));
     command.args([format!("--p2p-tcp-address={own}"), format!("--p2p-peers=1={own}")]);
     let mut running = Running::start(&mut command);
-    let line = running.wait_for("a peer cannot be reached");
+    let line = running.wait_for("Peer unreachable");
     assert!(line.contains("this address belongs to this node"), "{line}");
     assert_eq!(running.end("TERM").0, Some(0));
 }
@@ -149,10 +149,11 @@ fn a_ledger_that_was_deleted_does_not_look_new() {
     let place = node_directory();
     let url = beacon_node::start(HOODI);
     let mut running = Running::start(&mut run_in(place.path(), &url));
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     assert_eq!(running.end("TERM").0, Some(0));
     fs::remove_file(place.path().join("slashing-ledger.sqlite")).expect("it was there");
-    crate::program::finish(&mut run_in(place.path(), &url)).refused(&["no slashing ledger", "restore it"]);
+    crate::program::finish(&mut run_in(place.path(), &url))
+        .refused(&["no slashing protection database found", "restore the database"]);
 }
 
 #[test]
@@ -162,13 +163,13 @@ fn a_node_restarts_when_its_beacon_node_reports_another_fork_schedule() {
     let mut spec = beacon_node::hoodi();
     let (url, told) = beacon_node::start_telling(spec.clone());
     let mut running = Running::start(&mut run_in(place.path(), &url));
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     // A more distant fork would let the node wait for its turn.
     let epoch = Epoch(beacon_node::current_epoch() + 2);
     spec.forks.push(ScheduledFork { epoch, version: Version([0x80, 0, 0x09, 0x10]), fork: Fork::Gloas });
     *told.lock().expect("the mock does not panic") = Some(spec);
-    running.wait_for("reports another fork schedule than before");
-    running.wait_for("the node is running");
+    running.wait_for("reports a new fork schedule");
+    running.wait_for("Node started");
     let (code, said) = running.end("TERM");
     assert_eq!(code, Some(0), "{said}");
 }

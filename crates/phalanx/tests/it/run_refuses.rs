@@ -68,13 +68,13 @@ fn a_lock_that_is_missing_or_garbage() {
     fs::write(&lock, b"\xff\xfe not a lock").expect("a file");
     run_here(place.path(), &[]).refused(&[
         "cluster lock",
-        "cluster-lock.json is not valid",
+        "cluster-lock.json is invalid",
         "copy the file again",
     ]);
     fs::write(&lock, "not a lock").expect("a file");
-    run_here(place.path(), &[]).refused(&["cluster-lock.json is not valid", "intact copy"]);
+    run_here(place.path(), &[]).refused(&["cluster-lock.json is invalid", "intact copy"]);
     fs::write(&lock, "[".repeat(100_000)).expect("a file");
-    run_here(place.path(), &[]).refused(&["cluster-lock.json is not valid"]);
+    run_here(place.path(), &[]).refused(&["cluster-lock.json is invalid"]);
     fs::remove_file(&lock).expect("it was there");
     run_here(place.path(), &[]).refused(&["cannot read cluster lock", "--lock-file"]);
 }
@@ -86,7 +86,7 @@ fn a_lock_that_was_tampered_with() {
     let mut lock = read_json(&path);
     lock["cluster_definition"]["name"] = json!("mine");
     fs::write(&path, lock.to_string()).expect("a file");
-    run_here(place.path(), &[]).refused(&["edited or damaged", "another operator"]);
+    run_here(place.path(), &[]).refused(&["edited or is corrupt", "another operator"]);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_threshold_below_the_quorum_even_unverified() {
     let place = node_directory();
     let path = place.path().join("cluster-lock.json");
     let mut lock = read_json(&path);
-    for (threshold, part) in [(2, "below the quorum 3 of 4"), (260, "260 of 4 operators")] {
+    for (threshold, part) in [(2, "below the quorum of 3 for 4 operators"), (260, "260 for 4 operators")] {
         lock["cluster_definition"]["threshold"] = json!(threshold);
         fs::write(&path, lock.to_string()).expect("a file");
         run_here(place.path(), &["--no-verify"]).refused(&[part]);
@@ -106,7 +106,8 @@ fn a_key_of_no_operator() {
     let (place, foreign) = (node_directory(), foreign_directory());
     let key = place.path().join("charon-enr-private-key");
     fs::copy(foreign.path().join("charon-enr-private-key"), &key).expect("a copy");
-    run_here(place.path(), &[]).refused(&["belongs to no operator", "the key and the lock that were made"]);
+    run_here(place.path(), &[])
+        .refused(&["does not belong to any operator", "the private key and cluster lock that were created"]);
     fs::write(&key, "not hex").expect("a file");
     run_here(place.path(), &[]).refused(&["private key", "64 hex digits"]);
     fs::remove_file(&key).expect("it was there");
@@ -130,10 +131,10 @@ fn neither_a_ledger_nor_a_declaration() {
     let place = node_directory();
     fs::remove_file(place.path().join("signing-history.json")).expect("it was there");
     run_here(place.path(), &[]).refused(&[
-        "no slashing ledger",
+        "no slashing protection database found",
         "slashing import",
         "slashing init",
-        "restore it",
+        "restore the database",
     ]);
     assert!(!place.path().join("slashing-ledger.sqlite").exists());
 }
@@ -142,7 +143,7 @@ fn neither_a_ledger_nor_a_declaration() {
 fn a_declaration_that_is_damaged() {
     let place = node_directory();
     fs::write(place.path().join("signing-history.json"), "{").expect("a file");
-    run_here(place.path(), &[]).refused(&["signing-history.json is not valid", "EIP-3076"]);
+    run_here(place.path(), &[]).refused(&["signing-history.json is invalid", "EIP-3076"]);
     assert!(!place.path().join("slashing-ledger.sqlite").exists());
 }
 
@@ -162,7 +163,7 @@ fn a_ledger_that_is_damaged_is_kept_as_it_is() {
     let middle = bytes.len() / 2;
     bytes[middle..].fill(0x55);
     fs::write(&ledger, &bytes).expect("a file");
-    run_with(place.path(), &beacon_node::start(HOODI), &[]).refused(&["is damaged", "two epochs"]);
+    run_with(place.path(), &beacon_node::start(HOODI), &[]).refused(&["is corrupt", "two epochs"]);
 }
 
 #[test]
@@ -172,7 +173,7 @@ fn the_ledger_of_another_cluster_or_network() {
     import(foreign.path(), &GENESIS_VALIDATORS_ROOT.to_string());
     fs::copy(ledger(foreign.path()), ledger(place.path())).expect("a copy");
     let url = beacon_node::start(HOODI);
-    run_with(place.path(), &url, &[]).refused(&["belongs to another cluster", "its own ledger"]);
+    run_with(place.path(), &url, &[]).refused(&["belongs to a different cluster", "its own slashing DB"]);
 
     fs::remove_file(ledger(place.path())).expect("it was there");
     fs::remove_file(place.path().join("signing-history.json")).expect("it was there");
@@ -182,7 +183,11 @@ fn the_ledger_of_another_cluster_or_network() {
         validators: vec![cluster::GroupKey(keys(place.path(), 0).0.parse().expect("a key"))],
     };
     drop(custody::SqliteStore::create(&ledger(place.path()), &owner).expect("a ledger"));
-    run_with(place.path(), &url, &[]).refused(&["of another network", &"77".repeat(32), "its own ledger"]);
+    run_with(place.path(), &url, &[]).refused(&[
+        "for a different network",
+        &"77".repeat(32),
+        "its own slashing DB",
+    ]);
 }
 
 #[test]
@@ -219,7 +224,7 @@ fn a_validator_the_ledger_does_not_know() {
         run_with(place.path(), &url, &[]).refused(&[&unknown, "slashing import", "slashing init"]);
     }
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.starts_with("declared: 1 validator "), "{}", said.stdout);
+    assert!(said.stdout.starts_with("Declared 1 validator "), "{}", said.stdout);
 }
 
 #[test]
@@ -227,10 +232,10 @@ fn a_beacon_node_of_another_network() {
     let place = node_directory();
     let url = beacon_node::start(eth::Version([0, 0, 0, 0]));
     finish(&mut run_in(place.path(), &url)).refused(&[
-        "another network",
+        "a different network",
         "0x10000910",
         "0x00000000",
-        "point to",
+        "use a beacon node on the cluster's network",
     ]);
     assert!(!place.path().join("slashing-ledger.sqlite").exists());
 }
@@ -242,17 +247,17 @@ fn a_wrong_setting_ends_with_the_code_that_no_service_restarts() {
     let (nickname, graffiti) =
         (format!("--nickname={}", "n".repeat(33)), format!("--graffiti={}", "g".repeat(33)));
     for (words, part) in [
-        (nickname.as_str(), "more than 32"),
+        (nickname.as_str(), "longer than 32"),
         (&graffiti, "33 bytes"),
-        ("--p2p-peers=9=127.0.0.1:1", "no operator 9, only 0 to 3"),
+        ("--p2p-peers=9=127.0.0.1:1", "operator 9 does not exist; operators are numbered 0 to 3"),
         ("--peer-names=a,b", "--peer-names"),
         ("--p2p-external-hostname=a/b", "--p2p-external-hostname"),
         ("--log-level=node=loud", "--log-level"),
         ("--log-output-path=/nowhere/log", "/nowhere/log"),
         ("--beacon-node-quorum=2", "between 1 and"),
         ("--beacon-node-headers=a(=b", "header"),
-        ("--no-validator-api", "nothing would sign"),
-        ("--monitoring-address=127.0.0.1:7 --validator-api-address=:7", "has the port 7 too"),
+        ("--no-validator-api", "no keystores or remote signer to sign with"),
+        ("--monitoring-address=127.0.0.1:7 --validator-api-address=:7", "port 7 is also used by"),
         ("--validator-keys-dir=nowhere", "nowhere"),
         ("--validator-keys-dir=. --validator-keys-password-file=no.txt", "no.txt"),
         ("--vc-tls-cert-file=no.crt --vc-tls-key-file=no.key", "no.crt"),
@@ -263,7 +268,7 @@ fn a_wrong_setting_ends_with_the_code_that_no_service_restarts() {
     }
     for (line, part) in [
         ("graffiti = hello", "not valid TOML"),
-        ("grafiti = 1", "no flag"),
+        ("grafiti = 1", "unknown flag"),
         ("record-minutes = -1", "invalid"),
     ] {
         fs::write(place.path().join("phalanx.toml"), line).expect("a file");
@@ -287,7 +292,7 @@ fn files_that_the_node_reads_when_a_beacon_node_has_answered() {
     let url = beacon_node::start(HOODI);
     for (name, part) in [
         (store::names::BRAKE, "list of slashed validators"),
-        ("slashing-ledger.sqlite-wal", "earlier slashing ledger"),
+        ("slashing-ledger.sqlite-wal", "earlier slashing DB"),
     ] {
         let place = node_directory();
         fs::write(place.path().join(name), "{").expect("a file");
@@ -295,7 +300,7 @@ fn files_that_the_node_reads_when_a_beacon_node_has_answered() {
     }
     let place = node_directory();
     fs::create_dir(place.path().join(store::names::ENDS)).expect("a directory");
-    run_with(place.path(), &url, &[]).refused(&["ends of cluster locks"]);
+    run_with(place.path(), &url, &[]).refused(&["list of replaced cluster locks"]);
 }
 
 #[test]
@@ -304,7 +309,7 @@ fn a_node_that_has_left_its_cluster() {
     let lock = read_json(&place.path().join("cluster-lock.json"));
     fs::write(place.path().join(store::names::LEFT), lock["lock_hash"].as_str().expect("a hash"))
         .expect("a file");
-    run_here(place.path(), &[]).wrong(&["has left the cluster"]);
+    run_here(place.path(), &[]).wrong(&["have left this cluster"]);
     for name in ["status", "check"] {
         let mut command = phalanx();
         command.current_dir(place.path()).args([
@@ -316,7 +321,7 @@ fn a_node_that_has_left_its_cluster() {
         command.env("PHALANX_BEACON_NODE_ENDPOINTS", beacon_node::start(HOODI));
         let said = finish(&mut command);
         let text = format!("{}{}", said.stdout, said.stderr);
-        assert!(text.contains("has left the cluster") && !text.contains("keystore"), "{name}: {text}");
+        assert!(text.contains("have left this cluster") && !text.contains("keystore"), "{name}: {text}");
         assert_eq!(said.code, Some(1), "{name}: {text}");
     }
 }

@@ -32,7 +32,7 @@ fn the_log_of_a_node_has_no_secret_at_any_level() {
     // A filter instead of a plain level enables the logs of the libraries too.
     command.arg("--log-level=trace,yamux=off");
     let mut running = Running::start(&mut command);
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     let (_, said) = running.end("TERM");
     assert!(!said.contains(SECRET), "{said}");
 }
@@ -68,14 +68,14 @@ fn the_configuration_is_shown_without_its_secrets() {
     "#;
     let page = shown(file).refused(&["would not start"]).stdout;
     for part in [
-        "https://a.example/…,http://b.example/ (with a secret)",
+        "https://a.example/…,http://b.example/ (credentials hidden)",
         "Authorization=…",
         "d.example:9000",
         "a/b.json",
     ] {
         assert!(page.contains(part), "{part}: {page}");
     }
-    shown("beacon-node-endpoints = \"c.example:1/Hunter2\"").wrong(&["begin the address with http://"]);
+    shown("beacon-node-endpoints = \"c.example:1/Hunter2\"").wrong(&["must start with http://"]);
     shown("\nbeacon-node-endpoints = https://a.example/Hunter2").wrong(&["not valid TOML: line 2"]);
 }
 

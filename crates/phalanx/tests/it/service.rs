@@ -39,7 +39,7 @@ fn a_service_outlives_sighup_and_logs_into_a_file_of_the_old_name() {
         wait_until(|| {
             let sent = Command::new("kill").args(["-s", "HUP", &running.id().to_string()]).status();
             assert!(sent.expect("kill is there").success());
-            fs::read_to_string(&log).is_ok_and(|text| text.contains("received SIGHUP"))
+            fs::read_to_string(&log).is_ok_and(|text| text.contains("Ignoring SIGHUP"))
         });
     }
 }
@@ -69,7 +69,7 @@ fn a_proxy_in_the_environment_is_named_and_not_used() {
         let mut command = run_in(place.path(), &beacon_node::start(HOODI));
         let mut running = Running::start(command.env(variable, beacon_node::nowhere()));
         assert!(running.wait_for(&format!("{variable} is set")).contains("--use-proxy"));
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
     }
 }
 
@@ -78,7 +78,7 @@ fn a_beacon_node_is_reached_through_the_proxy_on_request() {
     let (place, proxy) = (node_directory(), crate::web::serve(|_| crate::web::Answer::good("no JSON")));
     let mut command = run_in(place.path(), "http://beacon.invalid");
     let mut running = Running::start(command.arg("--use-proxy").env("HTTP_PROXY", proxy));
-    running.wait_for("the proxy of HTTP_PROXY is used");
+    running.wait_for("using the proxy in HTTP_PROXY");
     running.wait_for("violates the Beacon API");
 }
 
@@ -87,8 +87,8 @@ fn status_says_that_the_node_waits_for_its_beacon_node() {
     let (place, address) = (node_directory(), free_address());
     let mut command = run_in(place.path(), &beacon_node::nowhere());
     let mut running = Running::start(command.args(["--monitoring-address", &address]));
-    running.wait_for("waiting for a beacon node");
-    run(["status", "--monitoring-address", &address]).refused(&["still waits for a beacon node"]);
+    running.wait_for("Waiting for a beacon node");
+    run(["status", "--monitoring-address", &address]).refused(&["is still waiting for a beacon node"]);
 }
 
 #[test]
@@ -100,14 +100,14 @@ fn a_peer_is_reached_by_its_host_name_and_shown_by_number_and_nickname() {
         Running::start(command.args(["--nickname=anna", "--peer-names=a,b,c,d"]).args(flags))
     };
     let mut second = node(1, &["--p2p-tcp-address", &p2p]);
-    second.wait_for("the node is running");
+    second.wait_for("Node started");
     let by_name = format!("--p2p-peers=1={}", p2p.replace("127.0.0.1", "localhost"));
     let mut first = node(0, &[&by_name, "--monitoring-address", &monitoring]);
-    first.wait_for("operator 1 (anna, b)");
+    first.wait_for("Peer connected");
     wait_until(|| {
         get(&monitoring, "/status.json").1.contains(r#""name":"b","operator":"operator 1 (anna, b)""#)
     });
-    let page = run(["status", "--monitoring-address", &monitoring]).stdout;
+    let page = run(["status", "--verbose", "--monitoring-address", &monitoring]).stdout;
     for operator in ["operator 0 (anna, a)", "operator 1 (anna, b)", "operator 2 (c)"] {
         assert!(page.contains(operator), "{page}");
     }

@@ -32,8 +32,8 @@ fn after_up_no_command_needs_a_flag_to_find_files_password_and_beacon_node() {
         free_address()
     );
     let mut running = Running::start(&mut typed(parent, &words));
-    running.wait_for("belongs to no flag");
-    running.wait_for("the node is running");
+    running.wait_for("ignoring an extra argument");
+    running.wait_for("Node started");
     assert_eq!(
         fs::metadata(node.join(names::LAST_START)).expect("saved").permissions().mode() & 0o777,
         0o600
@@ -57,10 +57,10 @@ fn after_up_no_command_needs_a_flag_to_find_files_password_and_beacon_node() {
                 said.stderr
             );
         }
-        assert!(finish(&mut typed(here, &format!("status{more}"))).stdout.contains("Operators"));
+        assert!(finish(&mut typed(here, &format!("status --verbose{more}"))).stdout.contains("Operators"));
     }
     running.end("TERM");
-    Running::start(&mut typed(&node, "up")).wait_for("the node is running");
+    Running::start(&mut typed(&node, "up")).wait_for("Node started");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn config_check_examines_a_node_of_up_as_up_starts_it_and_warns_of_nothing_in_ef
     };
     let mut running =
         Running::start(&mut with_variables("up --data-dir node0 --full-blocks no --record-minutes 120"));
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     let said = finish(&mut with_variables("config check --data-dir node0")).well();
     assert!(!said.stderr.contains("warning"), "{}", said.stderr);
 
@@ -104,7 +104,7 @@ fn config_check_fails_for_a_file_that_stops_up_and_for_a_keystore_that_the_start
     finish(&mut typed(&cluster, &check)).well();
     fs::write(cluster.join("node0/validator_keys/keystore-insecure-1.txt"), "").expect("written");
     finish(&mut typed(&cluster, &check))
-        .refused(&["not sign with all its keystores", "keystore-insecure-1.json"]);
+        .refused(&["could not use all of its keystores", "keystore-insecure-1.json"]);
     fs::write(cluster.join("node0/phalanx.toml"), "graffiti = hello").expect("written");
     for words in [check, format!("up --data-dir node0 --beacon-node {nowhere}")] {
         finish(&mut typed(&cluster, &words)).wrong(&["not valid TOML"]);
@@ -152,24 +152,24 @@ fn a_command_that_finds_no_node_or_no_start_says_how_to_name_it() {
     ] {
         let said = finish(&mut typed(place.path(), words)).stderr;
         assert!(
-            said.contains("There is no node in .charon")
+            said.contains("No node found in .charon")
                 && !said.contains("--lock-file")
                 && !said.contains("create cluster"),
             "{words}: {said}"
         );
     }
     finish(&mut typed(place.path(), "up")).wrong(&[
-        "error: no beacon node was given",
-        "no node in .charon",
+        "error: no beacon node given",
+        "no existing node found in .charon",
         "--beacon-node",
         "phalanx restore",
     ]);
     finish(&mut typed(&cluster, "slashing resume --data-dir node0")).wrong(&["--slashed", "--no-new-shares"]);
     let said = finish(&mut typed(&cluster, "exit list --data-dir node0"));
-    assert!(said.stderr.contains("No start of the node is saved in node0"), "{}", said.stderr);
+    assert!(said.stderr.contains("No saved settings found in node0"), "{}", said.stderr);
     assert_eq!(said.code, Some(2));
-    finish(&mut typed(&cluster, "status --data-dir nod0")).refused(&["no directory nod0"]);
-    finish(&mut typed(&cluster, "config check --data-dir nod0")).wrong(&["no directory nod0"]);
+    finish(&mut typed(&cluster, "status --data-dir nod0")).refused(&["directory nod0 does not exist"]);
+    finish(&mut typed(&cluster, "config check --data-dir nod0")).wrong(&["directory nod0 does not exist"]);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn an_error_about_a_missing_flag_says_what_is_missing() {
     let address = crate::program::ADDRESS;
     for (flags, cause) in [
         ("--new".to_owned(), "a new cluster needs a withdrawal address\nhelp: add --withdrawal-addresses"),
-        (format!("--withdrawal-addresses {address}"), "--withdrawal-addresses needs --new\nhelp: "),
+        (format!("--withdrawal-addresses {address}"), "--withdrawal-addresses requires --new\nhelp: "),
         (
             format!("--new --withdrawal-addresses {address} --testnet-fork-version 0x00000042"),
             "a custom network needs a genesis time\nhelp: add --testnet-genesis-timestamp",
@@ -202,7 +202,7 @@ fn lines_and_variables_that_do_not_count_are_named() {
     fs::write(place.path().join("charon.yaml"), yaml).expect("written");
     let mut check = typed(place.path(), "config check");
     let said = finish(check.env("PHALANX_NICKNAM", "a").env_remove("PHALANX_P2P_PORT_MAPPING"));
-    assert!(said.code == Some(3) && said.stderr.contains("ignore 1 line of its settings"), "{}", said.stderr);
+    assert!(said.code == Some(3) && said.stderr.contains("ignore 1 line in its settings"), "{}", said.stderr);
     assert_eq!(said.stdout.lines().count(), 2, "{}", said.stdout);
     assert!(
         said.stdout.contains("--builder-api true") && said.stdout.contains(",http://b"),
@@ -211,7 +211,7 @@ fn lines_and_variables_that_do_not_count_are_named() {
     );
     for part in [
         "more than once",
-        "no flag --builder-apy",
+        "unknown flag --builder-apy",
         "graffiti in",
         "phalanx fee-recipient sign",
         "PHALANX_NICKNAM has no effect",
@@ -229,8 +229,8 @@ fn a_restart_after_a_clock_jump_does_not_trust_the_ledger() {
         let mut command = crate::program::run_in(place.path(), &beacon_node::start(HOODI));
         let mut running =
             Running::start(command.args(["--after-charon", "--trust-ledger", "true"]).env(has_jumped, "1"));
-        running.wait_for("the node is running");
-        assert_eq!(running.end("TERM").1.contains("ignoring --trust-ledger"), is_confirmed);
+        running.wait_for("Node started");
+        assert_eq!(running.end("TERM").1.contains("Ignoring --trust-ledger"), is_confirmed);
     }
 }
 
@@ -238,7 +238,7 @@ fn a_restart_after_a_clock_jump_does_not_trust_the_ledger() {
 fn a_gas_limit_in_millions_is_not_signed() {
     let (_place, cluster) = create(&[]);
     finish(&mut typed(&cluster.join("node0"), "fee-recipient sign --all --gas-limit 45"))
-        .refused(&["gas limit of 45", "60000000"]);
+        .refused(&["45 is not a realistic gas limit", "60000000"]);
 }
 
 #[test]
@@ -263,11 +263,11 @@ fn a_second_start_leaves_the_settings_of_the_running_node() {
     let start = || crate::program::run_in(place.path(), &beacon_node::start(HOODI));
     let port = format!("--monitoring-address={}", free_address());
     let mut first = Running::start(start().arg(&port));
-    first.wait_for("the node is running");
+    first.wait_for("Node started");
     let saved = || fs::read_to_string(place.path().join(names::LAST_START)).expect("saved");
     let before = saved();
     finish(&mut start()).refused(&[names::LEDGER]);
-    let said = finish(start().arg(&port)).refused(&["runs already"]);
+    let said = finish(start().arg(&port)).refused(&["is already running"]);
     assert!(!said.stderr.contains("another address"), "{}", said.stderr);
     assert_eq!(saved(), before);
 }
@@ -280,8 +280,8 @@ fn a_variable_does_not_turn_a_command_from_the_default_node_to_another() {
     let said = |words| finish(typed(place.path(), words).env("CHARON_DATA_DIR", other.path()));
     let listed = said("fee-recipient list").well();
     assert_eq!(listed.stdout, finish(&mut typed(place.path(), "fee-recipient list")).stdout);
-    assert!(listed.stderr.contains("CHARON_DATA_DIR has no effect"), "{}", listed.stderr);
-    said("keys password-files").refused(&["which is meant"]);
+    assert!(listed.stderr.contains("ignoring CHARON_DATA_DIR"), "{}", listed.stderr);
+    said("keys password-files").refused(&["choose one with --data-dir"]);
 }
 
 #[test]

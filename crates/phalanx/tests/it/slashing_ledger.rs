@@ -55,8 +55,8 @@ fn a_validator_clients_history_is_exported_with_the_validators_keys() {
     let place = undeclared_directory();
     let path = write(place.path(), &by_share_keys(place.path()));
     let said = slashing(place.path(), &["import", &path]).well();
-    assert!(said.stdout.starts_with("the history of 2 validators is in"), "{}", said.stdout);
-    assert!(said.stdout.trim_end().ends_with("newly made"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("Imported the history of 2 validators into"), "{}", said.stdout);
+    assert!(said.stdout.trim_end().ends_with("(newly created)"), "{}", said.stdout);
 
     let output = place.path().join("export.json").display().to_string();
     slashing(place.path(), &["export", &output]).well();
@@ -70,7 +70,8 @@ fn a_validator_clients_history_is_exported_with_the_validators_keys() {
         assert_eq!(entry["signed_blocks"], json!([{ "slot": "640" }]));
     }
 
-    slashing(place.path(), &["export", &output]).refused(&["export.json exists", "not overwritten"]);
+    slashing(place.path(), &["export", &output])
+        .refused(&["export.json already exists", "will not be overwritten"]);
     assert_eq!(read_json(Path::new(&output)), exported);
     let printed = slashing(place.path(), &["export", "-"]).well();
     assert_eq!(serde_json::from_str::<Value>(&printed.stdout).expect("JSON"), exported);
@@ -84,7 +85,7 @@ fn keys_that_another_program_has_split_are_watched_and_those_of_a_former_cluster
         let whole = history(&groups.each_ref().map(String::as_str), &GENESIS_VALIDATORS_ROOT.to_string());
         let path = write(place.path(), &if are_whole { whole } else { by_share_keys(place.path()) });
         let said = slashing(place.path(), &["import", &path]).well();
-        assert_eq!(said.stderr.contains("the node watches"), are_whole, "{}", said.stderr);
+        assert_eq!(said.stderr.contains("run a doppelganger check"), are_whole, "{}", said.stderr);
         assert_eq!(place.path().join(store::names::KEYS_WATCHED).exists(), are_whole);
     }
 }
@@ -161,7 +162,11 @@ fn histories_of_two_clients_are_merged_into_a_ledger() {
     let (one, other) = both(place.path());
     for _ in 0..2 {
         let said = slashing(place.path(), &["import", &one]).well();
-        assert!(said.stdout.starts_with("the history of 1 validator is kept"), "{}", said.stdout);
+        assert!(
+            said.stdout.starts_with("Saved the history of 1 validator for later import"),
+            "{}",
+            said.stdout
+        );
         assert!(said.stderr.contains(&keys(place.path(), 1).0), "{}", said.stderr);
         assert!(!ledger(place.path()).exists());
     }
@@ -194,7 +199,7 @@ fn the_answer_of_a_keymanager_is_a_history() {
     let answer = json!({ "data": [{ "status": "deleted", "message": "" }], "slashing_protection": inside });
     let path = write(place.path(), &answer);
     let said = slashing(place.path(), &["import", &path]).well();
-    assert!(said.stdout.starts_with("the history of 2 validators is in"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("Imported the history of 2 validators into"), "{}", said.stdout);
 }
 
 #[test]
@@ -203,7 +208,7 @@ fn a_history_of_another_network_creates_no_ledger() {
     let mut foreign = by_share_keys(place.path());
     foreign["metadata"]["genesis_validators_root"] = json!(format!("0x{}", "77".repeat(32)));
     let path = write(place.path(), &foreign);
-    slashing(place.path(), &["import", &path]).refused(&["another network", &"77".repeat(32)]);
+    slashing(place.path(), &["import", &path]).refused(&["a different network", &"77".repeat(32)]);
     assert!(!ledger(place.path()).exists() && !place.path().join("signing-history.json").exists());
 }
 
@@ -216,10 +221,10 @@ fn an_export_and_a_declaration_create_a_ledger_together() {
     let said = slashing(place.path(), &["import", &path]).well();
     assert!(said.stderr.contains(&other) && said.stderr.contains("--no-signing-history"), "{}", said.stderr);
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.contains("declared: 1 validator "), "{}", said.stdout);
+    assert!(said.stdout.contains("Declared 1 validator "), "{}", said.stdout);
     let mut running =
         Running::start(&mut run_in(place.path(), &crate::beacon_node::start(crate::beacon_node::HOODI)));
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     running.end("TERM");
     let shown = slashing(place.path(), &["show"]).well().stdout;
     let row = |key: &str| shown.lines().find(|line| line.starts_with(key)).expect("a row").to_owned();
@@ -236,7 +241,7 @@ fn a_declaration_of_some_validators_can_be_completed() {
     let declaration = place.path().join("signing-history.json");
     fs::write(&declaration, of_new.to_string()).expect("a file");
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.contains("declared: 1 validator "), "{}", said.stdout);
+    assert!(said.stdout.contains("Declared 1 validator "), "{}", said.stdout);
     slashing(place.path(), &["init", "--no-signing-history"]).refused(&["nothing to declare"]);
     fs::write(&declaration, of_new.to_string()).expect("a file");
     let path = write(place.path(), &history(&[&group], &GENESIS_VALIDATORS_ROOT.to_string()));
@@ -268,7 +273,7 @@ fn a_history_of_another_network_is_refused_by_an_existing_ledger() {
     let mut foreign = by_share_keys(place.path());
     foreign["metadata"]["genesis_validators_root"] = json!(format!("0x{}", "77".repeat(32)));
     let path = write(place.path(), &foreign);
-    slashing(place.path(), &["import", &path]).refused(&["another network", &"77".repeat(32)]);
+    slashing(place.path(), &["import", &path]).refused(&["a different network", &"77".repeat(32)]);
 }
 
 #[test]
@@ -294,7 +299,7 @@ fn a_contradictory_history_is_imported_with_a_warning() {
     ]);
     let path = write(place.path(), &history);
     let said = slashing(place.path(), &["import", &path]).well();
-    assert!(said.stderr.contains("Conflicting signatures may exist already"), "{}", said.stderr);
+    assert!(said.stderr.contains("Conflicting signatures may already exist"), "{}", said.stderr);
 }
 
 #[test]
@@ -303,12 +308,12 @@ fn validators_are_declared_as_never_signed_once() {
     assert_eq!(slashing(place.path(), &["init"]).code, Some(2), "it must be said in words");
     slashing(place.path(), &["init", "--no-signing-history"]).well();
     slashing(place.path(), &["init", "--no-signing-history"])
-        .refused(&["signing-history.json declares that"]);
+        .refused(&["signing-history.json already declares this"]);
     fs::remove_file(place.path().join("signing-history.json")).expect("it was there");
     let path = write(place.path(), &by_share_keys(place.path()));
     slashing(place.path(), &["import", &path]).well();
     slashing(place.path(), &["init", "--no-signing-history"])
-        .refused(&["knows all validators", "never overwritten"]);
+        .refused(&["already covers every validator", "never overwritten"]);
 }
 
 #[test]
@@ -316,7 +321,8 @@ fn a_missing_ledger_is_named_with_its_remedy() {
     let place = node_directory();
     let output = place.path().join("export.json").display().to_string();
     for arguments in [&["show"][..], &["export", &output][..]] {
-        slashing(place.path(), arguments).refused(&["there is no slashing ledger at", "restore it"]);
+        slashing(place.path(), arguments)
+            .refused(&["no slashing protection database found at", "restore the database"]);
     }
     assert!(!Path::new(&output).exists());
 }
@@ -331,7 +337,7 @@ fn the_ledger_of_another_cluster_is_refused() {
     let before = fs::read(ledger(foreign.path())).expect("a ledger");
     let history = history(&[&keys(foreign.path(), 0).0], &GENESIS_VALIDATORS_ROOT.to_string());
     let path = write(foreign.path(), &history);
-    slashing(foreign.path(), &["import", &path]).refused(&["belongs to another cluster"]);
+    slashing(foreign.path(), &["import", &path]).refused(&["belongs to a different cluster"]);
     assert_eq!(before.len(), fs::read(ledger(foreign.path())).expect("a ledger").len());
 }
 
@@ -340,18 +346,18 @@ fn key_shares_continue_after_a_failed_change() {
     let place = undeclared_directory();
     let path = write(place.path(), &by_share_keys(place.path()));
     slashing(place.path(), &["import", &path]).well();
-    slashing(place.path(), &["resume", "--no-new-shares"]).refused(&["do not expire"]);
+    slashing(place.path(), &["resume", "--no-new-shares"]).refused(&["not set to expire"]);
     let open =
         || Ledger::open(SqliteStore::open_unowned(&ledger(place.path())).expect("a ledger")).expect("sound");
     let handover = Handover { last_epoch: Epoch(30), slots_per_epoch: 32 };
     open().promise_handover(handover).expect("written").expect("nothing later is signed");
 
     let shown = slashing(place.path(), &["show"]).well();
-    assert!(shown.stdout.contains("its key shares stop after epoch 30"), "{}", shown.stdout);
+    assert!(shown.stdout.contains("key shares expire after epoch 30"), "{}", shown.stdout);
     assert_eq!(slashing(place.path(), &["resume"]).code, Some(2));
     assert_eq!(open().handover(), Some(handover), "nobody confirmed that there are no new shares");
     let said = slashing(place.path(), &["resume", "--no-new-shares"]).well();
-    assert!(said.stdout.contains("sign on after epoch 30"), "{}", said.stdout);
+    assert!(said.stdout.contains("remain valid after epoch 30"), "{}", said.stdout);
     assert_eq!(open().handover(), None);
 }
 
@@ -361,14 +367,14 @@ fn a_ledger_begins_after_charon_only_once_and_is_not_vouched_for() {
     let place = undeclared_directory();
     assert_eq!(slashing(place.path(), &["init", "--after-charon", "--no-signing-history"]).code, Some(2));
     let said = slashing(place.path(), &["init", "--after-charon"]).well();
-    assert!(said.stdout.starts_with("declared: 2 validators"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("Declared 2 validators"), "{}", said.stdout);
     let beacon_node = crate::beacon_node::start(crate::beacon_node::HOODI);
     let mut running = Running::start(run_in(place.path(), &beacon_node).arg("--trust-ledger"));
-    running.wait_for("ignoring --trust-ledger");
-    running.wait_for("the node is running");
+    running.wait_for("Ignoring --trust-ledger");
+    running.wait_for("Node started");
     running.end("TERM");
     fs::remove_file(ledger(place.path())).expect("it was made");
-    slashing(place.path(), &["init", "--after-charon"]).refused(&["shows that Phalanx has run here"]);
+    slashing(place.path(), &["init", "--after-charon"]).refused(&["shows that Phalanx has already run here"]);
 }
 
 #[test]
@@ -378,12 +384,12 @@ fn one_flag_takes_over_charons_directory_and_never_replaces_a_lost_ledger() {
     for _ in 0..2 {
         let mut running =
             Running::start(run_in(place.path(), &beacon_node).args(["--after-charon", "--trust-ledger"]));
-        running.wait_for("ignoring --trust-ledger");
-        running.wait_for("the node is running");
+        running.wait_for("Ignoring --trust-ledger");
+        running.wait_for("Node started");
         running.end("TERM");
     }
     fs::remove_file(ledger(place.path())).expect("it was made");
     crate::program::finish(run_in(place.path(), &beacon_node).arg("--after-charon"))
-        .refused(&["slashing ledger"]);
+        .refused(&["slashing protection database"]);
     assert!(!ledger(place.path()).exists());
 }

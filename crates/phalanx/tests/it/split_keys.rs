@@ -80,7 +80,7 @@ fn a_history_that_lacks_a_key_is_refused() {
     let place = keystores();
     let path = history(place.path(), &[7]);
     let flag = format!("--signing-history={}", path.display());
-    split(place.path(), &[&flag]).refused(&[&pubkey(8), "has no signature of these validators"]);
+    split(place.path(), &[&flag]).refused(&[&pubkey(8), "contains no signatures for these validators"]);
     assert!(!place.path().join("cluster").exists());
 }
 
@@ -110,7 +110,7 @@ fn a_key_without_a_signature_in_the_history_needs_a_confirmation() {
     fs::write(&path, file.to_string()).expect("a file");
     let flag = format!("--signing-history={}", path.display());
     let said = split(place.path(), &[&flag]).refused(&[&pubkey(8), "--others-never-signed"]);
-    let (_, lacking) = said.stderr.split_once("has no signature of").expect("a list");
+    let (_, lacking) = said.stderr.split_once("contains no signatures for").expect("a list");
     assert!(!lacking.contains(&pubkey(7)) && !place.path().join("cluster").exists(), "{}", said.stderr);
     split(place.path(), &[&flag, "--others-never-signed"]).well();
     let declared = read_json(&place.path().join("cluster/node1/signing-history.json"));
@@ -128,8 +128,7 @@ fn an_unusable_history_is_refused_before_keys_are_split() {
     foreign["metadata"]["genesis_validators_root"] = json!(format!("0x{}", "77".repeat(32)));
     let mut unreachable = good.clone();
     unreachable["data"][0]["signed_attestations"][0]["target_epoch"] = json!((1_u64 << 63).to_string());
-    for (history, part) in [(foreign, "another network"), (unreachable, "beyond anything a chain can reach")]
-    {
+    for (history, part) in [(foreign, "a different network"), (unreachable, "impossibly high")] {
         fs::write(&path, history.to_string()).expect("a file");
         split(place.path(), &[&flag]).refused(&[part, "history.json"]);
         assert!(!place.path().join("cluster").exists());
@@ -165,7 +164,7 @@ fn every_node_gets_the_history_and_the_shares_match_the_keys() {
     let place = keystores();
     let path = history(place.path(), &[7, 8]);
     let said = split(place.path(), &[&format!("--signing-history={}", path.display())]).well();
-    assert!(said.stdout.contains("Never run the split keys anywhere else again"), "{}", said.stdout);
+    assert!(said.stdout.contains("Never run the original keys anywhere again"), "{}", said.stdout);
     let lock = read_json(&place.path().join("cluster/node0/cluster-lock.json"));
     let registration = &lock["distributed_validators"][0]["builder_registration"]["message"];
     let registered_at: u64 = registration["timestamp"].to_string().trim_matches('"').parse().expect("a time");
@@ -203,7 +202,7 @@ fn keys_are_declared_as_never_signed() {
     fs::copy(keys.join("keystore-insecure-0.json"), keys.join("of-alice.json")).expect("a copy");
     fs::write(keys.join("deposit_data-1.json"), "[]").expect("a file");
     let said = split(place.path(), &["--no-signing-history"]).well();
-    assert!(said.stderr.contains("of-alice.json is left out"), "{}", said.stderr);
+    assert!(said.stderr.contains("of-alice.json: the same key is being split"), "{}", said.stderr);
     assert!(!said.stderr.contains("deposit_data"), "{}", said.stderr);
     let declared = read_json(&place.path().join("cluster/node2/signing-history.json"));
     assert_eq!(declared["data"], json!([]));
@@ -252,15 +251,15 @@ fn a_split_names_what_its_inputs_reveal() {
         None
     };
     for (mistake, is_split, text) in [
-        (shares, false, "is no whole key, but a key share"),
+        (shares, false, "is not a full validator key: it is a key share"),
         (|place| fs::write(place.join("cluster-lock.json"), "{").ok().and(None), false, "may be key shares"),
         (not_deleted, false, "never had key 3"),
-        (not_deleted, false, "could not delete key 2 of the request (\"read-only\")"),
-        (|place| Some(history(place, &[7])), false, "of these validators:\n  0x"),
-        (put_away, true, "more/keystore-insecure-0.json is left out"),
+        (not_deleted, false, "failed to delete key 2 in the request (\"read-only\")"),
+        (|place| Some(history(place, &[7])), false, "for these validators:\n  0x"),
+        (put_away, true, "more/keystore-insecure-0.json because of its file name or location"),
         (protected, true, "looks like slashing protection"),
-        (|place| Some(history(place, &[7, 8, 9])), true, "which is not split: keep its keystore"),
-        (|place| Some(history(place, &[7, 8])), true, "ends in epoch 19"),
+        (|place| Some(history(place, &[7, 8, 9])), true, "which is not being split: keep its keystore"),
+        (|place| Some(history(place, &[7, 8])), true, "ends at epoch 19"),
     ] {
         let place = keystores();
         let flag = mistake(place.path()).map(|path| format!("--signing-history={}", path.display()));
@@ -279,9 +278,9 @@ fn each_validator_is_shown_with_its_addresses_and_its_file() {
     let (place, second) = (keystores(), format!("0x{}", "22".repeat(20)));
     let said =
         split(place.path(), &["--no-signing-history", "--fee-recipient-addresses", &second]).well().stdout;
-    assert!(said.contains(&format!("{}\n    fees to {second}", pubkey(8))), "{said}");
+    assert!(said.contains(&format!("{}\n    fee recipient {second}", pubkey(8))), "{said}");
     assert!(
-        said.contains("keystore-insecure-1.json\n") && said.contains("the one on the chain holds"),
+        said.contains("keystore-insecure-1.json\n") && said.contains("The on-chain address applies"),
         "{said}"
     );
 }

@@ -39,7 +39,7 @@ fn backups_and_checks_name_each_damaged_file() {
     fs::write(node.join("chain.json"), "").expect("written");
     fs::write(node.join("passphrase"), "a long enough passphrase").expect("written");
     let backup = printed(&node, "backup --password-file=passphrase");
-    assert!(backup.contains("chain.json") && backup.starts_with("The backup of"), "{backup}");
+    assert!(backup.contains("chain.json") && backup.starts_with("Backed up"), "{backup}");
     for text in checks.iter().chain([&backup]) {
         assert!(damaged.iter().all(|name| text.contains(name)), "{text}");
     }
@@ -77,7 +77,7 @@ fn files_of_root_in_another_users_node_are_named_if_they_lock_it_out() {
     let saved = node.join("last-start.toml");
     fs::write(&saved, "").and_then(|()| chown(&saved, Some(USER), None)).expect("written");
     let mut running = Running::start(&mut run_in(node, &beacon_node::start(HOODI)));
-    running.wait_for("the node runs as root");
-    running.wait_for("This node has no backup");
+    running.wait_for("the node is running as root");
+    running.wait_for("This node has not been backed up");
     assert!(saved.metadata().is_ok_and(|file| file.len() > 0 && file.uid() == USER));
 }

@@ -61,7 +61,7 @@ impl Machines {
     /// Every node runs, has its own shares of the same cluster, and nothing is left of the set-up.
     fn check(&self, nodes: &mut [Running]) {
         for node in nodes {
-            node.wait_for("the node is running");
+            node.wait_for("Node started");
         }
         let lock = |machine| {
             Lock::parse(&fs::read(self.data(machine).join("cluster-lock.json")).expect("a lock"))
@@ -108,7 +108,7 @@ fn four_machines_of_one_owner_need_one_command_each() {
     }
     // One is killed while keys are made, and started again with the same command.
     let mut victim = nodes.pop().expect("four");
-    victim.wait_for("making keys");
+    victim.wait_for("generating keys");
     victim.end("KILL");
     let seat = seats.join("seat3.txt").display().to_string();
     nodes.push(Running::start(&mut machines.up(3, &["--seat", &seat])));
@@ -129,7 +129,7 @@ fn operators_compare_a_number_before_keys_are_made() {
     let told = written(&page, |text| text.contains(INSTRUCTION));
     let invitations: Vec<&str> = told.lines().filter(|line| line.starts_with("PHALANX1")).collect();
     assert_eq!(invitations.len(), 3, "{told}");
-    assert!(told.contains("take all other places and own the keys"), "{told}");
+    assert!(told.contains("fill every other seat and control the keys"), "{told}");
     // As an argument, from a file, and on standard input.
     let file = machines.place.path().join("invitation");
     fs::write(&file, invitations[1]).expect("written");
@@ -158,7 +158,7 @@ fn operators_compare_a_number_before_keys_are_made() {
     let hash =
         told.split_whitespace().skip_while(|word| *word != "--accept-terms:").nth(1).expect("the hash");
     nodes.push(Running::start(&mut machines.up(3, &["--accept-terms", hash])));
-    nodes[3].wait_for("take all other places and own the keys");
+    nodes[3].wait_for("fill every other seat and control the keys");
     machines.check(&mut nodes);
 }
 
@@ -225,7 +225,7 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
             qrcode::QrCode::with_error_correction_level(invitation, qrcode::EcLevel::L).expect("it fits");
         let dark: Vec<bool> =
             code.to_colors().into_iter().map(|color| color == qrcode::Color::Dark).collect();
-        let heading = format!("The invitation of operator {machine} as a picture:");
+        let heading = format!("QR code of the invitation for operator {machine}:");
         assert_eq!(modules_below(&heading, &terminals[0].shows(invitation), code.width()), dark);
         assert!(code.width() + 8 <= 80, "it fits a terminal");
         terminals.push(Terminal::start(&machines.up(machine, &[])));
@@ -242,18 +242,27 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
     );
     terminals[3].answer(question, "yes");
     for terminal in &terminals {
-        terminal.shows("All 4 nodes run and are connected");
+        terminal.shows("All 4 nodes are online and running the same cluster lock");
     }
     machines.check(&mut []);
-    let shown = terminals[1].shows("All 4 nodes run and are connected").replace('\r', "");
+    let shown =
+        terminals[1].shows("All 4 nodes are online and running the same cluster lock").replace('\r', "");
     crate::dialogues::assert_dialogue("start.md", "phalanx up --beacon-node http://127.0.0.1:5052", &shown);
 
     // `phalanx check` finds keystores, port and peers in the directory, and asks the running node.
     let mut check = phalanx();
-    check.args(["check", "--beacon-node", &machines.beacon_node, &machines.monitoring(1)]);
+    check.args(["check", "--json", "--beacon-node", &machines.beacon_node, &machines.monitoring(1)]);
     let said = finish(check.arg("--data-dir").arg(machines.data(1))).stdout;
-    for part in ["good   keystores", "good   slashing ledger", "good   port", "connected, round trip"] {
-        assert!(said.contains(part), "{part}: {said}");
+    let findings: Vec<serde_json::Value> = serde_json::from_str(&said).expect("JSON");
+    let is_good = |subject: &str, text: &str| {
+        findings.iter().any(|finding| {
+            let [found_subject, verdict, found_text] =
+                ["subject", "verdict", "text"].map(|key| finding[key].as_str().unwrap_or_default());
+            found_subject.starts_with(subject) && verdict == "good" && found_text.contains(text)
+        })
+    };
+    for (subject, text) in [("keystores", ""), ("slashing ledger", ""), ("port", ""), ("operator", "ping")] {
+        assert!(is_good(subject, text), "{subject}: {said}");
     }
     terminals.into_iter().for_each(Terminal::stop);
 }
@@ -276,7 +285,7 @@ fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earl
     first.stop();
 
     let first = Terminal::start(&machines.first(&[]));
-    first.shows("the terms have changed (--withdrawal-addresses");
+    first.shows("the cluster configuration has changed (--withdrawal-addresses");
     let newer = first.invitations();
     for machine in [1, 2] {
         let refused = Running::start(&mut machines.up(machine, &[&earlier[machine - 1]]));
@@ -292,9 +301,9 @@ fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earl
     Running::start(&mut machines.up(2, &["--seat=deleted.txt"])).wait_for("waiting for operator 3");
     first.stop();
 
-    finish(&mut mistaken).refused(&["other terms (--withdrawal-addresses", "remove"]);
-    finish(&mut machines.up(0, &[&newer[2]])).refused(&["a cluster of its own"]);
-    finish(&mut machines.up(1, &["--new", OTHER])).refused(&["is joining"]);
+    finish(&mut mistaken).refused(&["different cluster configuration (--withdrawal-addresses", "remove"]);
+    finish(&mut machines.up(0, &[&newer[2]])).refused(&["its own cluster"]);
+    finish(&mut machines.up(1, &["--new", OTHER])).refused(&["is already joining"]);
 }
 
 impl Machines {
@@ -307,7 +316,7 @@ impl Machines {
             format!("--p2p-addresses={}", addresses.join(",")),
         ]);
         let said = crate::program::run(create).well().stdout;
-        assert!(said.contains("Make no deposit yet") && said.to_lowercase().contains(ADDRESS), "{said}");
+        assert!(said.contains("Do not deposit yet") && said.to_lowercase().contains(ADDRESS), "{said}");
     }
 
     /// `phalanx backup` of a machine into this directory.
@@ -358,7 +367,7 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
         first.stop();
         screen
     };
-    let (now, end) = ("make the deposits now", "thing to do.");
+    let (now, end) = ("make the deposits now", "do not need to do anything.");
 
     let none = told(empty, &["--withdrawal-address", ADDRESS], end);
     assert!(
@@ -371,9 +380,11 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
     let entries = read_json(&remaining);
     assert!(entries[0]["pubkey"] == keys[2][2..] && entries.get(1).is_none(), "{entries}");
 
-    let queued = told(complete, &[], end);
+    let queued = told(complete, &[], "No action needed.");
     assert!(
-        queued.contains("2 of 3 validators wait") && !queued.contains(now) && !remaining.exists(),
+        queued.contains("2 of 3 validators are in the deposit queue")
+            && !queued.contains(now)
+            && !remaining.exists(),
         "{queued}"
     );
 
@@ -394,24 +405,24 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
         assert!(!said.stdout.contains("deposit-data") && !said.stdout.contains(" ETH"), "{}", said.stdout);
     };
     let first = Terminal::start(&machines.up(0, &[]));
-    first.shows("the node is running");
-    refusal(&machines.beacon_node, "the node of operator 3 is not connected");
+    first.shows("Node started");
+    refusal(&machines.beacon_node, "operator 3 is offline");
     (1..4).for_each(|machine| drop(machines.back_up(machine, machines.place.path()).well()));
     let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
     assert!(!first.shows("--without-backups").contains("deposit-data"));
-    refusal(&machines.beacon_node, "None is known of operator 0.");
-    machines.back_up(0, &machines.data(0)).refused(&["in the node's own directory"]);
+    refusal(&machines.beacon_node, "No backup reported by operator 0.");
+    machines.back_up(0, &machines.data(0)).refused(&["inside the node's data directory"]);
     machines.back_up(0, machines.place.path()).well();
     first.shows("make the deposits now");
     assert!(machines.check_deposits(&machines.beacon_node).well().stdout.contains("node0/deposit-data.json"));
 
     let remaining = machines.data(0).join("remaining-deposits");
     fs::create_dir(&remaining).expect("made");
-    refusal(&format!("{}{}", machines.beacon_node, beacon_node::BEHIND), "no beacon node is at the head");
+    refusal(&format!("{}{}", machines.beacon_node, beacon_node::BEHIND), "no beacon node is synced");
     assert!(!remaining.exists(), "the files of earlier advice are removed");
     let knows_more = beacon_node::start_with_queue(vec![], vec![machines.queued(0)]);
-    refusal(&format!("{},{knows_more}", machines.beacon_node), "tell different things");
-    refusal(&knows_more, "All deposits are made");
+    refusal(&format!("{},{knows_more}", machines.beacon_node), "disagree about the validators");
+    refusal(&knows_more, "All deposits have been made");
 
     let key = keys(&machines.data(0), 0).0;
     let waiting = |balance: u64, effective: u64| {
@@ -430,10 +441,10 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
     for (validators, queue, part) in [
         (vec![waiting(31, 31)], vec![], "add 2 ETH"),
         (vec![waiting(32, 31)], vec![], "add 1 ETH"),
-        (vec![], vec![forged], "the chain will drop it"),
+        (vec![], vec![forged], "the chain will discard it"),
     ] {
         let said = machines.check_deposits(&beacon_node::start_with_queue(validators, queue)).well().stdout;
-        assert!(said.contains(part) && !said.contains("All deposits are made"), "{said}");
+        assert!(said.contains(part) && !said.contains("All deposits have been made"), "{said}");
     }
 
     // The running nodes do not count for the lock of another cluster, as after `edit add-validators`.
@@ -441,7 +452,7 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
     machines.create(&other, 1);
     fs::rename(other.join("node0/cluster-lock.json"), machines.data(0).join("cluster-lock.json"))
         .expect("moved");
-    refusal(&machines.beacon_node, "the node of operator 3 runs another cluster lock");
+    refusal(&machines.beacon_node, "operator 3 is running a different cluster lock");
     first.stop();
 }
 

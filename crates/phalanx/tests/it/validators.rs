@@ -63,15 +63,12 @@ fn the_list_shows_stages_balances_and_addresses_without_a_running_node() {
     assert_eq!(
         scene.run("").well().stdout,
         format!(
-            "Stake: {OWNER} (0x01, all above 32 ETH is paid out)\nFees:  {OWNER}\n\
-             \x20   index  key            stage               ETH  next\n\
-             \x20    1001  {second}…  active          32.0000\n\
-             \x20       -  {third}…  unpaid           0.0000\n\n\
-             Stake: {OWNER} (0x02, compounding)\nFees:  {OWNER}\n\
-             \x20   index  key            stage               ETH  next\n\
-             \x20    1000  {first}…  active          40.1234\n\n\
-             3 validators with 72.1234 ETH: 1 unpaid, 2 active.\n\
-             Before anybody pays, `phalanx deposit check` says whether that is safe, and what is missing.\n"
+            "Withdrawal address: {OWNER} (0x01, balance above 32 ETH is withdrawn)\nFee recipient:      {OWNER}\n\x20   index  \
+             key            stage               ETH  next\n\x20    1001  {second}…  active          32.0000\n\x20       -  {third}…  \
+             unpaid           0.0000\n\nWithdrawal address: {OWNER} (0x02, compounding)\nFee recipient:      {OWNER}\n\x20   index  \
+             key            stage               ETH  next\n\x20    1000  {first}…  active          40.1234\n\n3 validators with \
+             72.1234 ETH: 1 unpaid, 2 active.\nBefore anyone deposits, run `phalanx deposit check` to see whether it is safe and which \
+             deposits are missing.\n"
         )
     );
     let listed: Value = serde_json::from_str(&scene.run("--json").well().stdout).expect("JSON");
@@ -103,7 +100,11 @@ fn the_list_shows_a_changed_fee_recipient_and_not_the_locks() {
     }
     run(["fee-recipient", "apply", &directory(0), &file(0), &file(1), &file(2)]).well();
     let said = scene.run("").well().stdout;
-    assert!(said.contains(&format!("Fees:  {new}")) && !said.contains(&format!("Fees:  {OWNER}")), "{said}");
+    assert!(
+        said.contains(&format!("Fee recipient:      {new}"))
+            && !said.contains(&format!("Fee recipient:      {OWNER}")),
+        "{said}"
+    );
 }
 
 #[test]
@@ -111,8 +112,8 @@ fn a_beacon_node_that_is_behind_makes_nobody_unpaid_and_allows_no_transaction() 
     let scene = Scene::new();
     let behind = format!("{}{BEHIND}", scene.beacon_node());
     let said = scene.run_with(&behind, "list").well().stdout;
-    assert!(said.contains("1 unknown, 2 active") && said.contains("and the clock is in slot"), "{said}");
-    assert_eq!(scene.run_with(&behind, "compound 1001").refused(&["no beacon node has a fresh"]).stdout, "");
+    assert!(said.contains("1 unknown, 2 active") && said.contains("but the current slot is"), "{said}");
+    assert_eq!(scene.run_with(&behind, "compound 1001").refused(&["no beacon node has a recent"]).stdout, "");
 }
 
 #[test]
@@ -122,8 +123,9 @@ fn a_request_is_printed_with_the_fee_of_the_execution_node() {
     let said = scene.run(&format!("consolidate 1001 --into 1000 {fee}")).well().stdout;
     let end = format!(
         "For validator {}:\n  chain id  560048\n  from      {OWNER}\n  to        0x0000BBdDc7CE488642fb579F8B00f3a590007251\n  \
-         value     6000000000 Wei\n  data      {}{}\n\nNothing was sent. The conditions hold now, so send it soon, and once.\n\
-         The launchpad does the same with a wallet in the browser: https://hoodi.launchpad.ethereum.org/validator-actions\n",
+         value     6000000000 Wei\n  data      {}{}\n\nNothing has been sent. These checks reflect the current chain state, so send \
+         each transaction soon, and only once.\nYou can also do this with a browser wallet on the launchpad: \
+         https://hoodi.launchpad.ethereum.org/validator-actions\n",
         scene.keys[1],
         scene.keys[1],
         &scene.keys[0][2..]
@@ -139,21 +141,25 @@ fn a_request_is_printed_with_the_fee_of_the_execution_node() {
             "value_wei": "1000000000", "data": format!("{}0000000059682f00", scene.keys[0]),
         }])
     );
-    assert!(printed["notes"][1].as_str().is_some_and(|note| note.contains("fee was not read")), "{printed}");
+    assert!(
+        printed["notes"][1].as_str().is_some_and(|note| note.contains("fee was not checked")),
+        "{printed}"
+    );
     let said = scene.run("top-up 1000 --amount 2").well().stdout;
     assert!(
         said.contains("from      any wallet") && said.contains("2000000000000000000 Wei (2 ETH)"),
         "{said}"
     );
-    assert!(said.contains("the money would be the pool's"), "{said}");
+    assert!(said.contains("the funds would belong to the pool"), "{said}");
 }
 
 #[test]
 fn nothing_is_printed_if_the_fee_is_high_or_the_contract_is_missing() {
     let scene = Scene::new();
-    for (answer, why) in
-        [(format!("0x{}", "ff".repeat(32)), "try again later"), ("0x".to_owned(), "has no contract at")]
-    {
+    for (answer, why) in [
+        (format!("0x{}", "ff".repeat(32)), "try again later"),
+        ("0x".to_owned(), "is missing or did not return a fee"),
+    ] {
         assert_eq!(scene.run(&format!("exit 1001 {}", execution_node(answer))).refused(&[why]).stdout, "");
     }
     scene.run(&format!("exit {}", ["1001"; 65].join(","))).refused(&["at most 64"]);
@@ -167,7 +173,7 @@ fn one_beacon_node_that_objects_or_differs_stops_a_transaction() {
         json!(format!("0x01{}{}", "00".repeat(11), "99".repeat(20)));
     let both = format!("{first},{}", scene.beacon_node());
     scene.run_with(&both, "consolidate 1001 --into 1000").refused(&["--stake-goes-to"]);
-    scene.run_with(&both, "exit 1001").refused(&["tell different things"]);
+    scene.run_with(&both, "exit 1001").refused(&["disagree about these validators"]);
 }
 
 #[test]
@@ -176,13 +182,14 @@ fn money_goes_into_a_validator_only_if_each_beacon_node_is_heard_and_a_single_on
     let (first, second) = (scene.beacon_node(), scene.beacon_node());
     let one_behind = format!("{first},{second}{BEHIND}");
     for words in ["top-up 1000 --amount 2", "consolidate 1001 --into 1000"] {
-        assert_eq!(
-            scene.run_with(&one_behind, words).refused(&["has to confirm", "--beacon-node"]).stdout,
-            ""
-        );
-        assert!(scene.run_with(&first, words).well().stdout.contains("on an explorer"));
+        assert_eq!(scene.run_with(&one_behind, words).refused(&["must confirm", "--beacon-node"]).stdout, "");
+        assert!(scene.run_with(&first, words).well().stdout.contains("on a block explorer"));
         assert!(
-            !scene.run_with(&format!("{first},{second}"), words).well().stdout.contains("on an explorer")
+            !scene
+                .run_with(&format!("{first},{second}"), words)
+                .well()
+                .stdout
+                .contains("on a block explorer")
         );
     }
     assert!(scene.run_with(&one_behind, "exit 1001").well().stdout.contains("could not confirm"));
@@ -207,6 +214,6 @@ fn a_frozen_beacon_node_is_passed_over_and_no_command_waits_for_it_in_silence() 
         )
     });
     for mut command in waiting {
-        command.wait_for("Still waiting for an answer of the beacon nodes");
+        command.wait_for("Still waiting for the beacon nodes to respond");
     }
 }

@@ -69,7 +69,7 @@ fn kinds() -> Vec<Kind> {
                 validators: exiting.clone(),
                 recipient: envelope_key.recipient(),
             },
-            shown: &["exit files of 1 validator", "Nothing is published now", "NAMED"],
+            shown: &["exit files for 1 validator", "Nothing is broadcast now", "NAMED"],
             deleted: &[],
             carried_out: Some(&[(Difference::Added, names::EXIT_RECORD)]),
         },
@@ -90,7 +90,7 @@ fn kinds() -> Vec<Kind> {
             }]),
             &["validators: 2 → 5", NEW],
         ),
-        ceremony(Content::NewShares, &["make new key shares"]),
+        ceremony(Content::NewShares, &["reshare the validator keys"]),
         ceremony(
             Content::ReplaceOperator { leaving: 0, joining: newcomer.clone() },
             &[") leaves", "joins as operator 0"],
@@ -107,16 +107,16 @@ impl Kind {
     /// What a fleet's screen has to show. It leaves out what differs between clusters in which the same happens.
     fn shown_in_fleet(&self) -> &'static [&'static str] {
         match self.content {
-            Content::Fees { .. } => &["1 validator: the fee recipient becomes", NEW, "NAMED"],
+            Content::Fees { .. } => &["1 validator: the fee recipient changes to", NEW, "NAMED"],
             Content::Builders(_) => self.shown,
             Content::ExitFiles { .. } => {
-                &["1 validator: the author gets exit files", "Nothing is published now"]
+                &["1 validator: the author receives exit files", "Nothing is broadcast now"]
             }
             Content::Exit { .. } => &["exit validators", "NAMED"],
-            Content::Validators(_) => &["3 validators: new stake goes to", NEW],
-            Content::NewShares => &["make new key shares"],
-            Content::ReplaceOperator { .. } => &["operator 0 leaves", "a newcomer joins"],
-            Content::AddOperators(_) => &["a newcomer joins", "3 of 4 → 4 of 5"],
+            Content::Validators(_) => &["3 validators: new validators use withdrawal address", NEW],
+            Content::NewShares => &["reshare the keys"],
+            Content::ReplaceOperator { .. } => &["operator 0 leaves", "a new operator joins"],
+            Content::AddOperators(_) => &["a new operator joins", "3 of 4 → 4 of 5"],
             Content::RemoveOperators { .. } => &["operator 0 leaves", "3 of 4 → 2 of 3"],
         }
     }

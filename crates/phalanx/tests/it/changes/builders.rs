@@ -13,11 +13,11 @@ fn an_approver_sees_each_builder_and_what_its_trust_can_cost() {
     let (id, _) = scene.suggest(0, &format!("builders {list}"));
     let screen = scene.typed(1, &format!("approve {id}"), "yes\nno");
     let trusted = format!(
-        "promising.example is new:\n  address  http://127.0.0.1:18550\n  key      {key}\n  trust    up to 0.25 ETH in each block"
+        "promising.example is new:\n  address  http://127.0.0.1:18550\n  key      {key}\n  trust    up to 0.25 ETH per block"
     );
     assert_has(
         &screen.replace('\r', ""),
-        &["ask 2 builders for bids", "trust    none", &trusted, "0.25 ETH in EACH BLOCK"],
+        &["request bids from 2 builders", "trust    none", &trusted, "0.25 ETH in EACH BLOCK"],
     );
     assert_eq!(scene.listed(1)[0]["approved"], json!([0]), "a habitual yes trusts nobody");
     scene.typed(1, &format!("approve {id}"), "trust");
@@ -37,8 +37,8 @@ fn a_wrong_list_is_refused_with_its_remedy_and_without_its_secret() {
     for (list, words) in [
         ("https://a.example --none", "cannot be used with"),
         ("https://a.example http://127.0.0.1:18550#a.example", "a.example is listed twice"),
-        ("https://user:hunter2@a.example", "no user name, password or query"),
-        ("https://a.example,trust=1", "together with the key"),
+        ("https://user:hunter2@a.example", "must not contain a username, password or query"),
+        ("https://a.example,trust=1", "you must also give the key"),
         (&nine.join(" "), "at most 8 builders"),
     ] {
         let said = scene.at(0, &format!("suggest builders {list} --yes"));

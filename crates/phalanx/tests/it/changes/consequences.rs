@@ -12,19 +12,19 @@ fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
         assert_has(
             &scene.typed(0, "suggest remove-operator 1 2 3", answer),
             &[
-                "operator 0 alone holds the WHOLE KEYS",
-                "backups of operators 1, 2 and 3 make up the WHOLE KEYS",
+                "operator 0 alone will hold the FULL KEYS",
+                "backups of operators 1, 2 and 3 can be combined into the FULL KEYS",
             ],
         );
         assert_eq!(scene.listed(0).len(), stored);
     }
-    assert!(!scene.suggest(1, "remove-operator 2 3").1.contains("WHOLE KEYS"));
+    assert!(!scene.suggest(1, "remove-operator 2 3").1.contains("FULL KEYS"));
 }
 
 #[test]
 fn an_operator_is_removed_by_the_name_that_a_refusal_lists() {
     let scene = Scene::new();
-    let said = scene.at(0, "suggest remove-operator anna").refused(&["Write the operator's number"]).stderr;
+    let said = scene.at(0, "suggest remove-operator anna").refused(&["Use the operator's number"]).stderr;
     let name = said.split("operator 2 (").nth(1).and_then(|rest| rest.split(')').next()).expect("its name");
     let (_, screen) = scene.suggest(0, &format!("remove-operator {}", name.to_uppercase()));
     assert_has(&screen, &["remove operator 2"]);
@@ -51,17 +51,17 @@ fn the_screen_of_new_shares_lists_pending_exits_until_they_are_dropped() {
         ],
     );
     let removal = |node| scene.at(node, "suggest remove-operator 3").refused(&["--yes"]).stdout;
-    assert_has(&removal(1), &["1 pending exit, which your node deletes when its new key shares begin"]);
-    assert_has(&removal(2), &["Partial exits do not carry over to the lower threshold"]);
-    scene.at(1, "exit drop --validator-index 7").refused(&["keeps no such exit"]);
+    assert_has(&removal(1), &["1 pending exit, which your node will delete at the key rotation"]);
+    assert_has(&removal(2), &["Partial exit signatures do not carry over to the lower threshold"]);
+    scene.at(1, "exit drop --validator-index 7").refused(&["has no such exit"]);
     assert_has(
         &scene.at(1, "exit drop --validator-index 8").well().stdout,
-        &["validator 8: this operator's signature for epoch 5 is dropped\nThe peers keep"],
+        &["validator 8: dropped your exit signature for epoch 5\nYour peers keep"],
     );
     assert!(!screen().contains("exit"));
     assert_has(
         &scene.at(1, "exit drop --all").well().stdout,
-        &["validator 9: the complete exit", "valid for ever"],
+        &["validator 9: dropped the fully signed exit", "never expires"],
     );
     assert!(stores.iter().all(|store| store.load().is_empty()));
 }
@@ -74,24 +74,27 @@ fn an_operator_drops_an_exit_that_its_node_does_not_hold_until_it_approves_one()
         let notes = ExitStore::complete(&store::DataDirectory::at(&scene.node(node)));
         [0, 1].map(|at| notes.is_dropped(&lock.validators[at].group_key, Epoch(current_epoch())))
     };
-    scene.at(1, &format!("exit drop --validator-index 7 {beacon}")).refused(&["is not of this cluster"]);
+    scene.at(1, &format!("exit drop --validator-index 7 {beacon}")).refused(&["is not in this cluster"]);
     scene
         .at(1, &format!("exit drop --validator-public-key 0x{}", "ab".repeat(48)))
-        .refused(&["no validator of this"]);
+        .refused(&["not a validator in this"]);
     assert_eq!(dropped(1), [false; 2]);
     let said = scene.at(1, &format!("exit drop --validator-index 1001 {beacon}")).well();
     assert_has(
         &said.stdout,
-        &["This node publishes no exit of this validator until you sign or approve one"],
+        &["This node will not broadcast an exit for this validator unless you sign or approve one"],
     );
-    assert_has(&scene.at(2, "exit drop --all").well().stdout, &["no exit of these 2 validators"]);
+    assert_has(
+        &scene.at(2, "exit drop --all").well().stdout,
+        &["not broadcast an exit for these 2 validators"],
+    );
     assert_eq!([dropped(1), dropped(2)], [[false, true], [true, true]]);
 
     let (id, _) = scene.suggest(0, &format!("exit --validators 1001 {beacon}"));
     scene.at(2, &format!("approve {id} --yes {beacon}")).well();
     assert_eq!(dropped(2), [true, false]);
     let said = scene.at(2, "exit drop --validator-index 1001").well();
-    assert_has(&said.stdout, &[&format!("suggestion {id}: your approval is taken back")]);
+    assert_has(&said.stdout, &[&format!("suggestion {id}: your approval has been revoked")]);
     let stored = scene.board(2);
     let entry = stored.board.entries()[0];
     assert!(!entry.approved().contains(&PeerIndex(2)) && stored.held_signatures(entry.id).is_err());
@@ -109,12 +112,12 @@ fn a_finished_change_ends_all_suggestions_but_exits_and_no_restored_node_can_den
         stored.store(&report).expect("written");
     }
     scene.exchange();
-    scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["has made a new lock"]);
+    scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["produced a new cluster lock"]);
     let (exit, screen) = scene.suggest(0, &format!("exit --all {}", scene.beacon()));
-    assert_has(&screen, &["If this exit lacks approvals when the nodes switch"]);
+    assert_has(&screen, &["If this exit is not fully approved before the nodes switch"]);
 
     store::backups::mark_restored(&store::DataDirectory::at(&scene.node(1))).expect("written");
-    scene.at(1, "slashing resume --no-new-shares").refused(&["has made new key shares"]);
+    scene.at(1, "slashing resume --no-new-shares").refused(&["the cluster reshared its keys"]);
     scene.at(1, &format!("approve {exit} --yes {}", scene.beacon())).well();
 }
 
@@ -134,7 +137,7 @@ fn a_void_change_blocks_no_other_one() {
         stored.store(&said.expect("it is agreed")).expect("written");
     }
     scene.exchange();
-    scene.at(1, "suggest remove-operator 0 --yes").refused(&["has made a new lock"]);
+    scene.at(1, "suggest remove-operator 0 --yes").refused(&["produced a new cluster lock"]);
     for node in [1, 2] {
         let (directory, lock) = (scene.node(node), Arc::clone(scene.board(node).board.lock()));
         let owner = custody::Owner {
@@ -146,7 +149,7 @@ fn a_void_change_blocks_no_other_one() {
             .expect("it opens");
         ledger.expire(slashing::Handover { last_epoch: Epoch(9), slots_per_epoch: 32 }).expect("written");
     }
-    scene.at(2, "slashing resume --no-new-shares --yes").refused(&["has made new key shares"]);
+    scene.at(2, "slashing resume --no-new-shares --yes").refused(&["the cluster reshared its keys"]);
     scene.at(1, "slashing resume --no-new-shares").refused(&["GET THE VALIDATORS SLASHED", "--yes"]);
     assert_has(
         &scene.at(1, "slashing resume --no-new-shares --yes").well().stderr,
@@ -165,6 +168,6 @@ fn a_void_change_blocks_no_other_one() {
     let history = store::directory::empty_history().to_json();
     std::fs::write(rotation.output().join(store::names::SIGNING_HISTORY), history).expect("written");
     rotation.abandon(added_validators).expect("moved");
-    assert_has(&scene.at(1, "slashing resume --no-new-shares").well().stdout, &["is back in place"]);
+    assert_has(&scene.at(1, "slashing resume --no-new-shares").well().stdout, &["Restored the cluster lock"]);
     assert_eq!(rotation.suggestion(), Some(added_validators));
 }

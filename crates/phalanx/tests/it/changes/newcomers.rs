@@ -10,7 +10,8 @@ use super::{OLD, Scene, assert_has};
 use crate::beacon_node::{HOODI, nowhere, start};
 use crate::program::{Running, finish, phalanx, run_in};
 
-const NO_GAIN: &str = "Of 5 nodes, 1 may fail, and 1 may lie without causing a slashing. 4 nodes tolerate as many that lie. It takes 7 nodes to tolerate 2";
+const NO_GAIN: &str = "A cluster of 5 tolerates 1 offline node, and is safe from slashing with up to 1 malicious node. That is no more malicious nodes \
+     than 4 nodes tolerate. It takes 7 nodes to tolerate 2";
 
 fn free_address() -> String {
     nowhere().replace("http://", "").replace('/', "")
@@ -22,7 +23,7 @@ fn inviter(scene: &Scene, listens: bool) -> (Running, String) {
     let mut run = run_in(&scene.node(0), &beacon);
     run.args(listens.then(|| format!("--p2p-tcp-address={}", free_address())));
     let mut node = Running::start(&mut run);
-    node.wait_for("the node is running");
+    node.wait_for("Node started");
     (node, beacon)
 }
 
@@ -51,11 +52,11 @@ fn all_see_one_number_and_a_script_approves_a_newcomer_only_with_it() {
     let scene = Scene::new();
     let (_node, beacon) = inviter(&scene, true);
     let line = invite(&scene, "replace-operator 2");
-    assert_eq!(invite(&scene, "replace-operator 2"), line, "the same command goes on");
-    scene.at(0, "suggest add-operator").refused(&["one at a time"]);
+    assert_eq!(invite(&scene, "replace-operator 2"), line, "run the same command to resume");
+    scene.at(0, "suggest add-operator").refused(&["only one operator can join at a time"]);
 
     let other_chain = start(eth::Version([0; 4]));
-    finish(&mut up(&scene, "anna", &other_chain, &line)).refused(&["the cluster is for hoodi"]);
+    finish(&mut up(&scene, "anna", &other_chain, &line)).refused(&["the cluster is on hoodi"]);
     assert!(scene.listed(0).is_empty(), "that has not used the invitation");
     let said = finish(&mut up(&scene, "anna", &beacon, &line)).refused(&["--accept-terms"]);
     scene.exchange();
@@ -63,7 +64,7 @@ fn all_see_one_number_and_a_script_approves_a_newcomer_only_with_it() {
     let [id, number] = ["id", "number"].map(|key| entry[key].as_str().expect("a text").to_owned());
     let paid = format!("{OLD}  2 validators");
     assert_has(&said.stdout, &["of 2 validators on hoodi", "joins as operator 2", &paid, &number]);
-    assert_has(&said.stdout, &["plans to end BLS signatures around May 2027"]);
+    assert_has(&said.stdout, &["plans to retire BLS signatures around May 2027"]);
 
     let said = scene.at(1, &format!("approve {id} --yes")).refused(&["--number"]);
     assert_has(&said.stdout, &[") leaves", "needs       operators 0, 1 and 3", &number]);
@@ -75,7 +76,7 @@ fn all_see_one_number_and_a_script_approves_a_newcomer_only_with_it() {
     newcomer.wait_for("waiting for operators 0 and 3 to run `phalanx approve`");
     scene.at(3, &format!("decline {id} --yes")).well();
     scene.exchange();
-    newcomer.wait_for("has ended: declined by operator 3");
+    newcomer.wait_for("is closed: declined by operator 3");
     assert_eq!(newcomer.ended(), Some(1));
 }
 
@@ -87,20 +88,21 @@ fn an_invitation_serves_one_node_and_can_be_withdrawn() {
     let said = scene.at(0, "suggest add-operator --no-wait").well().stdout;
     assert!(
         said.starts_with(&format!(
-            "Before you invite somebody, know what that gives. {NO_GAIN}.\n\nThe invitation:\n"
+            "Before you invite anyone, check how this affects fault tolerance. {NO_GAIN}.\n\nInvitation:\n"
         )),
         "{said}"
     );
     assert_has(&scene.at(0, "suggest add-operator --no-wait --qr").well().stdout, &["█"]);
     let withdrawn = invite(&scene, "add-operator");
-    assert_has(&scene.at(0, "changes").well().stdout, &["An invitation waits"]);
+    assert_has(&scene.at(0, "changes").well().stdout, &["An unused invitation is valid"]);
     scene.at(0, "withdraw").well();
     let line = invite(&scene, "add-operator");
     let mut late = Running::start(&mut up(&scene, "late", &beacon, &withdrawn));
 
     let said = finish(&mut up(&scene, "anna", &beacon, &line)).refused(&["--accept-terms"]);
     assert_has(&said.stdout, &["joins as operator 4", "3 of 4 → 4 of 5", NO_GAIN]);
-    finish(&mut up(&scene, "other", &beacon, &line)).refused(&["another node has used this invitation"]);
+    finish(&mut up(&scene, "other", &beacon, &line))
+        .refused(&["another node has already used this invitation"]);
     assert_eq!(scene.listed(0)[0]["state"], "withdrawn");
     late.wait_for("not withdrawn?");
 }
@@ -109,7 +111,7 @@ fn an_invitation_serves_one_node_and_can_be_withdrawn() {
 fn a_node_that_nobody_can_reach_invites_nobody() {
     let scene = Scene::new();
     let _node = inviter(&scene, false);
-    scene.at(0, "suggest add-operator").refused(&["listens on no port", "another operator"]);
+    scene.at(0, "suggest add-operator").refused(&["has no listening port", "another operator"]);
 }
 
 #[test]

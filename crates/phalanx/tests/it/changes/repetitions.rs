@@ -28,7 +28,7 @@ fn every_kind_of_suggestion_can_be_repeated_without_making_a_second_one() {
         let (_, screen) = scene.suggest(0, words);
         assert_has(
             &screen,
-            &[&format!("Suggestion {id} asks for this already"), &format!("phalanx approve {id}")],
+            &[&format!("This change has already been suggested as {id}"), &format!("phalanx approve {id}")],
         );
         assert_eq!(scene.listed(0).len(), earlier + 1);
         scene.at(0, &format!("retract {id} --yes")).well();
@@ -58,7 +58,7 @@ fn an_overtaken_suggestion_cannot_be_approved_and_its_repetition_is_a_new_one() 
     }
 
     assert_eq!(scene.listed(1)[0]["state"], "overtaken");
-    scene.at(1, &format!("approve {id} --yes")).refused(&["overtaken by another change"]);
+    scene.at(1, &format!("approve {id} --yes")).refused(&["superseded by another change"]);
     scene.at(0, &format!("suggest {words} --yes")).well();
     assert_eq!(scene.listed(0).iter().filter(|change| change["state"] == "open").count(), 1);
 }
@@ -80,7 +80,7 @@ fn a_fleet_skips_only_the_clusters_that_have_agreed_on_these_builders() {
     fs::write(scene.node(0).join("builders.json"), r#"{"timestamp":1,"builders":[]}"#).expect("written");
     let words = ["fleet", "suggest", "builders", "--none", "--yes", "--clusters", "node0,node1"];
     let screen = finish(phalanx().current_dir(&scene.cluster).args(words)).well().stdout;
-    assert_has(&screen, &["In 1 cluster: this change is made already."]);
+    assert_has(&screen, &["In 1 cluster: this change has already been made."]);
     assert_eq!([0, 1].map(|node| scene.listed(node).len()), [0, 1]);
 }
 
@@ -92,14 +92,17 @@ fn a_fleet_names_the_earlier_suggestion_again_and_skips_a_change_that_is_made() 
         let words = ["fleet", "suggest", "fee-recipient", address, "--yes", "--clusters", clusters];
         finish(phalanx().current_dir(&scene.cluster).args(words)).well().stdout
     };
-    assert_has(&suggest("node0", OLD), &["In 1 cluster: this change is made already."]);
+    assert_has(&suggest("node0", OLD), &["In 1 cluster: this change has already been made."]);
     suggest("node0", NEW);
     let screen = suggest("node0,node1", NEW);
     let [first, second] =
         [0, 1].map(|node| scene.listed(node)[0]["id"].as_str().expect("a hash")[..32].to_owned());
     assert_has(
         &screen,
-        &["In 1 cluster: this is suggested already", &format!("phalanx fleet approve {first} {second}")],
+        &[
+            "In 1 cluster: this change has already been suggested",
+            &format!("phalanx fleet approve {first} {second}"),
+        ],
     );
 }
 
@@ -136,6 +139,9 @@ fn a_node_that_is_still_in_a_failed_ceremony_does_not_say_that_nothing_has_chang
     LockRotation::of(&store::DataDirectory::at(&scene.node(0)))
         .begin(id, stored.board.lock())
         .expect("written");
-    assert_has(&scene.at(0, "changes").well().stdout, &["  failed; but this node has not ended its DKG"]);
+    assert_has(
+        &scene.at(0, "changes").well().stdout,
+        &["  failed; but this node has not finished the key ceremony"],
+    );
     assert_has(&scene.at(1, "changes").well().stdout, &["  failed\n"]);
 }

@@ -73,8 +73,8 @@ fn keeps_the_last_change(scene: &Scene, operators: &[usize], what: &[&str]) {
     };
     for (said, node) in all(operators.iter().enumerate().map(command)).into_iter().zip(operators) {
         let said = said.well();
-        assert!(said.stdout.contains(&format!("the fees of 2 validators go to {NEW}\n")), "{}", said.stdout);
-        assert!(!said.stderr.contains("no answer about"), "{}", said.stderr);
+        assert!(said.stdout.contains(&format!("fee recipient for 2 validators: {NEW}\n")), "{}", said.stdout);
+        assert!(!said.stderr.contains("no response about"), "{}", said.stderr);
         assert_eq!([paying_new(&[], &result(*node)), paying_new(&named(*node), &result(*node))], [2, 2]);
         let former = json(&result(*node).join("former-fee-recipients.json"));
         assert_eq!(

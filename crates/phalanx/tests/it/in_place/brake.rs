@@ -6,7 +6,7 @@ use super::Cluster;
 use crate::process::wait_until;
 use crate::program;
 
-const STOPPED: &str = "so this node signs no attestation and no block for any validator";
+const STOPPED: &str = "so this node has stopped signing attestations and blocks for all validators";
 
 impl Cluster {
     /// The latest epoch in which an attestation has come.
@@ -29,7 +29,7 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     let mut nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
     wait_until(|| cluster.attested_in().is_some());
     let resume = |node, which: &str| cluster.at(node, &["slashing", "resume", "--slashed", which, "--yes"]);
-    resume(0, "all").refused(&["there is no brake to release"]);
+    resume(0, "all").refused(&["there is no slashing brake to release"]);
 
     let listed: Value =
         serde_json::from_str(&cluster.at(0, &["validators", "--json"]).well().stdout).expect("JSON");
@@ -37,7 +37,7 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     cluster.chain.slash(&index);
     nodes.iter_mut().for_each(|node| drop(node.wait_for(STOPPED)));
     let stopped_in = cluster.verdict()["epoch"].as_u64();
-    let status = cluster.status_with(1, "A slashing has stopped this node's attestations and blocks");
+    let status = cluster.status_with(1, "Slashing detected: this node has stopped attesting and proposing");
     assert!(status.contains(&format!("--slashed {index}`")) && !status.contains("failed nodes"), "{status}");
 
     wait_until(|| (0..4).all(|node| cluster.directory(node).join("brake.json").exists()));
@@ -48,12 +48,12 @@ fn a_slashing_stops_the_other_validator_also_after_a_restore_until_three_operato
     nodes.push(cluster.start(3));
     nodes[3].wait_for(STOPPED);
 
-    resume(0, "999999").refused(&["has not stored a slashing of validator 999999", &index]);
-    resume(0, "first").wrong(&["write an index", "`all`"]);
+    resume(0, "999999").refused(&["has no record of validator 999999 being slashed", &index]);
+    resume(0, "first").wrong(&["expected a validator index", "`all`"]);
     cluster.at(0, &["slashing", "resume", "--slashed", &index]).refused(&["--yes"]);
     for (node, which) in [(0, &*index), (1, "all")] {
-        assert!(resume(node, which).well().stdout.starts_with("The brake of this node is released"));
-        nodes[node].wait_for("the operator has acknowledged every slashing");
+        assert!(resume(node, which).well().stdout.starts_with("Slashing brake released on this node"));
+        nodes[node].wait_for("Slashing brake released: all slashings are acknowledged");
     }
     wait_until(|| cluster.verdict()["epoch"].as_u64() > stopped_in.map(|epoch| epoch + 2));
     assert!(cluster.attested_in() <= stopped_in);

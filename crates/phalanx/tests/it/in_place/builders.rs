@@ -45,6 +45,6 @@ fn a_list_of_builders_is_in_backups_and_reaches_a_node_that_never_sees_its_sugge
     cluster.lose_disk_and_restore(3);
     assert_eq!(cluster.builders(3), first);
     nodes.extend((0..4).map(|node| cluster.start(node)));
-    nodes[3].wait_for("the cluster's new list of builders is in effect");
+    nodes[3].wait_for("Builder list updated");
     assert_eq!(cluster.builders(3), second);
 }

@@ -17,7 +17,7 @@ impl Cluster {
         self.agree(operators, words);
         for node in nodes {
             wait_for_ceremony_and_switch(node);
-            node.wait_for("the node is running");
+            node.wait_for("Node started");
         }
     }
 
@@ -38,7 +38,7 @@ fn a_first_day_backup_signs_for_all_validators_after_three_changes_and_a_removed
     cluster.with_backup(3, "backup");
     let mut nodes = [0, 1, 2, 3].map(|node| cluster.start(node));
     cluster.change(&[0, 1, 2, 3], &["new-shares"], &mut nodes);
-    cluster.status_with(3, "is at 3 of 3 peers");
+    cluster.status_with(3, "is stored on 3 of 3 peers");
     let outdated = cluster.place.path().join("outdated");
     fs::create_dir(&outdated).expect("made");
     let brought =
@@ -57,16 +57,16 @@ fn a_first_day_backup_signs_for_all_validators_after_three_changes_and_a_removed
     let [mut first, removed, mut second, mut lost] = nodes;
     drop(removed);
     cluster.change(&[0, 2, 3], &["remove-operator", "1"], [&mut first, &mut second, &mut lost]);
-    cluster.status_with(3, "is at 2 of 2 peers");
+    cluster.status_with(3, "is stored on 2 of 2 peers");
 
     drop(second);
     let mut removed = cluster.start(1);
-    removed.wait_for("the other operators have proven that the key shares of this node end");
-    removed.wait_for("this operator has left the cluster");
+    removed.wait_for("Peers proved that this node's key shares expire");
+    removed.wait_for("You have left the cluster");
     drop(removed);
     cluster.at(1, &["keys", "drop-former", "--yes"]).well();
     assert!(!custody::has_keystores(&cluster.directory(1).join("validator_keys")));
-    cluster.at(1, &["slashing", "resume", "--no-new-shares"]).refused(&["have proven"]);
+    cluster.at(1, &["slashing", "resume", "--no-new-shares"]).refused(&["have proved"]);
     fs::remove_dir_all(cluster.directory(2).join("parcels")).expect("it was there");
     let second = cluster.start(2);
     wait_until(|| cluster.parcel(2, 2).exists());
@@ -78,11 +78,11 @@ fn a_first_day_backup_signs_for_all_validators_after_three_changes_and_a_removed
     fs::remove_dir_all(cluster.directory(3)).expect("it was there");
     cluster.with_backup_and(3, &["restore", &brought[0], &brought[1]]);
     let mut restored = cluster.start(3);
-    restored.wait_for("has switched to the new cluster lock");
+    restored.wait_for("Switched to the new cluster lock");
     cluster.status_with(3, "From operator 0");
     let second = cluster.start(2);
-    restored.wait_for("has switched to the new cluster lock");
-    cluster.status_with(3, "has caught up from a backup");
+    restored.wait_for("Switched to the new cluster lock");
+    cluster.status_with(3, "has caught up after being restored from a backup");
     wait_until(|| {
         cluster.verdict();
         !cluster.directory(3).join("recovery").exists()

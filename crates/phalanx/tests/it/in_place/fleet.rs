@@ -41,7 +41,7 @@ fn one_command_suggests_approves_examines_and_restarts_at_many_nodes() {
     wait_until(|| (1..4).all(|node| !cluster.changes(node).is_empty()));
     let status = cluster.status_with(1, "phalanx approve");
     assert!(id.len() == 32 && status.contains(&id[..8]), "{status}");
-    cluster.in_fleet("approve --yes").refused(&["--yes needs"]);
+    cluster.in_fleet("approve --yes").refused(&["--yes requires"]);
     let unasked = cluster.in_fleet("approve");
     assert!(
         unasked.stdout.starts_with("In 3 clusters: ") && unasked.stdout.matches(OTHER_ADDRESS).count() == 1,
@@ -51,14 +51,14 @@ fn one_command_suggests_approves_examines_and_restarts_at_many_nodes() {
     assert_eq!((unasked.code, &cluster.changes(1)[0]["waits_for_me"]), (Some(1), &Value::Bool(true)));
     cluster.at(3, &["suggest", "fee-recipient", &format!("0x{}", "33".repeat(20)), "--yes"]).well();
     wait_until(|| cluster.changes(1).len() == 2);
-    cluster.in_fleet("approve --clusters node1").refused(&["node1 is left out: 2 suggestions wait"]);
-    cluster.in_fleet("approve 00000000 --yes").refused(&["knows 00000000"]);
+    cluster.in_fleet("approve --clusters node1").refused(&["skipping node1: 2 suggestions are waiting"]);
+    cluster.in_fleet("approve 00000000 --yes").refused(&["00000000 not found"]);
     assert!(
         cluster
             .in_fleet(&format!("approve {id} --clusters node1,node2 --yes"))
             .well()
             .stdout
-            .contains("approved 2 suggestions")
+            .contains("Approved 2 suggestions")
     );
     wait_until(|| cluster.changes(3).iter().any(|change| change["state"] == "done"));
 
@@ -78,7 +78,11 @@ fn one_command_suggests_approves_examines_and_restarts_at_many_nodes() {
     drop(nodes.pop());
     cluster.status_with(0, "3 of 4 nodes");
     let said = cluster.in_fleet("restart --clusters node0,node3").stdout;
-    assert!(said.contains("cannot spare it") && said.contains("The node does not run"), "{said}");
+    assert!(
+        said.contains("cannot afford to have it offline")
+            && said.contains("Start the node, or check its log"),
+        "{said}"
+    );
     assert_eq!(fs::read_to_string(&calls).expect("it has run"), restart);
 }
 
@@ -104,36 +108,37 @@ fn a_newcomer_joins_with_one_file_and_all_give_one_number() {
     for taken in ["invitations", "node0/cluster-lock.json", "node0"] {
         cluster
             .in_fleet(&format!("suggest replace-operator 3 {taken}"))
-            .refused(&["is no file of invitations"]);
+            .refused(&["is not a list of invitations"]);
     }
     fs::remove_file(place.join("cluster/invitations")).expect("removed");
     let said = cluster.in_fleet("suggest replace-operator 3 invitations --clusters node0,node3");
     assert!(
-        said.stdout.starts_with("invitations has 1 invitation.") && said.stderr.contains("node3 is left out"),
+        said.stdout.starts_with("invitations contains 1 invitation.")
+            && said.stderr.contains("skipping node3"),
         "{}",
         said.stderr
     );
     let line = fs::read_to_string(place.join("cluster/invitations")).expect("it is there");
     fs::write(place.join("cluster/invitations"), line.replace("node0 ", "")).expect("written");
-    finish(&mut join(&[])).refused(&["name of one word"]);
+    finish(&mut join(&[])).refused(&["one-word cluster name"]);
     fs::write(place.join("cluster/invitations"), line).expect("written");
-    let said = finish(&mut join(&[])).refused(&["you have not confirmed yet"]);
-    assert!(said.stdout.starts_with("node0\n  You are invited by operator 0"), "{}", said.stdout);
+    let said = finish(&mut join(&[])).refused(&["has not been confirmed yet"]);
+    assert!(said.stdout.starts_with("node0\n  You have been invited by operator 0"), "{}", said.stdout);
     let number = said.stderr.trim().rsplit_once("--number ").expect("the next command").1;
-    finish(&mut join(&["--number=12345"])).refused(&["do not go on"]);
+    finish(&mut join(&["--number=12345"])).refused(&["do not continue"]);
 
     let joining =
         join(&["--number", number]).stdout(std::process::Stdio::piped()).spawn().expect("it starts");
     wait_until(|| (0..3).all(|node| !cluster.changes(node).is_empty()));
     let id = cluster.changes(0)[0]["id"].as_str().expect("a hash").to_owned();
     cluster.in_fleet(&format!("approve {id} --yes --clusters node1")).refused(&["--number"]);
-    cluster.in_fleet("approve --yes --number 12345 --clusters node1").refused(&["do not go on"]);
+    cluster.in_fleet("approve --yes --number 12345 --clusters node1").refused(&["do not continue"]);
     cluster.in_fleet(&format!("approve --yes --number {number} --clusters node0,node1,node2")).well();
     let said = String::from_utf8_lossy(&joining.wait_with_output().expect("it ends").stdout).into_owned();
     assert!(
-        said.contains("Has its key shares") && said.ends_with("systemctl enable --now phalanx@node0\n"),
+        said.contains("Key shares received") && said.ends_with("systemctl enable --now phalanx@node0\n"),
         "{said}"
     );
     assert_eq!(super::keystores(&place.join("new/node0")).len(), 2);
-    assert!(finish(&mut join(&[])).well().stdout.contains("Has a node already"));
+    assert!(finish(&mut join(&[])).well().stdout.contains("Node already exists"));
 }

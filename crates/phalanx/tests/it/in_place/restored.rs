@@ -31,13 +31,13 @@ fn a_quiet_chain_releases_a_restored_node_only_when_its_operator_answers_for_the
     cluster.with_backup(2, "backup");
     cluster.lose_disk_and_restore(2);
     let mut nodes: Vec<_> = (0..3).map(|node| cluster.start(node)).collect();
-    nodes[2].wait_for("nothing confirms that the restored key shares are still the cluster's");
+    nodes[2].wait_for("Restored node is still waiting");
     assert!(cluster.status_with(2, "Ask operator 3").contains("slashing resume --no-new-shares"));
     cluster.at(2, &["suggest", "remove-operator", "3", "--yes"]).refused(&["it was restored"]);
 
     let said = cluster.at(2, &["slashing", "resume", "--no-new-shares"]).well().stdout;
-    assert!(said.starts_with("You have confirmed that the cluster has got no new key shares"), "{said}");
-    nodes[2].wait_for("no other key shares attest for these validators");
+    assert!(said.starts_with("You have confirmed that the cluster has not reshared its keys"), "{said}");
+    nodes[2].wait_for("No other key shares are attesting");
 }
 
 #[test]
@@ -46,21 +46,23 @@ fn two_disks_that_fail_in_the_handover_lose_no_shares_and_the_old_ones_wait_for_
     let cluster = Cluster::with_slots_of(2_000);
     let mut nodes: Vec<_> = (0..4).map(|node| cluster.start(node)).collect();
     cluster.agree(&[0, 1, 2, 3], &["new-shares"]);
-    nodes.iter_mut().for_each(|node| drop(node.wait_for("The new key shares of this node are in no backup")));
+    nodes
+        .iter_mut()
+        .for_each(|node| drop(node.wait_for("This node's new key shares have not been backed up")));
     for node in [0, 2, 3] {
-        assert!(cluster.with_backup(node, "backup").stdout.contains("It has the new key shares too"));
+        assert!(cluster.with_backup(node, "backup").stdout.contains("It includes the new key shares"));
     }
     nodes.truncate(2);
     for node in [2, 3] {
         assert_eq!(cluster.lose_disk_and_restore(node).stderr, "");
     }
-    nodes[0].wait_for("has switched to the new cluster lock");
+    nodes[0].wait_for("Switched to the new cluster lock");
     nodes.extend([2, 3].map(|node| cluster.start(node)));
     for node in &mut nodes[2..] {
-        node.wait_for("this node signs again");
+        node.wait_for("signing resumes");
     }
     assert!((1..4).all(|node| cluster.lock(node) == cluster.lock(0)));
-    let status = cluster.status_with(0, "It waits for operator 1");
+    let status = cluster.status_with(0, "Waiting for operator 1");
     assert!(status.contains("to run `phalanx backup`") && !status.contains("destroy"), "{status}");
 
     let passphrase = cluster.place.path().join("passphrase");
@@ -83,6 +85,6 @@ fn two_disks_that_fail_in_the_handover_lose_no_shares_and_the_old_ones_wait_for_
     assert_eq!(custody::load_directory_with(&former, Some(&passphrase)).expect("they open").len(), 2);
 
     cluster.with_backup(1, "backup");
-    cluster.status_with(1, "so it waits only for epoch");
+    cluster.status_with(1, "so the old key shares will be deleted in epoch");
     assert_eq!(cluster.verdict()["slashable"], 0);
 }

@@ -24,9 +24,9 @@ pub(super) fn assert_is_told_of_its_end(cluster: &Cluster, snapshot: &Path) {
     command.args(["--beacon-node-endpoints", &cluster.chain.url(), "--p2p-tcp-address", &cluster.ports[3]]);
     command.arg("--validator-keys-dir").arg(cluster.directory(3).join("validator_keys"));
     let mut outdated = Running::start(&mut command);
-    outdated.wait_for("the other operators have proven that the key shares of this node end");
+    outdated.wait_for("Peers proved that this node's key shares expire");
 
-    let status = cluster.status_with(3, "has got new key shares that this node lacks");
+    let status = cluster.status_with(3, "has new key shares that this node does not have");
     assert!(status.contains("run `phalanx restore` with your latest backup"), "{status}");
     cluster.at(3, &["keys", "drop-former", "--yes"]).refused(&["nothing was deleted", "validator_keys"]);
     assert_eq!(cluster.verdict()["slashable"], 0);

@@ -45,7 +45,7 @@ fn a_start_imports_what_the_keymanager_lacks_also_after_a_restore() {
     let (shares, token) = (super::keystores(&cluster.directory(0)), cluster.place.path().join("token"));
     held.lock().expect("nothing panics").push(shares[0].clone());
     let mut node = cluster.start_with(0, &["--switch-keymanager-address", &manager]);
-    node.wait_for("the keymanager has imported the new keystores");
+    node.wait_for("Imported new keystores into the keymanager");
     assert_eq!(*held.lock().expect("nothing panics"), shares);
     drop(node);
 
@@ -57,7 +57,7 @@ fn a_start_imports_what_the_keymanager_lacks_also_after_a_restore() {
     assert!(!cluster.lose_disk_and_restore(0).stderr.contains("was not restored"));
     held.lock().expect("nothing panics").clear();
     let mut restored = Running::start(&mut cluster.command(0, &["up"]));
-    restored.wait_for("the keymanager has imported the new keystores");
+    restored.wait_for("Imported new keystores into the keymanager");
     assert_eq!(*held.lock().expect("nothing panics"), shares);
 }
 
@@ -80,30 +80,30 @@ fn a_switch_follows_the_check_of_the_next_lock_and_the_keymanagers_import_and_en
     let mut nodes: Vec<_> =
         (0..4).map(|node| cluster.start_with(node, if node == 0 { &flags } else { &[] })).collect();
     cluster.agree(&[0, 1, 2, 3], &["new-shares"]);
-    nodes[0].wait_for("the keymanager does not have the new keystores yet");
-    assert!(nodes[0].wait_for("the keymanager has imported the new keystores").contains("next"));
+    nodes[0].wait_for("Failed to import new keystores into the keymanager");
+    assert!(nodes[0].wait_for("Imported new keystores into the keymanager").contains("next"));
     let marker = |place: &str| fs::read(cluster.directory(1).join(place).join("verified-lock")).ok();
     wait_until(|| marker(".phalanx.next").is_some());
     let (present, ahead) = (marker(""), marker(".phalanx.next"));
 
     // Operator 2's copy of the next lock is damaged, so its node neither switches while it runs nor at a start.
     let next = cluster.directory(2).join(".phalanx.next/node/cluster-lock.json");
-    nodes[2].wait_for("the new key shares begin at");
+    nodes[2].wait_for("the new key shares become active at");
     let (intact, mut damaged) = (fs::read(&next).expect("it is there"), crate::program::json(&next));
     damaged["node_signatures"].as_array_mut().expect("a list").swap(0, 1);
     fs::remove_file(&next).and_then(|()| fs::write(&next, damaged.to_string())).expect("written");
-    nodes[2].wait_for("this node does not switch to its next lock");
+    nodes[2].wait_for("this node has not switched to the new cluster lock");
     let former = cluster.lock(2);
     wait_until(|| cluster.lock(0) != former);
     drop(nodes.remove(2));
     nodes.insert(2, cluster.start(2));
-    nodes[2].wait_for("this node does not switch to its next lock");
+    nodes[2].wait_for("this node has not switched to the new cluster lock");
     assert_eq!(cluster.lock(2), former);
     fs::write(&next, intact).expect("written");
 
     for node in &mut nodes {
-        node.wait_for("has switched to the new cluster lock");
-        node.wait_for("the node is running");
+        node.wait_for("Switched to the new cluster lock");
+        node.wait_for("Node started");
     }
     assert!(marker("") == ahead && ahead != present);
     let shares = [former_shares, super::keystores(&cluster.directory(0))].concat();

@@ -49,11 +49,11 @@ fn the_status_has_every_warning_of_approve_and_follows_changes() {
     cluster.agree(&[0, 1, 2], &["fee-recipient", OTHER_ADDRESS]);
     wait_until(|| (0..4).all(|node| cluster.changes(node).iter().all(|change| change["state"] == "done")));
     let back = cluster.agree(&[3], &["fee-recipient", ADDRESS, "--gas-limit", "45000000"]);
-    cluster.assert_same_warnings(&back, "back to the former address");
+    cluster.assert_same_warnings(&back, "to the previous address");
 
     let addresses = ["--withdrawal-address", OTHER_ADDRESS, "--fee-recipient-address", ADDRESS];
     let validators = cluster.agree(&[0], &[&["validators", "1"], &addresses[..]].concat());
-    cluster.assert_same_warnings(&validators, "no validator of the cluster has the withdrawal address");
+    cluster.assert_same_warnings(&validators, "no validator in this cluster uses the withdrawal address");
 
     // Both warnings arise after the status has first described the suggestion.
     let shares = cluster.agree(&[2], &["new-shares"]);

@@ -269,7 +269,7 @@ fn the_commands_of_the_page_on_gloas_cross_the_fork_and_tell_the_relays_apart() 
     }
     let list = program::json(&reader.home().join(".charon").join(store::names::BUILDERS));
     assert_eq!(list["builders"].as_array().map(Vec::len), Some(2), "{list}");
-    assert!(reader.enter("fork").contains("error: Gloas has begun"));
+    assert!(reader.enter("fork").contains("error: the Gloas fork already happened"));
     reader.see("rehearsal verdict", |verdict| verdict["slashable"] == 0);
     assert_eq!(reader.leave(|reader| reader.press(&format!("{quit}\n"))), Some(0));
 }
@@ -298,24 +298,26 @@ fn a_played_newcomer_joins_and_no_process_outlives_a_kill() {
         exposure["harm"] == "nothing" && exposure["unknown"] == json!([])
     });
     for (line, remedy) in [
-        ("wait active", "no validator is paid"),
-        ("start 1", "runs already"),
+        ("wait active", "no validator has been funded"),
+        ("start 1", "is already running"),
         ("stop 4", "there is no operator 4"),
-        ("phalanx status --data-dir ..", "out of reach"),
+        ("phalanx status --data-dir ..", "To protect real nodes"),
         ("phalanx stauts", "(exit code 2)"),
     ] {
         assert!(reader.enter(line).contains(remedy), "{}", reader.shown_since(0));
     }
     reader.press("wait\n");
-    reader.read_until("Ctrl-C ends the wait.");
+    reader.read_until("Press Ctrl-C to stop waiting.");
     reader.press(CONTROL_C);
     reader.read_until(PROMPT);
 
     reader.succeed("as 1 phalanx suggest replace-operator 3 --no-wait");
     reader.see("changes", |changes| changes[0]["missing"] == json!([0]));
     let suggestion = program::json(&reader.home().join("seen.json"))[0].take();
-    let call =
-        format!("newcomer1 calls, and reads this number: {}", suggestion["number"].as_str().expect("text"));
+    let call = format!(
+        "newcomer1 calls and reads out this verification code: {}",
+        suggestion["number"].as_str().expect("text")
+    );
     reader.repeat("", |reader, _| reader.shown_since(0).contains(&call));
     reader.succeed("phalanx approve");
     reader.see("changes", |changes| changes[0]["state"] == "done");
@@ -341,6 +343,6 @@ fn ctrl_c_and_sigterm_leave_no_process_and_no_file() {
     wait_until(|| reader.has_left_files());
     // SAFETY: the call touches no memory.
     assert_eq!(unsafe { libc::kill(reader.child.id() as libc::pid_t, libc::SIGTERM) }, 0);
-    reader.read_until("The rehearsal is over");
+    reader.read_until("Rehearsal finished");
     assert!(reader.child.wait().expect("it ends").success() && !reader.has_left_files());
 }

@@ -26,10 +26,10 @@ fn in_empty_home() -> Command {
 fn calls_to_other_hosts(program: &Command, flags: &str) -> Vec<String> {
     let place = tempfile::tempdir().expect("a directory");
     let script = format!(
-        "\"$0\" rehearsal chain --slot-ms 4000 --address 127.0.0.1:5052 > chain & until grep -q 'runs at' chain; do sleep 0.1; done; \
-         exec strace -f -o calls -e trace=connect,sendto,sendmsg,sendmmsg \"$0\" up --new --network rehearsal --nodes 4 --insecure-keys \
-         --withdrawal-addresses 0x1111111111111111111111111111111111111111 --beacon-node http://127.0.0.1:5052 --data-dir node \
-         {flags} > page 2>&1"
+        "\"$0\" rehearsal chain --slot-ms 4000 --address 127.0.0.1:5052 > chain & until grep -q 'is running at' chain; do sleep 0.1; \
+         done; exec strace -f -o calls -e trace=connect,sendto,sendmsg,sendmmsg \"$0\" up --new --network rehearsal --nodes 4 \
+         --insecure-keys --withdrawal-addresses 0x1111111111111111111111111111111111111111 --beacon-node http://127.0.0.1:5052 \
+         --data-dir node {flags} > page 2>&1"
     );
     let mut command = in_empty_home();
     command

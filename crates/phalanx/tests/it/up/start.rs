@@ -23,7 +23,9 @@ fn the_last_screen_of_a_new_cluster_has_the_invitations_and_the_instructions() {
     let below = &all[all.find("Operator 1:").expect("a label")..];
     let rows: usize = below.lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum();
     assert!(rows < 24 && below.matches("PHALANX1").count() == 3, "{below}");
-    for part in ["1 validator on hoodi with 4 nodes", "They expire at 20", " UTC, in ", INSTRUCTION] {
+    for part in
+        ["1 validator on hoodi with 4 nodes", "The invitations expire at 20", " UTC, in ", INSTRUCTION]
+    {
         assert!(below.contains(part), "{part}: {below}");
     }
     first.stop();
@@ -42,8 +44,8 @@ fn an_invitation_is_taken_as_it_arrives_by_every_way() {
     let file = machines.data(1).join("from Windows.txt");
     fs::create_dir(machines.data(1)).expect("made");
     fs::write(&file, invitations.join("\n")).expect("written");
-    finish(&mut machines.up(1, &[&file.display().to_string()])).refused(&["several different invitations"]);
-    finish(&mut machines.up(2, &["missing.txt"])).refused(&["names no file", "no invitation"]);
+    finish(&mut machines.up(1, &[&file.display().to_string()])).refused(&["several invitations"]);
+    finish(&mut machines.up(2, &["missing.txt"])).refused(&["not an existing file", "not an invitation"]);
     finish(machines.up(2, &[]).stdin(File::open("/dev/zero").expect("it is there")))
         .refused(&["longer than 64 KiB"]);
     // The pipe stays open.
@@ -81,7 +83,7 @@ fn what_would_fail_after_the_ceremony_is_refused_before_anybody_is_invited() {
     let fallbacks = format!("{},{}", beacon_node::nowhere(), beacon_node::start(SEPOLIA));
     refused(
         &["--fallback-beacon-node-endpoints", &fallbacks],
-        &["for hoodi, but the beacon node is on sepolia"],
+        &["on hoodi, but the beacon node is on sepolia"],
     );
     for flag in ["--nickname", "--graffiti"] {
         let said = finish(&mut machines.first(&[flag, &"n".repeat(33)])).wrong(&[flag]);
@@ -103,7 +105,7 @@ fn what_would_fail_after_the_ceremony_is_refused_before_anybody_is_invited() {
     finish(&mut machines.first(&[])).refused(&["another `phalanx up`"]);
     let elsewhere = Machines { beacon_node: beacon_node::start(SEPOLIA), ..Machines::new() };
     finish(&mut elsewhere.up(1, &[&invitations[0]]))
-        .refused(&["for hoodi, but the beacon node is on sepolia"]);
+        .refused(&["on hoodi, but the beacon node is on sepolia"]);
     finish(&mut machines.up(2, &[&invitations[0], "--network=mainnet"]))
         .refused(&["but --network is mainnet"]);
     // Those nodes have taken no place, so another one can use the invitation.
@@ -127,9 +129,10 @@ fn after_a_no_all_end_and_begin_again_with_nothing_to_remove() {
     terminals[2].shows("waiting for all operators");
     terminals[3].answer(QUESTION, "no");
     for (machine, terminal) in terminals.into_iter().enumerate() {
-        let who = if machine == 3 { "you do" } else { "operator 3 (name3) does" };
-        let screen = terminal.shows(&format!("{who} not accept what all would agree on. No keys were made"));
-        assert!(!screen.contains("could not tell"), "{screen}");
+        let who = if machine == 3 { "you" } else { "operator 3 (name3)" };
+        let screen =
+            terminal.shows(&format!("{who} declined the cluster configuration. No keys were generated"));
+        assert!(!screen.contains("could not notify"), "{screen}");
         terminal.running.ended();
     }
 

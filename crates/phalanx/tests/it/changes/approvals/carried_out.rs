@@ -31,7 +31,7 @@ fn start(scene: &Scene, node: usize, beacon: &str, addresses: &[String]) -> Runn
     command.args(["--validator-api-address=127.0.0.1:0", "--monitoring-address", &free_address()]);
     command.args(["--p2p-tcp-address", &addresses[node], "--p2p-peers", &peers.join(",")]);
     let mut running = Running::start(&mut command);
-    running.wait_for("the node is running");
+    running.wait_for("Node started");
     running
 }
 
