@@ -11,16 +11,17 @@ use qbft::PeerIndex;
 
 use crate::words::listed;
 
-pub(crate) const NO_HARM: &str = "No bug in one client can stop this cluster or bind it to a wrong fork.";
-pub(crate) const NO_WRONG_FORK: &str = "No bug in one client can bind this cluster to a wrong fork.";
+pub(crate) const NO_HARM: &str =
+    "No single client bug can stop this cluster or lock it onto an invalid fork.";
+pub(crate) const NO_WRONG_FORK: &str = "No single client bug can lock this cluster onto an invalid fork.";
 
 pub use crate::step::SPLIT_ADVICE;
 use crate::step::Step;
 
-const SECOND_BEACON_NODE: &str = "A further beacon node helps only if it changes its node's judgement: a fallback outvotes no main \
-                                  beacon node, and of two main ones the first wins a tie.";
+const SECOND_BEACON_NODE: &str = "An extra beacon node only helps if it can outvote the faulty one: a fallback never overrides a main beacon node, and with two \
+     main beacon nodes the first wins a tie.";
 
-const NEEDS_EVERY_NODE: &str = "The cluster needs every node, so only three main beacon nodes with different clients at each node prevent that.";
+const NEEDS_EVERY_NODE: &str = "This cluster needs every node, so the only protection is to give each node three main beacon nodes with different clients.";
 
 /// A beacon node's clients, as in `Lighthouse + Geth`.
 pub fn clients(clients: Clients) -> String {
@@ -36,12 +37,12 @@ pub fn clients(clients: Clients) -> String {
 pub const fn condition(condition: Condition) -> &'static str {
     match condition {
         Condition::Healthy => "healthy",
-        Condition::Idle => "not needed now",
+        Condition::Idle => "on standby",
         Condition::Syncing => "syncing",
         Condition::Behind => "behind the chain",
-        Condition::Unreliable => "without attestation data",
-        Condition::NoExecution => "without a working execution client",
-        Condition::OtherFork => "on another fork",
+        Condition::Unreliable => "not returning attestation data",
+        Condition::NoExecution => "running without a working execution client",
+        Condition::OtherFork => "on a different fork",
         Condition::Down => "down",
     }
 }
@@ -81,8 +82,8 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
         let nodes: Vec<PeerIndex> =
             (0..=u8::MAX).take(reports.len()).map(PeerIndex).filter(has_rule).collect();
         lines.push(format!(
-            "The two-client rule keeps {} from agreeing to any attestation, because the cluster is not known to have two consensus \
-             clients and two execution clients. Add a beacon node with other clients, or remove --two-client-rule.",
+            "The two-client rule is blocking all attestations for {}, because the cluster is not known to have two consensus clients \
+             and two execution clients. Add a beacon node with different clients, or remove --two-client-rule.",
             names(&nodes)
         ));
     }
@@ -93,7 +94,7 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
         // If all who depend on the client would have to change, the harm would only move to the next client.
         let advice = match (risk.advised == risk.nodes, layer_without_second_client(risk, reports)) {
             (true, Some(lacking)) => format!(
-                "The two-client rule would then find no second {} client, so some operator should add one{}.",
+                "The two-client rule would then have no second {} client, so one operator should add one{}.",
                 layer_name(lacking),
                 if lacking == risk.layer { such_as.as_str() } else { "" }
             ),
@@ -101,28 +102,28 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
             (false, _) => {
                 is_change_advised = true;
                 format!(
-                    "To prevent that, {} should change to another {layer} client{such_as}.",
+                    "To prevent that, {} should switch to a different {layer} client{such_as}.",
                     names(&risk.advised)
                 )
             }
         };
         let harm = match (risk.harm, names(&risk.nodes)) {
             (Harm::WrongFork, nodes) => {
-                format!("bind this cluster to a wrong fork, because it would mislead {nodes}")
+                format!("lock this cluster onto an invalid fork, because it would mislead {nodes}")
             }
             (_, nodes) if nodes.is_empty() => "stop this cluster".to_owned(),
             (_, nodes) => format!("stop this cluster, because it would affect {nodes}"),
         };
-        lines.push(format!("A bug in the {layer} client {client} can {harm}. {advice}"));
+        lines.push(format!("A bug in the {layer} client {client} could {harm}. {advice}"));
     }
     lines.extend(is_change_advised.then(|| SECOND_BEACON_NODE.to_owned()));
     let conclusion = match (exposure.harm(), exposure.unknown.is_empty()) {
         (Harm::Nothing, true) => Some(NO_HARM),
-        (Harm::Nothing, false) => Some("What a bug in one client can do to this cluster is not known."),
+        (Harm::Nothing, false) => Some("Client diversity cannot be assessed yet."),
         (Harm::Stop, true) => Some(NO_WRONG_FORK),
-        (Harm::Stop, false) => {
-            Some("Whether a bug in one client can bind this cluster to a wrong fork is not known.")
-        }
+        (Harm::Stop, false) => Some(
+            "Cannot yet assess whether a single client bug could lock this cluster onto an invalid fork.",
+        ),
         (Harm::WrongFork, _) => None,
     };
     lines.extend(conclusion.map(str::to_owned));
@@ -130,13 +131,13 @@ pub fn exposure(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<
         exposure.unknown.iter().partition(|node| report_of(overview, **node).is_some());
     if !unnamed.is_empty() {
         lines.push(format!(
-            "Not all clients of {} are known. Name them there with --beacon-node-clients.",
+            "Could not detect all clients used by {}. They can declare them with --beacon-node-clients.",
             names(&unnamed)
         ));
     }
     if !silent.is_empty() {
         lines.push(format!(
-            "No report of beacon nodes has come from {} yet. After a start, that takes a moment. Only a very old release sends none.",
+            "No beacon node report received from {} yet. This takes a moment after a restart. Very old releases do not send one.",
             names(&silent)
         ));
     }
@@ -168,16 +169,18 @@ pub fn split(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<Str
         endpoints.dedup();
         let endpoints = listed(endpoints.into_iter());
         let seen = match endpoints.is_empty() {
-            true => ", at beacon nodes that are behind or failing, so it may only lack the latest blocks"
+            true => ", reported by beacon nodes that are behind or failing, so it may just be missing the latest blocks"
                 .to_owned(),
-            false => format!(", at beacon nodes of {endpoints}"),
+            false => format!(", reported by the beacon nodes of {endpoints}"),
         };
         let nodes = listed(side.nodes.iter().map(|node| name(*node)));
         let nodes = if nodes.is_empty() { "no operator" } else { &nodes };
-        format!("Side {number} has {}{seen}. It is followed by {nodes}.", checkpoints(side.checkpoints))
+        format!("Side {number} has {}{seen}. Followed by: {nodes}.", checkpoints(side.checkpoints))
     };
-    let mut lines =
-        vec!["The cluster's beacon nodes have split: they do not agree on source and target.".to_owned()];
+    let mut lines = vec![
+        "Chain split detected: the cluster's beacon nodes disagree on the source and target checkpoints."
+            .to_owned(),
+    ];
     lines.extend(overview.split.iter().zip(1..).map(side));
     lines.push(SPLIT_ADVICE.to_owned());
     lines

@@ -77,7 +77,7 @@ impl BlockSteps {
         let steps = [
             ("requested", self.requested_ms),
             ("built", self.built_ms),
-            ("agreed on", self.decided_ms),
+            ("agreed", self.decided_ms),
             ("signed by this node", self.signed_ms),
             ("signed by enough nodes", self.complete_ms),
             ("published", self.published_ms),
@@ -88,9 +88,9 @@ impl BlockSteps {
             None => format!("not {step}"),
         });
 
-        let mut text = format!("It was {}.", listed(times));
+        let mut text = format!("The block was {}.", listed(times));
         if let (Some(leader), Some(round)) = (&self.leader, self.round) {
-            text.push_str(&format!(" It came from {leader}, and was decided in round {round}."));
+            text.push_str(&format!(" It came from {leader} and was agreed in consensus round {round}."));
         }
         if !self.signers.is_empty() {
             text.push_str(&format!(" It was signed by {}.", listed(self.signers.iter().cloned())));

@@ -20,7 +20,7 @@ use crate::words::{Advice, listed};
 const NAMED: usize = 3;
 
 /// What a restored node waits for.
-pub const WAITS_AFTER_RESTORE: &str = "this node was restored from a backup, and signs once it is sure that its key shares are still the cluster's";
+pub const WAITS_AFTER_RESTORE: &str = "this node was restored from a backup and will not sign until it has confirmed that the cluster still uses its key shares";
 
 /// The text of `/readyz`. Programs compare it, so a readiness without details keeps its own words.
 pub fn readiness_text(facts: &Facts) -> String {
@@ -32,11 +32,17 @@ pub fn readiness_text(facts: &Facts) -> String {
 
 /// Why the node is not ready, as exactly as it knows.
 pub fn explain(facts: &Facts) -> Advice {
-    let general = || Advice::new(facts.readiness.cause(), Step::BecomeReady(facts.readiness));
-
     // The usual advice for a wait is to keep the node running, which would not end this one.
     let endless_wait = facts.wait.and_then(|_| liveness_rejected(facts));
-    endless_wait.or_else(|| details(facts)).or_else(|| failing_beacon_node(facts)).unwrap_or_else(general)
+    endless_wait
+        .or_else(|| details(facts))
+        .or_else(|| failing_beacon_node(facts))
+        .unwrap_or_else(|| in_general(facts.readiness))
+}
+
+/// The reason and the next step for a readiness whose details are unknown.
+pub fn in_general(readiness: Readiness) -> Advice {
+    Advice::new(readiness.cause(), Step::BecomeReady(readiness))
 }
 
 /// `None` while a beacon node's outage is the present problem.
@@ -59,12 +65,12 @@ fn details(facts: &Facts) -> Option<Advice> {
         Obstacle::Unsigned(by_signer) => unsigned(by_signer),
         Obstacle::RestoredShares(_) if facts.wait.is_some() => Advice::new(
             WAITS_AFTER_RESTORE,
-            "keep it running. That takes one epoch, or three if the cluster stands still",
+            "keep it running. The check takes one epoch, or three if the cluster is down",
         ),
         Obstacle::RestoredShares(Some(peers)) => Advice::new(WAITS_AFTER_RESTORE, whom_to_ask(facts, peers)),
         Obstacle::RestoredShares(None) => Advice::new(
             WAITS_AFTER_RESTORE,
-            "connect it to every peer that attests: open its port, and send those operators its address for --p2p-peers",
+            "connect it to every attesting peer: open its P2P port, and send those operators its address for --p2p-peers",
         ),
     })
 }
@@ -76,7 +82,10 @@ fn failing_beacon_node(facts: &Facts) -> Option<Advice> {
     }
     (0..facts.beacon_nodes.len()).find_map(|position| {
         let (problem, step) = beacon_node_problem(facts, position)?;
-        Some(Advice::new(format!("{}: {problem}", facts.readiness.cause()), step))
+        Some(match facts.beacon_nodes.len() {
+            1 => Advice::new(format!("beacon node {problem}"), step),
+            _ => Advice::new(format!("{}: {problem}", facts.readiness.cause()), step),
+        })
     })
 }
 
@@ -85,7 +94,7 @@ pub(crate) fn beacon_node_problem(facts: &Facts, position: usize) -> Option<(Str
     let (name, condition) = facts.beacon_nodes.get(position)?;
     if facts.isolation.positions.contains(&position) {
         let step = Step::ReconnectBeaconNode { needs_second_main: facts.isolation.covers_all_main };
-        return Some((format!("{name} has no peers, and is stuck at an old block"), step));
+        return Some((format!("{name} has no peers and is stuck at an old block"), step));
     }
     Some((format!("{name} is {}", beacon_nodes::condition(*condition)), beacon_nodes::remedy(*condition)?))
 }
@@ -93,8 +102,8 @@ pub(crate) fn beacon_node_problem(facts: &Facts, position: usize) -> Option<(Str
 /// What is wrong when none of the node's keystores opens.
 pub fn keystores_locked() -> Advice {
     Advice::new(
-        "none of this node's keystores opens: their passphrase is missing or wrong",
-        "name its file with --validator-keys-password-file, and restart the node",
+        "cannot decrypt any of this node's keystores: the passphrase is missing or wrong",
+        "pass the passphrase file with --validator-keys-password-file and restart the node",
     )
 }
 
@@ -102,14 +111,14 @@ pub fn keystores_locked() -> Advice {
 pub fn brake(validators: &[ValidatorIndex]) -> Advice {
     let named: Vec<String> = validators.iter().take(NAMED).map(ToString::to_string).collect();
     let (who, argument) = match validators.len() {
-        1 => (format!("validator {} is", named.concat()), named.concat()),
-        ..=NAMED => (format!("the validators {} are", named.join(", ")), named.join(",")),
-        all => {
-            (format!("the validators {} and {} more are", named.join(", "), all - NAMED), "all".to_owned())
-        }
+        1 => (format!("validator {} has", named.concat()), named.concat()),
+        ..=NAMED => (format!("validators {} have", named.join(", ")), named.join(",")),
+        all => (format!("validators {} and {} more have", named.join(", "), all - NAMED), "all".to_owned()),
     };
     Advice::new(
-        format!("{who} slashed, so this node signs no attestation and no block for any validator"),
+        format!(
+            "{who} been slashed, so this node has stopped signing attestations and blocks for all validators"
+        ),
         Step::ReleaseBrake(argument),
     )
 }
@@ -118,21 +127,21 @@ pub fn brake(validators: &[ValidatorIndex]) -> Advice {
 pub fn rollback_check(check: &StartCheck) -> Advice {
     let StartCheck { answered, needed, is_time_confirmed, blocks_from, votes_from, all_from } = *check;
     let cause = format!(
-        "this node checks its slashing protection with its peers, and has {} of {needed} reports",
+        "this node is verifying its slashing protection database with its peers ({} of {needed} responses)",
         answered.min(needed)
     );
     if !is_time_confirmed {
         let step = format!(
-            "connect it to {} and a synced beacon node, which have to confirm the time",
+            "connect it to {} and a synced beacon node, which must confirm the current time",
             count(needed, "peer")
         );
         return Advice::new(cause, step);
     }
     let mut step = format!(
-        "keep it running. It signs blocks from slot {blocks_from} on and attestations from epoch {votes_from} on"
+        "keep it running. It will sign blocks from slot {blocks_from} and attestations from epoch {votes_from}"
     );
     if all_from > votes_from {
-        step.push_str(&format!(", or from epoch {all_from} on if the chain does not finalize"));
+        step.push_str(&format!(", or from epoch {all_from} if the chain is not finalizing"));
     }
     Advice::new(cause, step)
 }
@@ -141,13 +150,13 @@ fn unsigned(by_signer: &BTreeMap<String, Vec<GroupKey>>) -> Advice {
     let mut parts = Vec::new();
     for (signer, keys) in by_signer {
         let named: Vec<String> = keys.iter().take(NAMED).map(GroupKey::to_string).collect();
-        let mut part = format!("{signer} should sign for {}", named.join(", "));
+        let mut part = format!("{signer} should be signing for {}", named.join(", "));
         if keys.len() > NAMED {
             part.push_str(&format!(" and {} more", keys.len() - NAMED));
         }
         parts.push(part);
     }
-    Advice::new(format!("nobody signs for these validators: {}", parts.join("; ")), Step::StartSigner)
+    Advice::new(format!("some validators have no working signer: {}", parts.join("; ")), Step::StartSigner)
 }
 
 /// The operator of a restored node has to find out whether the key shares were replaced since the backup.
@@ -155,11 +164,13 @@ fn whom_to_ask(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
     let with_cause = |(peer, lock): &(PeerIndex, PeerLock)| {
         let name = facts.operator(peer.0.into());
         match lock {
-            PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS OTHER KEY SHARES,"),
-            PeerLock::Other | PeerLock::FormerShares => format!("{name}, whose node runs another lock,"),
+            PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS DIFFERENT KEY SHARES,"),
+            PeerLock::Other | PeerLock::FormerShares => {
+                format!("{name}, whose node has a different cluster lock,")
+            }
             // A peer with this node's lock withholds its confirmation only if its key shares have a last epoch.
-            PeerLock::Same => format!("{name}, WHOSE KEY SHARES HAVE AN END,"),
-            PeerLock::Unknown => format!("{name}, whose node is not connected,"),
+            PeerLock::Same => format!("{name}, WHOSE KEY SHARES ARE SET TO EXPIRE,"),
+            PeerLock::Unknown => format!("{name}, whose node is offline,"),
         }
     };
     let ask = if peers.is_empty() {
@@ -168,7 +179,7 @@ fn whom_to_ask(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
         format!("Ask {}", listed(peers.iter().map(with_cause)))
     };
     format!(
-        "{ask} whether the cluster has changed its key shares or its operators since the backup. Only if it has not, run `phalanx \
-         slashing resume --no-new-shares`: a wrong answer can get the validators slashed"
+        "{ask} whether the cluster has reshared its keys or changed operators since the backup. Run `phalanx slashing resume \
+         --no-new-shares` only if it has not: getting this wrong can get the validators slashed"
     )
 }

@@ -18,7 +18,7 @@ const ANNOUNCED: [(&str, Epoch); 2] = [("mainnet", Epoch(505_600)), ("hoodi", Ep
 /// The advice for beacon nodes that lack the announced date.
 pub fn announcement_missed() -> Advice {
     Advice::new(
-        "the beacon node has not scheduled Gloas for the announced date, and cannot follow the chain across the fork",
+        "the beacon node has not scheduled Gloas for the announced date and will not follow the chain after the fork",
         "update every beacon node and its execution client, unless the fork has been postponed",
     )
 }
@@ -26,8 +26,10 @@ pub fn announcement_missed() -> Advice {
 /// The advice for a node that takes builders' blocks and knows no builder to ask.
 pub fn builders_unlisted() -> Advice {
     Advice::new(
-        "builders are switched on, but none is listed, and from Gloas on the beacon node does not ask the MEV relays of MEV-boost",
-        Step::suggest_builders("list them with `phalanx suggest builders`, or settle on `--none`"),
+        "builders are enabled but the builder list is empty, and after the Gloas fork beacon nodes no longer use MEV-boost relays",
+        Step::suggest_builders(
+            "add builders with `phalanx suggest builders`, or choose to use none with `--none`",
+        ),
     )
 }
 

@@ -17,6 +17,7 @@
 #![forbid(unsafe_code)]
 
 pub mod attempts;
+pub mod banner;
 pub mod beacon_nodes;
 mod block_steps;
 mod evidence;
@@ -33,6 +34,7 @@ pub mod losses;
 mod nicknames;
 mod nodes;
 pub mod observations;
+mod onsets;
 pub mod probes;
 pub mod protocol;
 mod readiness;
@@ -53,7 +55,7 @@ pub use block_steps::BlockSteps;
 pub use evidence::{is_proven_able, is_proven_over};
 pub use facts::Facts;
 pub use identity::Identity;
-pub use nicknames::with_nicknames;
+pub use nicknames::{nicknames_first, short_name, with_nicknames};
 pub use nodes::own_ability;
 pub use observations::Observations;
 pub use readiness::Readiness;

@@ -119,14 +119,13 @@ pub fn fee_warnings(chain: Version, validators: impl IntoIterator<Item = (Addres
         let shown = shown_address(fee_recipient);
         if is_lido && fee_recipient != vaults.rewards {
             Some(format!(
-                "the fee recipient {shown} is wrong for a Lido validator. Lido penalises every block that does not pay its execution \
-                 layer rewards vault, {}",
+                "fee recipient {shown} is wrong for a Lido validator. Lido penalises every block that does not pay its execution layer \
+                 rewards vault, {}",
                 shown_address(vaults.rewards)
             ))
         } else if !is_lido && deployment_of(fee_recipient) == Some(vaults) {
             Some(format!(
-                "the fee recipient {shown} is a Lido vault, but is set for a validator whose withdrawal address is not Lido's. Lido \
-                 would keep that validator's fees"
+                "fee recipient {shown} is a Lido vault, but this validator does not withdraw to Lido. Lido would keep its fees"
             ))
         } else {
             None
@@ -193,7 +192,7 @@ impl WrongFees {
         const MAX_KEYS: usize = 4;
 
         if self.is_whole_cluster_lido || self.keys.len() <= MAX_KEYS {
-            return format!("Run `{}`, and ask the other operators to approve it.", self.command());
+            return format!("Run `{}` and ask the other operators to approve it.", self.command());
         }
         format!(
             "Run `phalanx suggest fee-recipient {}` with --validators. `phalanx fee-recipient list` prints the full command.",

@@ -13,13 +13,13 @@ use crate::step::Step;
 use crate::words::{Advice, seconds};
 
 /// The cause of every duty that was missed in an outage, at whichever step it stopped.
-pub const TOO_FEW_NODES: &str = "Too few nodes were connected.";
+pub const TOO_FEW_NODES: &str = "Too few nodes were online.";
 
 /// With so many epochs in the accounts, those find the losses that do not follow each other.
 const ENOUGH_EPOCHS: usize = 32;
 
-const PENALTY: &str = "and each costs its reward and a penalty";
-const UNPAID: &str = "which the network needs but does not pay for";
+const PENALTY: &str = "and each one loses its reward and incurs a penalty";
+const UNPAID: &str = "which costs no rewards but weakens the network";
 
 /// When a kind of duty counts as being lost: in `lost` of the latest `of` slots with it, one of which is among the `recent` last.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,12 +41,19 @@ pub static RULES: [Rule; 8] = [
     Rule {
         kind: DutyKind::Proposer,
         what: "Blocks",
-        cost: "with their rewards and fees",
+        cost: "along with their rewards and fees",
         lost: 1,
         of: 1,
         recent: 1,
     },
-    Rule { kind: DutyKind::Payload, what: "Payloads", cost: "with their fees", lost: 1, of: 1, recent: 1 },
+    Rule {
+        kind: DutyKind::Payload,
+        what: "Payloads",
+        cost: "along with their fees",
+        lost: 1,
+        of: 1,
+        recent: 1,
+    },
     Rule {
         kind: DutyKind::SyncMessage,
         what: "Sync committee messages",
@@ -59,7 +66,7 @@ pub static RULES: [Rule; 8] = [
     Rule {
         kind: DutyKind::ProposerPreferences,
         what: "Proposer preferences",
-        cost: "which builders need for a bid",
+        cost: "so builders cannot bid",
         lost: 1,
         of: 1,
         recent: 1,
@@ -155,22 +162,20 @@ pub(crate) fn of_miss(miss: &Miss, kind: DutyKind) -> Advice {
     match miss {
         Miss::Reason(code) => match Reason::with_code(code) {
             Some(reason) => of_reason(reason, kind),
-            None => Advice::new("its cause is in the report", Step::ReadReport),
+            None => Advice::new("the cause is listed in the earnings report", Step::ReadReport),
         },
         Miss::Stalled(stall) => of_stall(*stall),
-        Miss::LeftOut => {
-            Advice::new("it was published, but the chain does not include it", Step::ConnectBeaconNode)
-        }
+        Miss::LeftOut => Advice::new("it was published but not included on chain", Step::ConnectBeaconNode),
         Miss::Late(ms) => Advice::new(
-            format!("it was published late, {} into its slot, and the chain has skipped it", seconds(*ms)),
-            "run `phalanx replay --missed`, which shows the step that took the time",
+            format!("it was published late, {} into its slot, and was orphaned", seconds(*ms)),
+            "run `phalanx replay --missed` to see which step was slow",
         ),
         Miss::TooFewNodes => Advice::new(
-            "too few nodes were connected",
-            "find out with the other operators why their nodes were away at that time",
+            "too few nodes were online",
+            "ask the other operators why their nodes were offline at that time",
         ),
         Miss::Unseen => Advice::new(
-            "this node has not seen the duty: it was not running, or its beacon node did not name the proposer",
+            "this node never saw the duty: either it was not running, or its beacon node did not report the proposer",
             "compare with the other operators' `phalanx report`",
         ),
     }
@@ -183,21 +188,22 @@ fn of_reason(reason: Reason, kind: DutyKind) -> Advice {
 fn of_stall(stall: Stall) -> Advice {
     match stall {
         Stall::Fetch => Advice::new(
-            "the beacon node has not delivered what to sign",
+            "the beacon node did not return the data to sign",
             Step::EndReason(Reason::BeaconNodeSilent, DutyKind::Attester),
         ),
         Stall::Consensus => Advice::new(
-            "the cluster has not agreed on what to sign",
-            "check the peers' connections and this node's beacon node",
+            "the cluster did not reach consensus on what to sign",
+            "check this node's peer connections and its beacon node",
         ),
-        Stall::OwnSignature => {
-            Advice::new("this node has not signed", "check whatever signs for this node. The log names it")
-        }
+        Stall::OwnSignature => Advice::new(
+            "this node did not sign",
+            "check this node's validator client or signer. The log shows which one failed",
+        ),
         Stall::PeersSignatures => {
-            Advice::new("too few nodes have signed", "ask the other operators to run `phalanx status`")
+            Advice::new("too few nodes signed", "ask the other operators to run `phalanx status`")
         }
         Stall::Publication => {
-            Advice::new("no beacon node has accepted the signatures", "read the beacon node's log")
+            Advice::new("no beacon node accepted the signed messages", "check the beacon node's log")
         }
     }
 }

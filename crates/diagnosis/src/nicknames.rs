@@ -1,7 +1,7 @@
 //! Adds nicknames to a text that names operators by their numbers. Only a running node knows the nicknames, and operators count from zero,
 //! so a number alone is easily taken for the wrong person.
 
-use crate::words::listed;
+use crate::words::{capitalized, listed};
 
 /// After these words a number is a place in the cluster after a change, which is not yet anybody's.
 const BEFORE_A_FUTURE_NUMBER: [&str; 2] = ["becomes ", "joins as "];
@@ -28,6 +28,36 @@ pub fn with_nicknames(text: &str, names: &[String]) -> String {
         }
     }
     named + rest
+}
+
+/// Shortens each full name in the text for a screen or an alert: `operator 2 (anna, iron-horse)` becomes `anna (operator 2)`. The number
+/// stays, because anyone can pick any nickname.
+pub fn nicknames_first(text: &str, names: &[String]) -> String {
+    let mut text = text.to_owned();
+    for name in names {
+        let Some((operator, nickname, Some(_))) = parts(name) else { continue };
+
+        // "operator 1 (operator 2)" would read as operator 1.
+        if !nickname.to_lowercase().contains("operator") {
+            let short = format!("{nickname} ({operator})");
+            text = text.replace(name, &short).replace(&capitalized(name), &short);
+        }
+    }
+    text
+}
+
+/// The name for a table that has a number column: the operator's nickname, or else its node's generated name.
+pub fn short_name(name: &str) -> Option<&str> {
+    parts(name).map(|(_, first, _)| first)
+}
+
+/// Splits `operator 2 (anna, iron-horse)`. A nickname contains no comma and no parenthesis.
+fn parts(name: &str) -> Option<(&str, &str, Option<&str>)> {
+    let (operator, names) = name.strip_suffix(')')?.split_once(" (")?;
+    Some(match names.split_once(", ") {
+        Some((nickname, generated)) => (operator, nickname, Some(generated)),
+        None => (operator, names, None),
+    })
 }
 
 /// Reads what follows the word "operator", as in ` 2 (iron-horse)` or `s 1, 2 and 3`. Returns those operators' names and the text after
@@ -61,6 +91,17 @@ fn number(text: &str) -> Option<(usize, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_nickname_comes_first_unless_it_imitates_a_number() {
+        let names =
+            ["operator 0 (anna, a)", "operator 1 (b)", "operator 2 (Operator 0, c)"].map(String::from);
+        assert_eq!(
+            nicknames_first(&format!("Operator 0 (anna, a) is offline. Ask {}.", names.join(" or ")), &names),
+            "anna (operator 0) is offline. Ask anna (operator 0) or operator 1 (b) or operator 2 (Operator 0, c)."
+        );
+        assert_eq!(names.each_ref().map(|name| short_name(name)), ["anna", "b", "Operator 0"].map(Some));
+    }
 
     #[test]
     fn each_present_operator_gets_its_nickname_once() {

@@ -116,18 +116,18 @@ fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
         Age::Settled => false,
     };
     let (state, text) = match failing {
-        _ if node.has_other_lock => (NodeState::OtherLock, "runs another cluster lock".to_owned()),
-        _ if is_unmet(facts, position) => (NodeState::Starting, "is not connected yet".to_owned()),
-        _ if !is_me && !node.is_connected => (NodeState::Disconnected, "is not connected".to_owned()),
-        _ if !is_me && node.is_silent => (NodeState::Silent, "does not answer".to_owned()),
+        _ if node.has_other_lock => (NodeState::OtherLock, "is using a different cluster lock".to_owned()),
+        _ if is_unmet(facts, position) => (NodeState::Starting, "has not connected yet".to_owned()),
+        _ if !is_me && !node.is_connected => (NodeState::Disconnected, "is offline".to_owned()),
+        _ if !is_me && node.is_silent => (NodeState::Silent, "is not responding".to_owned()),
         _ if node.is_shutting_down => (NodeState::Starting, "is shutting down".to_owned()),
         Some(condition) => (
             NodeState::BeaconNodeFailing,
             format!("has a beacon node that is {}", words::condition(condition)),
         ),
         None if is_starting => (NodeState::Starting, "is starting".to_owned()),
-        None if is_unable => (NodeState::Unable, "cannot do its duties".to_owned()),
-        None if is_not_signing && !is_me => (NodeState::NotSigning, "does not sign".to_owned()),
+        None if is_unable => (NodeState::Unable, "is online but unable to sign".to_owned()),
+        None if is_not_signing && !is_me => (NodeState::NotSigning, "is not signing".to_owned()),
         None => (NodeState::Able, "works".to_owned()),
     };
     NodeVerdict { operator: node.operator.clone(), state, text }

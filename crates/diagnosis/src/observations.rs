@@ -36,6 +36,7 @@ use crate::exits::Exits;
 use crate::facts::{BackupNeed, BookedBlock, BrokenTrust, BuilderStatus, ForkDissent, OpenedKeystores, Ways};
 use crate::gloas::Gap;
 use crate::history::History;
+use crate::onsets::Onsets;
 use crate::rewards::Earning;
 use crate::risk::{Lapse, Risk};
 use crate::shares::SharesFacts;
@@ -207,6 +208,8 @@ pub struct Observations {
     pub builders: BuilderStatus,
     /// What the tests of the readiness for Gloas have found.
     pub gloas: GloasResults,
+    /// When each current problem was first seen.
+    pub onsets: Onsets,
 }
 
 impl Observations {

@@ -18,6 +18,8 @@ pub mod signers;
 mod tests;
 pub mod validators;
 
+use std::collections::BTreeSet;
+
 use eth::{Slot, Spec};
 
 use self::beacon_nodes::BeaconNodes;
@@ -26,7 +28,9 @@ use self::machine::Machine;
 use self::member::Member;
 use self::network::Port;
 use self::running_node::RunningNode;
-use crate::status::{Finding, Level};
+use crate::nicknames::nicknames_first;
+use crate::status::{Finding, Level, Subject, Topic};
+use crate::words::sentence;
 
 /// The results of all probes.
 pub struct Probes {
@@ -57,25 +61,28 @@ pub enum Cluster {
 impl Probes {
     /// One finding for each thing that was examined.
     pub fn findings(&self) -> Vec<Finding> {
-        match &self.cluster {
+        let mut findings = match &self.cluster {
             Cluster::Joined(member) => self.of_member(member),
             Cluster::Unusable(why) => self.without_cluster(unusable_files(why)),
             Cluster::NotJoined(lock) => {
-                let step =
-                    "`phalanx up` makes it. If this node has a cluster, name its --data-dir or --lock-file";
-                let files = Finding::probed("cluster files", Level::Poor, format!("there is no {lock} yet"));
+                let step = "run `phalanx up` to create it. If this node is already in a cluster, pass its --data-dir or --lock-file";
+                let files =
+                    Finding::probed("cluster files", Level::Poor, format!("{lock} does not exist yet"));
                 self.without_cluster(files.with_step(step))
             }
-        }
+        };
+        mark_repetitions_about_gloas(&mut findings);
+        findings
     }
 
     fn without_cluster(&self, files: Finding) -> Vec<Finding> {
-        let mut findings = self.machine.findings(None);
-        findings.push(files);
-        findings.extend(self.beacon_nodes.findings(self.now, None));
-        findings.extend(self.builders.findings(self.beacon_nodes.spec.as_ref(), None));
-        findings.push(gloas::summary(self, None));
-        findings.push(self.port.finding(None));
+        let mut findings = Vec::from_iter(under(Topic::Machine, self.machine.findings(None)));
+        findings.push(files.under(Topic::Cluster));
+        findings.extend(under(Topic::BeaconNodes, self.beacon_nodes.findings(self.now, None)));
+        findings
+            .extend(under(Topic::Builders, self.builders.findings(self.beacon_nodes.spec.as_ref(), None)));
+        findings.push(gloas::summary(self, None).under(Topic::Gloas));
+        findings.push(self.port.finding(None).under(Topic::Peers));
         findings
     }
 
@@ -83,16 +90,16 @@ impl Probes {
         let node = member.running_node.as_ref();
         let spec = self.beacon_nodes.spec.as_ref();
 
-        let mut findings = self.machine.findings(node);
+        let mut findings = Vec::from_iter(under(Topic::Machine, self.machine.findings(node)));
         findings.extend(member.findings(spec.is_some()));
         findings.extend(member.on_chain.findings());
-        findings.extend(self.beacon_nodes.findings(self.now, node));
-        findings.push(member.spares(self.beacon_nodes.endpoints.len()));
+        findings.extend(under(Topic::BeaconNodes, self.beacon_nodes.findings(self.now, node)));
+        findings.push(member.spares(self.beacon_nodes.endpoints.len()).under(Topic::BeaconNodes));
         findings.extend(node.iter().flat_map(|node| node.beacon_node_findings()));
-        findings.extend(self.builders.findings(spec, node));
+        findings.extend(under(Topic::Builders, self.builders.findings(spec, node)));
         findings.extend(gloas::findings(member, spec));
-        findings.extend(member.signers.findings(member.validators));
-        findings.push(gloas::summary(self, Some(member)));
+        findings.extend(under(Topic::Keys, member.signers.findings(member.validators)));
+        findings.push(gloas::summary(self, Some(member)).under(Topic::Gloas));
 
         // Such a node has opened no port and met no peer yet.
         if let Some(waiting) = node.and_then(RunningNode::wait) {
@@ -100,17 +107,42 @@ impl Probes {
             return findings;
         }
 
-        findings.push(self.port.finding(node));
-        findings.extend(network::findings(&member.peers, node.is_some()));
-        findings.push(blocks::finding(member, spec, self.now));
-        findings.extend(node.iter().flat_map(|node| node.verdict_findings()));
+        findings.push(self.port.finding(node).under(Topic::Peers));
+        findings.extend(under(Topic::Peers, network::findings(&member.peers, node)));
+        findings.push(blocks::finding(member, spec, self.now).under(Topic::Peers));
+        findings.extend(node.iter().flat_map(|node| node.verdict_findings(&self.beacon_nodes.failing())));
+
+        let names = node.map(|node| node.status.operators()).unwrap_or_default();
+        for finding in &mut findings {
+            finding.remedy = nicknames_first(&finding.remedy, &names);
+        }
         findings
     }
 }
 
+/// The probes and the running node find the same gaps, and the summary only counts them.
+fn mark_repetitions_about_gloas(findings: &mut [Finding]) {
+    let (summaries, gaps): (Vec<_>, Vec<_>) =
+        findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);
+    for summary in summaries {
+        summary.is_symptom |= !gaps.is_empty();
+    }
+
+    // The node's finding comes last, and also has the consequence.
+    let mut causes = BTreeSet::new();
+    for gap in gaps.into_iter().rev() {
+        gap.is_symptom = !causes.insert(sentence(&gap.cause));
+    }
+}
+
+/// Puts the findings into a row of the screen. Those about Gloas keep their own.
+fn under(topic: Topic, findings: Vec<Finding>) -> impl Iterator<Item = Finding> {
+    findings.into_iter().map(move |it| if it.key == Subject::Gloas { it } else { it.under(topic) })
+}
+
 /// The finding for cluster files with which no node can start.
 pub fn unusable_files(why: &str) -> Finding {
-    Finding::probed("cluster files", Level::Wrong, why)
+    Finding::probed("cluster files", Level::Wrong, why).under(Topic::Cluster)
 }
 
 /// The slot at a Unix time.

@@ -20,14 +20,13 @@ pub fn remedies(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) 
     };
     let old = names(&protocol.old_peers).map(|names| {
         format!(
-            "Charon or an earlier Phalanx runs at: {names}. Ask for an upgrade there; the cluster then changes to the fast protocol by \
-             itself."
+            "Running Charon or an older Phalanx: {names}. Once they upgrade, the cluster will switch to the fast protocol automatically."
         )
     });
     let full = names(&protocol.full_block_nodes).map(|names| {
         format!(
-            "Full blocks are required by: {names}. Blocks with many blobs may be late. Remove --full-blocks there once the validator \
-             client signs blinded blocks."
+            "Full blocks are required by: {names}. Blocks with many blobs may be late. They should remove --full-blocks once their \
+             validator client can sign blinded blocks."
         )
     });
     old.into_iter().chain(full).collect()

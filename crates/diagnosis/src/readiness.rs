@@ -44,22 +44,6 @@ pub enum Readiness {
     Brake = 19,
 }
 
-struct Words {
-    cause: &'static str,
-    /// The cause with a short hint.
-    text: &'static str,
-}
-
-/// A macro, because only literals can be joined into a constant.
-macro_rules! words {
-    ($cause:literal) => {
-        Words { cause: $cause, text: $cause }
-    };
-    ($cause:literal, $hint:literal) => {
-        Words { cause: $cause, text: concat!($cause, ": ", $hint) }
-    };
-}
-
 impl Readiness {
     /// Whether the node can do its duties now.
     pub fn is_ready(self) -> bool {
@@ -74,9 +58,45 @@ impl Readiness {
         )
     }
 
-    /// The reason alone. In [`Readiness::text`], a hint may follow it after a colon.
+    /// The reason, for screens and alerts.
     pub(crate) fn cause(self) -> &'static str {
-        self.words().cause
+        match self {
+            Readiness::Ready => "this node is ready",
+            Readiness::BeaconNodeDown => "no beacon node is responding",
+            Readiness::BeaconNodeSyncing => "the beacon node or its execution client is syncing or offline",
+            Readiness::TooFewPeers => "too few cluster peers are connected",
+            Readiness::ValidatorClientSilent => "no validator client has sent a request for two epochs",
+            Readiness::KeysMissing => "the validator client is only signing for some of the validators",
+            Readiness::BeaconNodeAlone => "the beacon node has no peers",
+            Readiness::BeaconNodeFarBehind => "the beacon node is more than 320 slots behind",
+            Readiness::RunsTwice => {
+                "another node with the same identity key was already running when this one started"
+            }
+            Readiness::LedgerUnwitnessed => {
+                "too few peers have confirmed this node's signing history, so it is not signing attestations or blocks yet"
+            }
+            Readiness::LedgerClosed => {
+                "cannot write to the slashing protection database, so this node is not signing attestations or blocks"
+            }
+            Readiness::ForkUnknown => "this release cannot sign blocks for the current fork",
+            Readiness::ClockWrong => "this machine's clock differs from most peers' by more than a second",
+            Readiness::ForkAhead => "this release cannot sign blocks for the next fork",
+            Readiness::DutiesUnknown => {
+                "the beacon node is not returning all duties for the current epoch, so some are being missed"
+            }
+            Readiness::DoppelgangerCheck => {
+                "the doppelganger check is making sure that no other client is still attesting with the split keys"
+            }
+            Readiness::SharesPending => {
+                "this node's key shares are not active yet; it will start signing when they are"
+            }
+            Readiness::Brake => {
+                "a validator in this cluster has been slashed, so this node has stopped signing attestations and blocks"
+            }
+            Readiness::SharesExpired => {
+                "this node's key shares have expired, or its peers are using different ones"
+            }
+        }
     }
 
     /// What the operator does next.
@@ -87,95 +107,78 @@ impl Readiness {
             | Readiness::LedgerUnwitnessed
             | Readiness::DoppelgangerCheck => "keep the node running",
             Readiness::BeaconNodeDown => {
-                "check that the beacon node runs, and that --beacon-node-endpoints names it"
+                "check that the beacon node is running and that --beacon-node-endpoints is correct"
             }
             Readiness::BeaconNodeSyncing | Readiness::BeaconNodeFarBehind => {
-                "check that its execution client runs, and wait until both have synced"
+                "check that the execution client is running, and wait for both clients to sync"
             }
-            Readiness::BeaconNodeAlone => "check the beacon node's network and its port for peers",
-            Readiness::DutiesUnknown => "read the beacon node's log",
-            Readiness::TooFewPeers => "check this node's network first, and then call the other operators",
+            Readiness::BeaconNodeAlone => "check the beacon node's internet connection and P2P port",
+            Readiness::DutiesUnknown => "check the beacon node's log",
+            Readiness::TooFewPeers => {
+                "check this node's network connection first, then contact the other operators"
+            }
             Readiness::ValidatorClientSilent => {
-                "check that the validator client runs, and uses this node as its beacon node"
+                "check that the validator client is running and uses this node as its beacon node"
             }
-            Readiness::KeysMissing => "import all key shares of this node into the validator client",
+            Readiness::KeysMissing => "import all of this node's key shares into the validator client",
             Readiness::RunsTwice => "stop one of the two nodes",
             Readiness::LedgerClosed => {
-                "check that its disk has room and takes writes. Never delete or replace the ledger"
+                "check that the disk is writable and has free space. Never delete or replace the slashing protection database"
             }
-            Readiness::ForkUnknown | Readiness::ForkAhead => "install a newer release",
+            Readiness::ForkUnknown | Readiness::ForkAhead => "upgrade Phalanx",
             Readiness::ClockWrong => {
-                "switch this machine's time synchronisation on, as with `timedatectl set-ntp true`"
+                "enable time synchronisation on this machine, for example with `timedatectl set-ntp true`"
             }
-            Readiness::Brake | Readiness::SharesExpired => "read the node's log",
+            Readiness::Brake | Readiness::SharesExpired => "check the node's log",
         }
     }
 
-    /// The reason in words, with what to do.
+    /// The body of `/readyz`. Programs compare it, so it must not change.
     pub fn text(self) -> &'static str {
-        self.words().text
-    }
-
-    fn words(self) -> Words {
         match self {
-            Readiness::Ready => words!("ok"),
-            Readiness::BeaconNodeDown => words!("no beacon node answers", "check --beacon-node-endpoints"),
-            Readiness::BeaconNodeSyncing => {
-                words!("the beacon node or its execution client is syncing or offline")
+            Readiness::Ready => "ok",
+            Readiness::BeaconNodeDown => "no beacon node answers: check --beacon-node-endpoints",
+            Readiness::BeaconNodeSyncing => "the beacon node or its execution client is syncing or offline",
+            Readiness::TooFewPeers => "too few peers of the cluster are connected",
+            Readiness::ValidatorClientSilent => "no validator client has sent a request for two epochs",
+            Readiness::KeysMissing => {
+                "the validator client signs for only some of the validators: import all key shares of this node into it"
             }
-            Readiness::TooFewPeers => words!("too few peers of the cluster are connected"),
-            Readiness::ValidatorClientSilent => {
-                words!("no validator client has sent a request for two epochs")
+            Readiness::BeaconNodeAlone => "the beacon node has no peers",
+            Readiness::BeaconNodeFarBehind => "the beacon node is more than 320 slots behind",
+            Readiness::RunsTwice => {
+                "another node runs with this node's key and was started earlier: stop one of the two"
             }
-            Readiness::KeysMissing => words!(
-                "the validator client signs for only some of the validators",
-                "import all key shares of this node into it"
-            ),
-            Readiness::BeaconNodeAlone => words!("the beacon node has no peers"),
-            Readiness::BeaconNodeFarBehind => words!("the beacon node is more than 320 slots behind"),
-            Readiness::RunsTwice => words!(
-                "another node runs with this node's key and was started earlier",
-                "stop one of the two"
-            ),
-            Readiness::LedgerUnwitnessed => words!(
+            Readiness::LedgerUnwitnessed => {
                 "too few peers have reported yet which signatures they have seen of this node, so nothing slashable is signed"
-            ),
-            Readiness::LedgerClosed => words!(
-                "the slashing ledger cannot be written, so nothing slashable is signed",
-                "see the log, and check its disk"
-            ),
-            Readiness::ForkUnknown => words!(
-                "the chain is in a fork whose blocks this release cannot sign",
-                "install a newer release"
-            ),
-            Readiness::ClockWrong => words!(
-                "the clocks of most peers differ from this machine's by more than a second",
-                "check its time sync"
-            ),
-            Readiness::ForkAhead => words!(
-                "ok, but this release cannot sign the blocks of the next fork",
-                "install a newer release before it begins; the log names the epoch"
-            ),
-            Readiness::DutiesUnknown => words!(
-                "the beacon node does not return all duties of the current epoch, so some are missed",
-                "see the log"
-            ),
-            Readiness::DoppelgangerCheck => words!(
-                "the keys were split, so the node watches whether another client still attests with them before it signs",
-                "see the log"
-            ),
-            Readiness::SharesPending => words!(
-                "the key shares of this node have not begun yet, and it starts by itself when they do",
-                "the log names the time"
-            ),
-            Readiness::Brake => words!(
-                "a validator of the cluster is slashed, so this node signs no attestation and no block",
-                "run `phalanx status`"
-            ),
-            Readiness::SharesExpired => words!(
-                "the key shares of this node have expired, or its peers have other ones",
-                "`phalanx status` says what to do"
-            ),
+            }
+            Readiness::LedgerClosed => {
+                "the slashing ledger cannot be written, so nothing slashable is signed: see the log, and check its disk"
+            }
+            Readiness::ForkUnknown => {
+                "the chain is in a fork whose blocks this release cannot sign: install a newer release"
+            }
+            Readiness::ClockWrong => {
+                "the clocks of most peers differ from this machine's by more than a second: check its time sync"
+            }
+            Readiness::ForkAhead => {
+                "ok, but this release cannot sign the blocks of the next fork: install a newer release before it begins; the log names the epoch"
+            }
+            Readiness::DutiesUnknown => {
+                "the beacon node does not return all duties of the current epoch, so some are missed: see the log"
+            }
+            Readiness::DoppelgangerCheck => {
+                "the keys were split, so the node watches whether another client still attests with them before it signs: see the log"
+            }
+            Readiness::SharesPending => {
+                "the key shares of this node have not begun yet, and it starts by itself when they do: the log names the time"
+            }
+            Readiness::Brake => {
+                "a validator of the cluster is slashed, so this node signs no attestation and no block: run `phalanx status`"
+            }
+            Readiness::SharesExpired => {
+                "the key shares of this node have expired, or its peers have other ones: `phalanx status` says what to do"
+            }
         }
     }
 }

@@ -12,10 +12,10 @@ const FETCH_PATIENCE_S: u64 = 300;
 
 const GIVE_UP: &str = "`phalanx slashing resume --no-new-shares`";
 
-const RESTORE: &str = "stop this node, move its directory away, and run `phalanx restore`";
+const RESTORE: &str = "stop this node, move its data directory aside, and run `phalanx restore`";
 
 const BE_REPLACED: &str =
-    "Without one, ask the other operators to run `phalanx suggest replace-operator` for you";
+    "If you have no such backup, ask the other operators to run `phalanx suggest replace-operator` for you";
 
 /// The state of the node's key shares, and what its next step depends on.
 #[derive(Clone, Debug, Default)]
@@ -49,10 +49,10 @@ impl NextLockFailure {
         let NextLockFailure { error, directory } = self;
         Advice::new(
             format!(
-                "this node does not switch to its next lock, because it could not start with it: {error}"
+                "this node has not switched to the new cluster lock, because it failed to start with it: {error}"
             ),
             format!(
-                "put another operator's copy of the new cluster-lock.json into {directory}; the node then goes on by itself"
+                "copy another operator's new cluster-lock.json into {directory}; the node will then continue automatically"
             ),
         )
     }
@@ -98,17 +98,20 @@ impl SharesFacts {
         let (urgency, step) = match (&self.state, &self.next_lock_failure, self.state.remedy(now)) {
             _ if self.is_fetching() => (
                 Urgency::None,
-                "wait a few minutes: the node fetches its new key shares from a peer".to_owned(),
+                "wait a few minutes: the node is fetching its new key shares from a peer".to_owned(),
             ),
             (SharesState::HandingOver(_), Some(failure), _) => {
                 let failure = failure.advice();
-                cause.push_str(&format!(". But {}", failure.cause));
+                cause.push_str(&format!(". However, {}", failure.cause));
                 (Urgency::Alarm, failure.step.to_string())
             }
-            (SharesState::Removed(_), ..) => {
-                (Urgency::None, "the node then puts them away, and stops for good".to_owned())
+            (SharesState::Removed(_), ..) => (
+                Urgency::None,
+                "the node will then retire its key shares and shut down permanently".to_owned(),
+            ),
+            (_, _, None) => {
+                (Urgency::None, "the node will switch to the new key shares automatically".to_owned())
             }
-            (_, _, None) => (Urgency::None, "the node switches to the new key shares by itself".to_owned()),
             (_, _, Some(Remedy::RunNewNode)) => (Urgency::Reminder, self.step(Remedy::RunNewNode)),
             (_, _, Some(remedy)) => (Urgency::Alarm, self.step(remedy)),
         };
@@ -121,22 +124,26 @@ impl SharesFacts {
             SharesState::Contradicted(peers) => {
                 let names = listed(peers.iter().copied().map(name));
                 return Some(format!(
-                    "this node signs no attestation and no block, because it has met other key shares at {names}"
+                    "this node has stopped signing attestations and blocks, because it found different key shares in use by {names}"
                 ));
             }
-            SharesState::Promised(last) => ("the DKG has not made a new lock", last),
-            SharesState::LacksLock(last) => ("this node lacks the new lock of the DKG", last),
-            SharesState::PromisedElsewhere(last) | SharesState::HandingOver(last) => {
-                ("the cluster is changed", last)
+            SharesState::Promised(last) => ("the key ceremony did not produce a new cluster lock", last),
+            SharesState::LacksLock(last) => {
+                ("this node did not receive the new cluster lock from the key ceremony", last)
             }
-            SharesState::Removed(last) => ("this operator leaves the cluster", last),
-            SharesState::Behind(last) => ("the cluster has got new key shares that this node lacks", last),
+            SharesState::PromisedElsewhere(last) | SharesState::HandingOver(last) => {
+                ("the cluster is being changed", last)
+            }
+            SharesState::Removed(last) => ("you are leaving the cluster", last),
+            SharesState::Behind(last) => {
+                ("the cluster has new key shares that this node does not have", last)
+            }
         };
         if now > *last {
-            return Some(format!("{event}, and the key shares of this node have expired with epoch {last}"));
+            return Some(format!("{event}, and this node's key shares expired after epoch {last}"));
         }
         Some(format!(
-            "{event}, and the key shares of this node expire after epoch {last}, at {}",
+            "{event}, and this node's key shares will expire after epoch {last}, at {}",
             utc_time(self.end_s)
         ))
     }
@@ -147,23 +154,24 @@ impl SharesFacts {
         let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };
         match remedy {
             Remedy::SettleCeremony => format!(
-                "ask every operator of the DKG to bring its node back. If another operator has the new lock, copy it to \
-                 {finished_lock}. If no operator has it, all stop their nodes, run {GIVE_UP}, and start them again when all have"
+                "ask every operator in the key ceremony to bring their node back online. If another operator has the new cluster lock, \
+                 copy it to {finished_lock}. If nobody has it, everyone must stop their node and run {GIVE_UP}. Restart the nodes only \
+                 after everyone has done so"
             ),
             Remedy::CopyLock => format!(
                 "copy another operator's new cluster-lock.json to {finished_lock}. If that does not help, {RESTORE} with {backup}"
             ),
-            Remedy::RunNewNode => "after `phalanx edit`, run the node of the new cluster lock, and stop this one once its shares have \
-                                   expired. If that command has failed, follow its message"
+            Remedy::RunNewNode => "after `phalanx edit`, start a node with the new cluster lock, and stop this one once its key shares have expired. If \
+                 that command failed, follow the advice it printed"
                 .to_owned(),
             Remedy::Restore if self.has_abandoned => format!(
-                "if you have abandoned that change yourself, and the cluster still uses the old shares, run {GIVE_UP}. Otherwise \
+                "if you cancelled that change yourself and the cluster still uses the old key shares, run {GIVE_UP}. Otherwise \
                  {RESTORE} with {backup}"
             ),
             Remedy::Restore => format!("unless you were removed, {RESTORE} with {backup}. {BE_REPLACED}"),
             Remedy::AskPeers => format!(
-                "ask there whether the cluster was changed. If it was, {RESTORE} with {backup}. {BE_REPLACED}. If it was not, have \
-                 the outdated nodes stopped, and then restart this one"
+                "ask them whether the cluster has changed. If it has, {RESTORE} with {backup}. {BE_REPLACED}. If it has not, ask them \
+                 to stop the outdated nodes, then restart this one"
             ),
         }
     }
@@ -194,12 +202,16 @@ mod tests {
             (
                 SharesState::Promised(LAST),
                 Urgency::Alarm,
-                "all stop their nodes, run `phalanx slashing resume --no-new-shares`",
+                "everyone must stop their node and run `phalanx slashing resume --no-new-shares`",
             ),
             (SharesState::LacksLock(LAST), Urgency::Alarm, "to next/finished-lock.json"),
-            (SharesState::PromisedElsewhere(LAST), Urgency::Reminder, "run the node of the new cluster lock"),
-            (SharesState::HandingOver(LAST), Urgency::None, "by itself"),
-            (SharesState::Removed(LAST), Urgency::None, "stops for good"),
+            (
+                SharesState::PromisedElsewhere(LAST),
+                Urgency::Reminder,
+                "start a node with the new cluster lock",
+            ),
+            (SharesState::HandingOver(LAST), Urgency::None, "automatically"),
+            (SharesState::Removed(LAST), Urgency::None, "shut down permanently"),
             (SharesState::Behind(LAST), Urgency::Alarm, "`phalanx restore`"),
         ] {
             let facts = facts(state);
@@ -211,13 +223,13 @@ mod tests {
             assert!(ahead.urgency == urgency && ahead.advice.step.to_string().contains(way_out), "{ahead:?}");
             let past = notice(&facts, 10).advice;
             assert!(
-                past.cause.ends_with("have expired with epoch 9") && past.step == ahead.advice.step,
+                past.cause.ends_with("expired after epoch 9") && past.step == ahead.advice.step,
                 "{past:?}"
             );
         }
         assert_eq!(facts(SharesState::Current).notice(Epoch(5), |_| String::new()), None);
         let stopped = notice(&facts(SharesState::Contradicted(vec![PeerIndex(1), PeerIndex(2)])), 5);
-        assert!(stopped.advice.cause.ends_with("at operator 1 and operator 2"));
+        assert!(stopped.advice.cause.ends_with("by operator 1 and operator 2"));
         let mut damaged = facts(SharesState::HandingOver(LAST));
         damaged.next_lock_failure =
             Some(NextLockFailure { error: "it is cut".into(), directory: "next".into() });

@@ -1,13 +1,12 @@
 //! Makes `/status.json` from a node's observations.
 
 mod beacon_nodes;
-pub(crate) mod outlook;
+mod outlook;
 
 use duty::{ClusterProtocol, Duty, DutyKind, Reason, Time};
 use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
 
-use self::outlook::Restart;
 use crate::explanation::readiness_text;
 use crate::facts::Facts;
 use crate::findings::backup_advice;
@@ -18,21 +17,26 @@ use crate::losses::TOO_FEW_NODES;
 use crate::observations::{Observations, program};
 use crate::protocol;
 use crate::status::{
-    BeaconNodes, DutyStatus, Node, NodeStatus, Outcome, Outlook, Peer, Protocol, Ready, Validator,
+    BeaconNodes, DutyStatus, Node, NodeStatus, Outcome, Outlook, Peer, Protocol, Ready, Restart, Validator,
 };
 use crate::verdict::diagnose;
 
 /// The part of a slot by which a signature may come after the others without being late: a second on mainnet.
 const LATE_PART: u64 = 12;
 
-const LEFT_OUT: &str = "It was published, but the chain does not include it. If it was published late, look at its time line and \
-                        at late operators; otherwise check that the beacon node is synced and has enough peers.";
+const LEFT_OUT: &str = "Published but not included on chain. If it was published late, check its timeline and look for slow operators. Otherwise check \
+     that the beacon node is synced and has enough peers.";
 
 impl NodeStatus {
     /// The status of the node at position `me`, without the list of its validators.
     pub fn of(identity: &Identity, me: usize, observed: &Observations, now: Time, spec: &Spec) -> NodeStatus {
         let facts = Facts::gather(identity, me, observed, now, spec);
-        let verdict = diagnose(&facts);
+        let mut verdict = diagnose(&facts);
+        // A remembered failure names its own time.
+        for trouble in verdict.troubles.iter_mut().filter(|trouble| trouble.failed_slot.is_none()) {
+            trouble.since_s = Some(observed.onsets.of(trouble, facts.now));
+        }
+
         let operators = operators(identity, me, observed);
         let slot = spec.slot_at_ns(now.0);
         let mut peers = peers(identity, me, observed, slot, spec.slot_duration_ms);
@@ -121,7 +125,7 @@ impl NodeStatus {
 impl Protocol {
     fn of(used: &ClusterProtocol, identity: &Identity, operators: &[String]) -> Protocol {
         let name = |node| name_of(&identity.peers, node);
-        let mut lines = vec![format!("The cluster uses {}.", protocol::title(used))];
+        let mut lines = vec![format!("The cluster is using {}.", protocol::title(used))];
         lines.extend(protocol::remedies(used, |node| name_of(operators, node)));
         Protocol {
             name: String::from(if protocol::is_fast(used) { "fast" } else { "charon" }),
@@ -151,6 +155,7 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
             late: delays.iter().filter(|delay| **delay > (slot_ms / LATE_PART) as i64).count(),
             ..Peer::default()
         };
+        peer.ping_ms = observed.liveness.ping_ms(index).filter(|_| peer.is_connected);
         peer.trouble = trouble(&peer).map(str::to_owned);
         if let Some(report) = observed.peers.get(index) {
             let awaits_our_lock =
@@ -249,17 +254,17 @@ mod tests {
         let identity = Identity { peers: ["a", "b", "<c>"].map(String::from).into(), ..Identity::default() };
         let operators = operators(&identity, 0, &Observations::new(0, Time(0)));
         let shown = |used| serde_json::to_value(Protocol::of(&used, &identity, &operators)).expect("JSON");
-        let lines = ["The cluster uses the fast protocol."];
+        let lines = ["The cluster is using the fast protocol."];
         assert_eq!(
             shown(ClusterProtocol::default()),
             serde_json::json!({ "name": "fast", "old_peers": [], "full_block_nodes": [], "lines": lines })
         );
         let lines = [
-            "The cluster uses Charon's protocol.",
-            "Charon or an earlier Phalanx runs at: operator 1 (b), operator 2 (<c>). Ask for an upgrade there; the cluster then \
-             changes to the fast protocol by itself.",
-            "Full blocks are required by: operator 0 (a). Blocks with many blobs may be late. Remove --full-blocks there once the \
-             validator client signs blinded blocks.",
+            "The cluster is using Charon's protocol.",
+            "Running Charon or an older Phalanx: operator 1 (b), operator 2 (<c>). Once they upgrade, the cluster will switch to the \
+             fast protocol automatically.",
+            "Full blocks are required by: operator 0 (a). Blocks with many blobs may be late. They should remove --full-blocks once \
+             their validator client can sign blinded blocks.",
         ];
         assert_eq!(
             shown(ClusterProtocol {

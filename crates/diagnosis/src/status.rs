@@ -3,6 +3,7 @@
 //! The node may be of another release than the command. So every field has a default, and every enum takes names that it does not know.
 
 mod subject;
+mod topic;
 mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,8 @@ use eth::{Root, Slot, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
 pub use self::subject::Subject;
+pub use self::topic::Topic;
+pub(crate) use self::verdict::node_count;
 pub use self::verdict::{ClusterState, Finding, Level, Margin, NodeState, NodeVerdict, Verdict};
 pub use crate::step::ChangeKind;
 
@@ -210,6 +213,9 @@ pub struct Peer {
     /// Set if it is disconnected, or has missed or signed late more than a quarter of the duties.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
+    /// The recent round trip to it, while it is connected. `None` up to release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ping_ms: Option<u64>,
     /// The hash of its lock, once it has reported one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock_hash: Option<Root>,
@@ -329,8 +335,27 @@ pub struct Outlook {
     pub sync_members: usize,
     /// Full slots without a duty from the next slot on, if none is under way.
     pub quiet_slots: u64,
+    /// The slot of the next known attestation. `None` up to release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attestation: Option<Slot>,
+    /// What restarting this node would do. `None` while the node is not working, and up to release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart: Option<Restart>,
     /// All this in sentences, for the page and the terminal.
     pub lines: Vec<String>,
+}
+
+/// What the restart of one node does to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Restart {
+    /// The other nodes keep signing.
+    Survived,
+    /// The cluster always needs this node, so there is no better time than between two duties.
+    AlwaysStops,
+    /// It stops the cluster, because other nodes are missing. A value from another release is read as this one.
+    #[serde(other)]
+    Stops,
 }
 
 /// A duty of the last epochs. Its times are in milliseconds from the start of its slot.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::readiness::Readiness;
 
 /// What a split asks of an operator.
-pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-trouble.md before you change anything.";
+pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-trouble.md before changing anything.";
 
 /// The kinds of suggestions that a finding can advise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,86 +124,89 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words: &str = match self {
-            Step::StartBeaconNode => "Check that it runs and can be reached.",
-            Step::AwaitSync => "Wait until it has synced.",
-            Step::CatchUp => "Check its execution client and its peers, even if it calls itself synced.",
+            Step::StartBeaconNode => "Check that the beacon node is running and reachable.",
+            Step::AwaitSync => "Wait for the beacon node to sync.",
+            Step::CatchUp => "Check its execution client and peer count, even if it reports being synced.",
             Step::CatchUpInSplit => &format!(
-                "Find out from the logs of that beacon node and its execution client why it imports no block. {SPLIT_ADVICE}"
+                "Check the logs of that beacon node and its execution client to see why it is not importing blocks. {SPLIT_ADVICE}"
             ),
             Step::CompareWithExplorer => {
-                "Compare with a block explorer. If the chain goes on, check the beacon node's execution client and its peers."
+                "Compare with a block explorer. If the chain is advancing, check the beacon node's execution client and peer count."
             }
             // The valid side of a real split loses its peers too.
             Step::ReconnectBeaconNode { needs_second_main } => &format!(
-                "Check its P2P port, firewall and network. If its log shows invalid blocks, read docs/operate/chain-trouble.md before you \
-                 change anything.{}",
+                "Check its P2P port, firewall and network. If its log shows invalid blocks, read docs/operate/chain-trouble.md before \
+                 changing anything.{}",
                 if *needs_second_main {
-                    " Otherwise, add a second main beacon node to --beacon-node-endpoints: a fallback does not take over from one that \
-                     still responds."
+                    " Otherwise, add a second main beacon node to --beacon-node-endpoints: a fallback does not take over while the \
+                     main one still responds."
                 } else {
                     ""
                 }
             ),
-            Step::RelieveBeaconNode => "Check its log and its load.",
-            Step::RepairExecutionClient => "Check that its execution client runs and is synced.",
+            Step::RelieveBeaconNode => "Check the beacon node's log and system load.",
+            Step::RepairExecutionClient => "Check that the execution client is running and synced.",
             Step::SettleSplit => SPLIT_ADVICE,
             Step::SpeedUpHeads => {
-                "Check the beacon node's peers, its line, and how long its execution client takes for a block."
+                "Check the beacon node's peer count and bandwidth, and how long its execution client takes to process a block."
             }
-            Step::ConnectBeaconNode => "Check the beacon node and its peers.",
+            Step::ConnectBeaconNode => "Check the beacon node and its peer count.",
             Step::EnableLiveness => {
                 "Enable liveness tracking on a beacon node (Teku: --beacon-liveness-tracking-enabled, Grandine: --track-liveness), and \
                  allow /eth/v1/validator/liveness in any proxy."
             }
             Step::RepairBuilding => {
-                "Find the error in the logs of that beacon node and its execution client."
+                "Look for the error in the logs of that beacon node and its execution client."
             }
             Step::SpeedUpBuilding => {
-                "Check the load of the beacon node and its execution client, and how long its builders take."
+                "Check the load on the beacon node and its execution client, and how quickly its builders respond."
             }
             Step::FillTransactionPool => {
-                "Check its execution client's peers, transaction pool and lowest accepted fee."
+                "Check the execution client's peer count, transaction pool and minimum gas price."
             }
             Step::CorrectFeeRecipient => {
-                "Make sure that no other program or setting gives it a fee recipient for these validators."
+                "Make sure that no other validator client or setting overrides the fee recipient for these validators."
             }
-            Step::StartSigner => "check that it runs and has all key shares of this node",
+            Step::StartSigner => "check that the signer is running and has all of this node's key shares",
             Step::ReadSignerLog => {
-                "Find the error in its log or in this node's, and update it if it is old. Without an error, the machine or its \
-                 network may have stalled."
+                "Look for the error in the signer's log or this node's log, and update the signer if it is outdated. If there is no \
+                 error, the machine or its network may have stalled."
             }
-            Step::CheckOwnNetwork => "Check this node's network first, and then call the other operators.",
+            Step::CheckOwnNetwork => {
+                "Check this node's network connection first, then contact the other operators."
+            }
             Step::CallOperators => {
-                "Call the operators of the failed nodes now. Never start a second copy of a node."
+                "Contact the operators of the failed nodes now. Never start a second copy of a node."
             }
             Step::AskToStart(operator) => {
-                &format!("Ask {operator} to check that its node runs and has a network.")
+                &format!("Ask {operator} to check that their node is running and online.")
             }
             Step::AskForStatus(operator) => {
-                &format!("Ask {operator} to run `phalanx status`, which names the remedy.")
+                &format!("Ask {operator} to run `phalanx status` and follow its advice.")
             }
             Step::AskForStatusInSplit(operator) => {
                 &format!("Ask {operator} to run `phalanx status`. {SPLIT_ADVICE}")
             }
             Step::AskToSign(operator) => {
-                &format!("Ask {operator} to run `phalanx status`, and to check whatever signs for its node.")
+                &format!("Ask {operator} to run `phalanx status` and check their validator client or signer.")
             }
             Step::StopSecondNode(None) => "Stop one of the two nodes.",
             Step::StopSecondNode(Some(operator)) => &format!("Ask {operator} to stop one of the two nodes."),
             Step::SettleTwoClientRule => {
-                "Add a beacon node with other clients to the cluster, or have --two-client-rule removed."
+                "Add a beacon node with different clients to the cluster, or remove --two-client-rule."
             }
             Step::AwaitFinality => {
-                "Keep all nodes running, and put off restarts and changes until the chain finalizes. See docs/operate/chain-trouble.md."
+                "Keep all nodes running, and postpone restarts and cluster changes until the chain finalizes. See \
+                 docs/operate/chain-trouble.md."
             }
             Step::ReleaseBrake(validators) => &format!(
-                "find out with the other operators what else signs with the keys, and stop it. Only then does each operator run \
-                 `phalanx slashing resume --slashed {validators}`"
+                "work with the other operators to find what else is signing with these keys, and stop it. Only then should each \
+                 operator run `phalanx slashing resume --slashed {validators}`"
             ),
-            Step::ReadReport => "Run `phalanx report`, which names the cause of each loss.",
+            Step::ReadReport => "Run `phalanx report` to see the cause of each loss.",
             Step::BecomeReady(readiness) => readiness.step(),
             Step::EndReason(reason, kind) => {
-                reason.step_for(*kind).unwrap_or("`phalanx replay --missed` shows each step")
+                reason.step_for(*kind).unwrap_or("run `phalanx replay --missed` to see each step")
             }
             Step::Suggest(_, words) | Step::Described(words) => words,
             Step::Untold => "",

@@ -1,6 +1,7 @@
 //! Where each validator stands in its life, from its deposit to its withdrawal. `staking::validator_status` computes it.
 
 use cluster::GroupKey;
+use cluster::words::duration;
 use eth::{Address, Hash32, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +32,19 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// The name in text and JSON.
+    /// The words for screens and alerts, which can follow "is" or a number.
+    pub fn label(self) -> &'static str {
+        match self {
+            Stage::Unknown => "in an unknown state",
+            Stage::Unpaid => "awaiting deposit",
+            Stage::Underpaid => "partially deposited",
+            Stage::Queued => "in the deposit queue",
+            Stage::Activating => "pending activation",
+            _ => self.name(),
+        }
+    }
+
+    /// The name in JSON and in alert keys.
     pub fn name(self) -> &'static str {
         match self {
             Stage::Unknown => "unknown",
@@ -57,6 +70,19 @@ pub struct NextStage {
     pub time: Option<u64>,
     /// Whether the chain has fixed the time. Otherwise it is an estimate.
     pub is_fixed: bool,
+}
+
+impl NextStage {
+    /// As in `active in about 2 hours`. `now` is in Unix seconds.
+    pub fn text(&self, now: u64) -> String {
+        let stage = self.stage.label();
+        match self.time.map(|time| time.saturating_sub(now)) {
+            None => format!("{stage} at an unknown time"),
+            Some(0) => format!("{stage} soon"),
+            Some(left) if self.is_fixed => format!("{stage} in {}", duration(left)),
+            Some(left) => format!("{stage} in about {}", duration(left)),
+        }
+    }
 }
 
 /// The kind of a validator's withdrawal credentials.

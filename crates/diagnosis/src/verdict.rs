@@ -19,7 +19,7 @@ use crate::gloas::fork_line;
 use crate::losses::is_missed;
 use crate::nodes::{Nodes, in_words, is_unmet};
 use crate::readiness::Readiness;
-use crate::status::{ClusterState, Finding, Level, Margin, NodeState, Subject, Verdict};
+use crate::status::{ClusterState, Finding, Level, Margin, NodeState, Subject, Verdict, node_count};
 use crate::validator_status::Stage;
 
 /// Makes the diagnosis. The dashboard, the alerts and all commands show its result.
@@ -44,7 +44,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         _ if nodes.able < nodes.all.len() => (Level::Poor, margin.text.clone()),
         Some(worst) => (worst.level, worst.title.clone()),
         None if is_idle => (Level::Poor, idle_title(facts).to_owned()),
-        None => (Level::Good, "Safe and earning".to_owned()),
+        None => (Level::Good, "Healthy".to_owned()),
     };
     let state = if is_starting && level != Level::Wrong {
         ClusterState::Starting
@@ -65,7 +65,8 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     }
 
     let gloas = findings::fork_readiness(facts);
-    lines.push(fork_line(facts.gloas_begins, facts.gloas_announced, facts.now, gloas));
+    let gloas_text = fork_line(facts.gloas_begins, facts.gloas_announced, facts.now, gloas);
+    lines.push(format!("Gloas fork: {gloas_text}"));
 
     // Commands of earlier releases add the approvals and the backup themselves.
     let advised = troubles
@@ -82,10 +83,12 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         is_earning,
         can_sign: Some(can_sign),
         margin,
+        wait: own_wait(facts, &nodes).map(|wait| wait_text(wait, facts.now)),
         nodes: nodes.all,
         troubles,
         tasks: Some(tasks),
         gloas,
+        gloas_text: Some(gloas_text),
     }
 }
 
@@ -125,47 +128,42 @@ fn own_wait(facts: &Facts, nodes: &Nodes) -> Option<Wait> {
 }
 
 fn margin_text(facts: &Facts, nodes: &Nodes) -> String {
-    let all = nodes.all.len();
     if facts.readiness == Readiness::SharesExpired {
-        "With expired key shares this node cannot tell how the cluster stands".to_owned()
-    } else if nodes.is_connecting {
-        format!("This node has reached {} of {} so far", nodes.reached - 1, count(all - 1, "peer"))
-    } else if bottleneck::finding(facts, nodes).is_some() {
-        format!("{} of {}, but one failure can stop the cluster", nodes.able, count(all, "node"))
-    } else {
-        survived_failures(all, nodes.able, nodes.starting, facts.needed)
+        return "Cluster state unknown: this node's key shares have expired".to_owned();
     }
-}
-
-fn survived_failures(nodes: usize, able: usize, starting: usize, needed: usize) -> String {
-    let all = count(nodes, "node");
-    if starting > 0 {
-        let verb = if starting == 1 { "is" } else { "are" };
+    if nodes.is_connecting {
         return format!(
-            "{able} of {all} can work, {starting} {verb} starting, and the cluster needs {needed}"
+            "Connected to {} of {} so far",
+            nodes.reached - 1,
+            count(nodes.all.len() - 1, "peer")
         );
     }
-    let failure = if able < nodes { "more failure" } else { "failure" };
-    match able.checked_sub(needed) {
-        None => format!("{able} of {all} can work, and the cluster needs {needed}"),
-        Some(0) => format!("{able} of {all}: one {failure} stops the cluster"),
-        Some(spare) => format!("{able} of {all}: the cluster survives {}", count(spare, failure)),
-    }
+
+    let failure = if nodes.able < nodes.all.len() { "more failure" } else { "failure" };
+    let tolerance = match nodes.able.checked_sub(facts.needed) {
+        _ if bottleneck::finding(facts, nodes).is_some() => {
+            "but one failure could stop the cluster".to_owned()
+        }
+        Some(0) if nodes.starting == 0 => format!("one {failure} will stop the cluster"),
+        Some(spare) if nodes.starting == 0 => format!("tolerates {}", count(spare, failure)),
+        _ => format!("{} needed", facts.needed),
+    };
+    format!("{}, {tolerance}", node_count(&nodes.all))
 }
 
 fn starting_title(facts: &Facts, nodes: &Nodes) -> String {
     match own_wait(facts, nodes) {
         Some(Wait::Ledger(Some(time))) => {
             let time = utc_time(time);
-            format!("Starting: attests from {}", time.split_once(' ').map_or(&*time, |(_, of_day)| of_day))
+            format!("Starting: attesting from {}", time.split_once(' ').map_or(&*time, |(_, of_day)| of_day))
         }
         Some(Wait::Keystores(OpenedKeystores { ready, all })) => {
             format!("Starting: {ready} of {} decrypted", count(all, "keystore"))
         }
-        Some(Wait::NewShares) => "Starting: fetches its new key shares from a peer".to_owned(),
-        _ if nodes.is_connecting => "Starting: connects to its peers".to_owned(),
-        Some(_) => "Starting: does not attest yet".to_owned(),
-        None => "Starting: the cluster waits for its restarted nodes".to_owned(),
+        Some(Wait::NewShares) => "Starting: fetching new key shares from a peer".to_owned(),
+        _ if nodes.is_connecting => "Starting: connecting to peers".to_owned(),
+        Some(_) => "Starting: not attesting yet".to_owned(),
+        None => "Starting: waiting for restarted nodes".to_owned(),
     }
 }
 
@@ -173,30 +171,30 @@ fn idle_title(facts: &Facts) -> &'static str {
     if facts.active > 0 {
         "Waiting for the first attestation"
     } else if facts.stages.has([Stage::Queued, Stage::Activating]) {
-        "Waiting for the activation"
+        "Awaiting activation"
     } else if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
-        "Waiting for the deposit"
+        "Awaiting deposit"
     } else {
-        "No validator is active"
+        "No active validators"
     }
 }
 
 fn wait_text(wait: Wait, now: u64) -> String {
     let text = match wait {
-        Wait::Ledger(_) => "This node makes sure that it signs nothing twice",
+        Wait::Ledger(_) => "Verifying the slashing protection database with peers",
         Wait::OtherClient => {
-            "Doppelganger check: this node watches whether another client still attests with the split keys"
+            "Doppelganger check: making sure that no other client is still attesting with the split keys"
         }
         Wait::Keystores(_) => {
-            "Each validator signs as soon as its keystore is decrypted, and those with a duty come first"
+            "Each validator starts signing as soon as its keystore is decrypted. Validators with upcoming duties go first"
         }
-        Wait::RestoredShares => "This node was restored, and makes sure that its key shares have not expired",
+        Wait::RestoredShares => "Restored from a backup: checking that the key shares have not expired",
         Wait::NewShares => {
             "The cluster has changed since this node's backup. Catching up takes a few minutes at most"
         }
     };
     match wait {
-        Wait::Ledger(Some(end)) => format!("{text}, for {} more", duration(end.saturating_sub(now))),
+        Wait::Ledger(Some(end)) => format!("{text} ({} left)", duration(end.saturating_sub(now))),
         _ => text.to_owned(),
     }
 }
@@ -218,7 +216,7 @@ fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, troubles: &[Finding]) ->
     for (tallies, noun) in [(&facts.attestations, "attestation"), (&facts.blocks, "block")] {
         let (done, due) = sum(tallies);
         if due > 0 {
-            lines.push(format!("{done} of {} succeeded in the last epochs", count(due, noun)));
+            lines.push(format!("{done} of {} succeeded in recent epochs", count(due, noun)));
         }
     }
     lines

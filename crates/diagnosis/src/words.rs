@@ -21,6 +21,12 @@ pub(crate) fn listed(items: impl Iterator<Item = String>) -> String {
     }
 }
 
+/// As in `2027-01-26 14:40 UTC`.
+pub fn utc_minute(unix_seconds: u64) -> String {
+    let time = cluster::utc_time(unix_seconds);
+    format!("{} UTC", time.rsplit_once(':').map_or(&*time, |(minute, _)| minute))
+}
+
 /// As in `4.25 s`.
 pub(crate) fn seconds(ms: i64) -> String {
     format!("{:.2} s", ms as f64 / 1_000.0)

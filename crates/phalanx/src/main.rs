@@ -40,6 +40,7 @@ mod errors;
 mod fleet;
 mod ownership;
 mod passphrase;
+mod screen;
 mod settings;
 mod signals;
 mod terminal;
@@ -56,7 +57,7 @@ use telemetry::logging::{self, Format};
 fn main() -> ExitCode {
     if let Err(error) = node::process::prepare() {
         eprintln!(
-            "warning: a core dump of this process could contain keys ({error}): allow the system call prctl"
+            "warning: failed to disable core dumps, which could contain keys ({error}): allow the prctl system call"
         );
     }
     rustls::crypto::ring::default_provider().install_default().ok();

@@ -197,7 +197,7 @@ impl Alerts {
                     topic = "alerts",
                     receiver = shown_webhook(&url),
                     why,
-                    "cannot send a heartbeat"
+                    "Failed to send heartbeat"
                 );
             }
             next.await;
@@ -224,7 +224,7 @@ async fn store_memory(
 
 fn warn_unless_stored(written: Result<(), store::Error>) {
     if let Err(error) = written {
-        tracing::warn!(topic = "alerts", %error, "cannot store what was told, so a restart may repeat it");
+        tracing::warn!(topic = "alerts", %error, "Failed to save alert state, so alerts may repeat after a restart");
     }
 }
 
@@ -233,11 +233,13 @@ async fn heartbeat(url: &Url) -> Result<(), String> {
         web::get(url, HEARTBEAT_ANSWER_BYTES).await.map_err(|why| receiver::without_subdomain(why, url))?;
     // The hosted Healthchecks answers with status 200 also when it drops a heartbeat. The body is not shown: it could repeat the address.
     let why = match answer.trim_ascii() {
-        b"OK (not found)" => "the service knows no such check; copy its address again",
+        b"OK (not found)" => "the service does not recognise this check; copy its URL again",
         b"OK (rate limited)" => {
-            "the service has dropped it, because this check gets too many; give each node its own"
+            "the service dropped the heartbeat because this check is rate limited; give each node its own check"
         }
-        other if other.starts_with(b"OK (") => "the service has not counted it; look at the check there",
+        other if other.starts_with(b"OK (") => {
+            "the service did not count the heartbeat; review the check's settings there"
+        }
         _ => return Ok(()),
     };
     Err(why.to_owned())
@@ -250,8 +252,8 @@ pub async fn try_all(config: &Config, sender: &str) -> Vec<(String, Result<(), S
         key: "test".to_owned(),
         state: State::News,
         level: Level::Good,
-        title: "A test of Phalanx's alerts".to_owned(),
-        remedy: "Messages arrive here. Nothing needs to be done.".to_owned(),
+        title: "Phalanx test alert".to_owned(),
+        remedy: "Alerts are working. No action needed.".to_owned(),
     };
     let message = Message::new(store::clock::unix_now(), vec![alert], None);
     let sender = message::inert(sender);

@@ -11,7 +11,7 @@ fn said(nodes: &[&str], two_clients: bool) -> Vec<String> {
 fn a_cluster_of_different_clients_hears_that_no_bug_harms_it() {
     assert_eq!(
         said(&["LHGE", "TKNM", "NBBU", "PMRH"], false),
-        ["No bug in one client can stop this cluster or bind it to a wrong fork."]
+        ["No single client bug can stop this cluster or lock it onto an invalid fork."]
     );
 }
 
@@ -20,16 +20,16 @@ fn the_worst_harm_comes_first_with_who_should_change_to_what() {
     assert_eq!(
         said(&["LHGE", "LHGE", "LHBU", "TKRH"], false),
         [
-            "A bug in the consensus client Lighthouse can bind this cluster to a wrong fork, because it would mislead a, b and c. To \
-             prevent that, c should change to another consensus client, such as Nimbus.",
-            "A bug in the execution client Geth can stop this cluster, because it would affect a and b. To prevent that, b should change \
-             to another execution client, such as Nethermind.",
-            "A further beacon node helps only if it changes its node's judgement: a fallback outvotes no main beacon node, and of two \
-             main ones the first wins a tie.",
+            "A bug in the consensus client Lighthouse could lock this cluster onto an invalid fork, because it would mislead a, b and \
+             c. To prevent that, c should switch to a different consensus client, such as Nimbus.",
+            "A bug in the execution client Geth could stop this cluster, because it would affect a and b. To prevent that, b should \
+             switch to a different execution client, such as Nethermind.",
+            "An extra beacon node only helps if it can outvote the faulty one: a fallback never overrides a main beacon node, and with \
+             two main beacon nodes the first wins a tie.",
         ]
     );
     let stopped = said(&["LHGE", "LHNM", "NBBU", "TKRH"], false);
-    assert_eq!(stopped[2], "No bug in one client can bind this cluster to a wrong fork.");
+    assert_eq!(stopped[2], "No single client bug can lock this cluster onto an invalid fork.");
 }
 
 #[test]
@@ -37,21 +37,24 @@ fn nothing_is_promised_while_clients_are_unknown() {
     assert_eq!(
         said(&["LHXX", "TKNM", "", ""], false),
         [
-            "What a bug in one client can do to this cluster is not known.",
-            "Not all clients of a are known. Name them there with --beacon-node-clients.",
-            "No report of beacon nodes has come from c and d yet. After a start, that takes a moment. Only a very old release sends none.",
+            "Client diversity cannot be assessed yet.",
+            "Could not detect all clients used by a. They can declare them with --beacon-node-clients.",
+            "No beacon node report received from c and d yet. This takes a moment after a restart. Very old releases do not send one.",
         ]
     );
     let stopped = said(&["LHGE", "LHNM", "NBBU", ""], false);
-    assert_eq!(stopped[2], "Whether a bug in one client can bind this cluster to a wrong fork is not known.");
+    assert_eq!(
+        stopped[2],
+        "Cannot yet assess whether a single client bug could lock this cluster onto an invalid fork."
+    );
 }
 
 #[test]
 fn a_single_node_is_not_told_to_swap_one_risk_for_another() {
     assert_eq!(
         said(&["LHGE"], false)[0],
-        "A bug in the consensus client Lighthouse can bind this cluster to a wrong fork, because it would mislead a. The cluster needs \
-         every node, so only three main beacon nodes with different clients at each node prevent that."
+        "A bug in the consensus client Lighthouse could lock this cluster onto an invalid fork, because it would mislead a. This \
+         cluster needs every node, so the only protection is to give each node three main beacon nodes with different clients."
     );
 }
 
@@ -59,16 +62,16 @@ fn a_single_node_is_not_told_to_swap_one_risk_for_another() {
 fn the_two_client_rule_asks_for_a_second_client_and_then_for_a_third() {
     assert_eq!(
         said(&["LHGE", "LHNM", "LHBU", "LHRH"], true)[0],
-        "The two-client rule keeps a, b, c and d from agreeing to any attestation, because the cluster is not known to have two consensus \
-         clients and two execution clients. Add a beacon node with other clients, or remove --two-client-rule."
+        "The two-client rule is blocking all attestations for a, b, c and d, because the cluster is not known to have two consensus \
+         clients and two execution clients. Add a beacon node with different clients, or remove --two-client-rule."
     );
     assert_eq!(
         said(&["LHGE", "LHNM", "LHBU", "TKRH"], true)[1..3],
         [
-            "A bug in the consensus client Teku can stop this cluster, because it would affect d. The two-client rule would then find no \
-             second consensus client, so some operator should add one, such as Nimbus.",
-            "A bug in the execution client Reth can stop this cluster, because it would affect d. The two-client rule would then find no \
-             second consensus client, so some operator should add one.",
+            "A bug in the consensus client Teku could stop this cluster, because it would affect d. The two-client rule would then \
+             have no second consensus client, so one operator should add one, such as Nimbus.",
+            "A bug in the execution client Reth could stop this cluster, because it would affect d. The two-client rule would then \
+             have no second consensus client, so one operator should add one.",
         ]
     );
 }
@@ -80,12 +83,12 @@ fn a_split_names_who_is_on_which_side() {
     assert_eq!(
         split(&overview, name),
         [
-            "The cluster's beacon nodes have split: they do not agree on source and target.",
-            "Side 1 has source epoch 8 (0x01010101) and target epoch 9 (0x01010101), at beacon nodes of a (Lighthouse + Geth), b \
-             (Lighthouse + Nethermind) and c (Lighthouse + Besu). It is followed by a, b and c.",
-            "Side 2 has source epoch 8 (0x02020202) and target epoch 9 (0x02020202), at beacon nodes of d (Teku + Reth). It is followed \
-             by no operator.",
-            "Read docs/operate/chain-trouble.md before you change anything.",
+            "Chain split detected: the cluster's beacon nodes disagree on the source and target checkpoints.",
+            "Side 1 has source epoch 8 (0x01010101) and target epoch 9 (0x01010101), reported by the beacon nodes of a (Lighthouse + \
+             Geth), b (Lighthouse + Nethermind) and c (Lighthouse + Besu). Followed by: a, b and c.",
+            "Side 2 has source epoch 8 (0x02020202) and target epoch 9 (0x02020202), reported by the beacon nodes of d (Teku + Reth). \
+             Followed by: no operator.",
+            "Read docs/operate/chain-trouble.md before changing anything.",
         ]
     );
     assert!(split(&Overview::default(), name).is_empty());
@@ -97,7 +100,7 @@ fn a_side_without_a_beacon_node_that_is_abreast_may_only_lag() {
     overview.split[1].endpoints.clear();
     assert_eq!(
         split(&overview, name)[2],
-        "Side 2 has source epoch 8 (0x02020202) and target epoch 9 (0x02020202), at beacon nodes that are behind or failing, so it may \
-         only lack the latest blocks. It is followed by d."
+        "Side 2 has source epoch 8 (0x02020202) and target epoch 9 (0x02020202), reported by beacon nodes that are behind or failing, \
+         so it may just be missing the latest blocks. Followed by: d."
     );
 }

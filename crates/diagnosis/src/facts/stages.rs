@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::words::{count, duration};
+use cluster::words::count;
 
 use crate::validator_status::{NextStage, Stage, ValidatorSummary};
 
@@ -30,14 +30,10 @@ impl Stages {
 
     /// A line for each stage, with the active validators first. `now` is in Unix seconds.
     pub(crate) fn lines(&self, now: u64) -> Vec<String> {
-        let all = count(self.0.values().map(|(number, _)| number).sum::<usize>(), "validator");
         let line = |(stage, (number, next)): (&Stage, &(usize, Option<NextStage>))| {
-            let (verb, who) = if *number == 1 { ("is", "and") } else { ("are", "and the first") };
-            let next = next.map(|next| format!(", {who} will be {}{}", next.stage.name(), when(next, now)));
-            match stage {
-                Stage::Unknown => format!("The stage of {number} of {all} is unknown"),
-                _ => format!("{number} of {all} {verb} {}{}", stage.name(), next.unwrap_or_default()),
-            }
+            let first = if *number == 1 { "" } else { "first " };
+            let next = next.map(|next| format!(" ({first}{})", next.text(now)));
+            format!("{} {}{}", count(*number, "validator"), stage.label(), next.unwrap_or_default())
         };
         let mut stages = Vec::from_iter(&self.0);
         stages.sort_by_key(|(stage, _)| **stage != Stage::Active);
@@ -54,14 +50,5 @@ impl FromIterator<(Stage, Option<NextStage>)> for Stages {
             *first = first.iter().copied().chain(next).min_by_key(|next| next.time.unwrap_or(u64::MAX));
         }
         stages
-    }
-}
-
-fn when(next: NextStage, now: u64) -> String {
-    match next.time.map(|time| time.saturating_sub(now)) {
-        None => " at a time that is not known".to_owned(),
-        Some(0) => " soon".to_owned(),
-        Some(left) if next.is_fixed => format!(" in {}", duration(left)),
-        Some(left) => format!(" in about {}", duration(left)),
     }
 }

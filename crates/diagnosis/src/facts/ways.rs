@@ -35,8 +35,9 @@ impl Move {
     pub fn remedy(self, me: usize) -> String {
         let Move { from, to } = self;
         format!(
-            "The peers last saw this node at {from}, but its public address seems to be {} now. If so, ask the other operators to \
-             add {me}={to} to their --p2p-peers and to restart. A host name in --p2p-external-hostname, or a P2P relay, spares you that.",
+            "Peers last saw this node at {from}, but its public address now appears to be {}. If so, ask the other operators to add \
+             {me}={to} to their --p2p-peers and restart. To avoid this in future, set a host name with --p2p-external-hostname or use \
+             a P2P relay.",
             to.ip()
         )
     }

@@ -27,22 +27,25 @@ pub(super) fn split(facts: &Facts) -> Option<Finding> {
     if !facts.is_split || facts.isolation.explains_split {
         return None;
     }
-    let consequence = "Attesting on the wrong side can cost a large part of the stake.";
-    let with_step = |step: Step| {
-        Finding::new(Subject::Split, Level::Wrong, "The beacon nodes have split", consequence, step)
-    };
+    let consequence = "Attesting on the wrong side of a split can cost a large part of the stake.";
+    let with_step =
+        |step: Step| Finding::new(Subject::Split, Level::Wrong, "Chain split detected", consequence, step);
     // A beacon node that has stalled looks like one that refuses an invalid block, and only its log tells them apart.
     let (lagging, step) = if let Some((name, _)) =
         facts.beacon_nodes.iter().find(|(_, condition)| *condition == Condition::Behind)
     {
         (name.clone(), Step::CatchUpInSplit)
     } else if let Some(operators) = facts.operators(|node| node.beacon_node == Some(Condition::Behind)) {
-        (format!("that of {operators}"), Step::AskForStatusInSplit(operators))
+        (format!("the beacon node of {operators}"), Step::AskForStatusInSplit(operators))
     } else {
         return Some(with_step(Step::SettleSplit));
     };
     let finding = with_step(step);
-    Some(finding.because(&format!("The beacon nodes have split, and {lagging} is behind the chain")))
+    Some(
+        finding.because(&format!(
+            "The cluster's beacon nodes disagree about the chain, and {lagging} is behind"
+        )),
+    )
 }
 
 /// If all beacon nodes stall together, none is behind another, and each goes on accepting attestations that no block includes.
@@ -51,12 +54,12 @@ pub(super) fn stall(facts: &Facts) -> Option<Finding> {
     if facts.slots_without_block < STALLED_AFTER_SLOTS || !looks_healthy || facts.active == 0 {
         return None;
     }
-    let title = "No beacon node of the cluster gets new blocks";
+    let title = "The cluster's beacon nodes are not receiving new blocks";
     let step = Step::CompareWithExplorer;
     let finding =
-        Finding::new(Subject::Stall, Level::Poor, title, "The attestations earn little or nothing.", step);
+        Finding::new(Subject::Stall, Level::Poor, title, "Attestations are earning little or nothing.", step);
     Some(finding.because(&format!(
-        "No beacon node of the cluster has got a block for {} slots",
+        "None of the cluster's beacon nodes has received a block for {} slots",
         facts.slots_without_block
     )))
 }
@@ -68,15 +71,16 @@ pub(super) fn late_heads(facts: &Facts) -> Option<Finding> {
         return None;
     }
 
-    let title = "Blocks keep reaching this node's beacon nodes late, after the attestations are due";
-    let consequence = "An attestation for the block before loses a quarter of its reward.";
+    let title = "Blocks keep arriving late at this node's beacon nodes, after the attestation deadline";
+    let consequence = "An attestation with the wrong head loses a quarter of its reward.";
     Some(Finding::new(Subject::LateHeads, Level::Poor, title, consequence, Step::SpeedUpHeads))
 }
 
 pub(super) fn two_client_rule(facts: &Facts) -> Option<Finding> {
     let operators = facts.operators(|node| node.lacks_second_client)?;
-    let title = format!("The two-client rule of {operators} finds no second client");
-    let consequence = "A node with that rule agrees to no attestation.";
+    let title =
+        format!("The two-client rule set by {operators} requires a second client, but the cluster has none");
+    let consequence = "Nodes with that rule will not approve any attestation.";
     let step = Step::SettleTwoClientRule;
     Some(Finding::new(Subject::TwoClientRule, Level::Poor, &title, consequence, step))
 }
@@ -84,9 +88,9 @@ pub(super) fn two_client_rule(facts: &Facts) -> Option<Finding> {
 pub(super) fn unhealthy(facts: &Facts) -> impl Iterator<Item = Finding> {
     let has_healthy = facts.beacon_nodes.iter().any(|(_, condition)| words::remedy(*condition).is_none());
     let consequence = if has_healthy {
-        "This node depends on its other ones."
+        "This node is relying on its other beacon nodes."
     } else {
-        "The cluster cannot count on this node."
+        "The cluster cannot rely on this node."
     };
     (0..facts.beacon_nodes.len()).filter_map(move |position| {
         let (problem, step) = beacon_node_problem(facts, position)?;
@@ -98,7 +102,7 @@ pub(super) fn unhealthy(facts: &Facts) -> impl Iterator<Item = Finding> {
         } else {
             (Level::Poor, consequence)
         };
-        let title = format!("The beacon node {problem}");
+        let title = format!("Beacon node {problem}");
         Some(Finding::new(Subject::BeaconNode(position), level, &title, consequence, step))
     })
 }
@@ -107,13 +111,12 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     if facts.epochs_without_finality <= LEAK_AFTER_EPOCHS {
         return None;
     }
-    let consequence =
-        "Attestations earn nothing meanwhile, and a stop of the cluster costs more with every epoch.";
+    let consequence = "Attestations earn no rewards until it does, and downtime costs more with every epoch.";
     let step = Step::AwaitFinality;
     let finding =
-        Finding::new(Subject::Finality, Level::Poor, "The chain does not finalize", consequence, step);
+        Finding::new(Subject::Finality, Level::Poor, "The chain is not finalizing", consequence, step);
     Some(finding.because(&format!(
-        "The chain has finalized nothing for at least {} epochs",
+        "The chain has not finalized for at least {} epochs",
         facts.epochs_without_finality
     )))
 }
@@ -122,15 +125,15 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
 pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let advice = liveness_rejected(facts)?;
     let (level, consequence) = if nodes.able >= facts.needed {
-        (Level::Poor, "This node signs nothing until it has seen its peers attest.")
+        (Level::Poor, "This node will not sign until it has seen its peers attest.")
     } else {
         (
             Level::Wrong,
-            "This node signs nothing until that is fixed, or until enough peers attest without it.",
+            "This node will not sign until this is fixed, or until enough peers attest without it.",
         )
     };
 
-    let title = "The doppelganger check is stuck: liveness requests are rejected";
+    let title = "The doppelganger check is stuck: liveness requests are being rejected";
     let finding = Finding::new(Subject::Lapse(Lapse::Liveness), level, title, consequence, advice.step);
     Some(finding.because(&advice.cause))
 }
@@ -144,22 +147,22 @@ pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
     facts.lapses.iter().filter_map(move |(lapse, answer)| {
         let (title, consequence, step) = match *lapse {
             Lapse::Events(position) => (
-                format!("No events arrive from the beacon node {}", healthy(position)?),
-                "The node hears later of blocks, reorganisations and slashings.",
-                "Switch off the buffering of /eth/v1/events in any proxy before it.".to_owned(),
+                format!("Not receiving events from beacon node {}", healthy(position)?),
+                "This node will be slower to notice new blocks, reorgs and slashings.",
+                "Disable buffering for /eth/v1/events in any proxy in front of the beacon node.".to_owned(),
             ),
             Lapse::FeeRecipients(position) => (
-                format!("The beacon node {} does not take the fee recipients", healthy(position)?),
-                "The fees of a block that it builds would be lost.",
-                format!("Read its log ({answer:.ANSWER_CHARS$})."),
+                format!("Beacon node {} is rejecting the fee recipients", healthy(position)?),
+                "If it builds a block, the fees would be lost.",
+                format!("Check the beacon node's log ({answer:.ANSWER_CHARS$})."),
             ),
             // It can stop the node, so `liveness` ranks higher.
             Lapse::Liveness => return None,
             Lapse::Registrations => {
                 (0..facts.beacon_nodes.len()).find_map(healthy)?;
                 (
-                    "No beacon node takes the builder registrations".to_owned(),
-                    "Builders may make no blocks for these validators.",
+                    "No beacon node is accepting builder registrations".to_owned(),
+                    "Builders may not offer blocks for these validators.",
                     format!("Check the beacon node's connection to its builder or MEV-boost, and the MEV relays ({answer:.ANSWER_CHARS$})."),
                 )
             }
@@ -181,15 +184,16 @@ pub(super) fn fork_schedule(facts: &Facts) -> Option<Finding> {
     let mut causes = Vec::from_iter(facts.fork_dissent.as_ref().map(fork_dissent_text));
     if sides.len() > 1 {
         let sides: Vec<String> =
-            sides.iter().map(|(epoch, nodes)| format!("in epoch {epoch} for {}", nodes.join(", "))).collect();
-        causes.push(format!("The last scheduled fork is {}.", sides.join("; ")));
+            sides.iter().map(|(epoch, nodes)| format!("epoch {epoch} for {}", nodes.join(", "))).collect();
+        causes.push(format!("The last scheduled fork is at {}.", sides.join("; ")));
     }
     if causes.is_empty() {
         return None;
     }
-    let title = "The beacon nodes disagree about a fork";
-    let consequence = "A node on the wrong side does no duty from that fork on.";
-    let step = "Look up the network's present schedule, and update the beacon nodes that lack it.";
+    let title = "The beacon nodes disagree about the fork schedule";
+    let consequence = "A node with the wrong schedule will miss all duties after that fork.";
+    let step =
+        "Look up the network's current fork schedule, and update any beacon node that does not have it.";
     Some(
         Finding::new(Subject::ForkSchedule, Level::Poor, title, consequence, step).because(&causes.join(" ")),
     )
@@ -198,12 +202,12 @@ pub(super) fn fork_schedule(facts: &Facts) -> Option<Finding> {
 /// Both sides in whole sentences.
 pub fn fork_dissent_text(ForkDissent { differing, agreeing }: &ForkDissent) -> String {
     let side = if agreeing.is_empty() {
-        "as it was told earlier".to_owned()
+        "from an earlier response".to_owned()
     } else {
-        format!("with {}", agreeing.join(", "))
+        format!("matching {}", agreeing.join(", "))
     };
     let sentence = |(name, Difference { key, known, told }): &(String, Difference)| {
-        format!("{key} is {told} at {name}, and this node follows {known}, {side}.")
+        format!("Beacon node {name} reports {key} = {told}, but this node uses {known}, {side}.")
     };
     differing.iter().map(sentence).collect::<Vec<_>>().join(" ")
 }

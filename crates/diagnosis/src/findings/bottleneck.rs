@@ -10,20 +10,20 @@ pub(crate) fn finding(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     let (key, title, who) = if carries_quorum(facts, &able) {
         (
             Subject::Relaying,
-            "The other nodes reach each other only through this one".to_owned(),
+            "The other nodes can only reach each other through this node".to_owned(),
             "Ask another operator to",
         )
     } else {
         let name = match facts.ways.sole.values().find(|way| is_only_way_to_quorum(way, facts, &able))? {
             Way::Peer(position) => facts.operator(*position),
-            Way::Relay(name) => format!("the relay {name}"),
+            Way::Relay(name) => format!("relay {name}"),
         };
-        (Subject::Relayed, format!("This node reaches a quorum only through {name}"), "For a second way,")
+        (Subject::Relayed, format!("This node can only reach a quorum through {name}"), "For redundancy,")
     };
     let step = format!(
-        "{who} forward the port for peers in the router. One more P2P relay in everybody's --p2p-relays helps too."
+        "{who} forward the P2P port on the router. Adding another relay to everyone's --p2p-relays also helps."
     );
-    Some(Finding::new(key, Level::Poor, &title, "One failure can stop the cluster.", step))
+    Some(Finding::new(key, Level::Poor, &title, "A single failure could stop the cluster.", step))
 }
 
 /// Whether the other nodes would be enough without this one, but could not reach each other.

@@ -101,12 +101,11 @@ fn missed(failure: &Failure, miss: &Miss, kind: DutyKind) -> Option<Finding> {
     let rule = RULES.iter().find(|rule| rule.kind == kind)?;
     let mut finding = of_loss(&Loss { rule, advice: losses::of_miss(miss, kind) });
     if kind == DutyKind::Proposer {
-        "The latest block was missed".clone_into(&mut finding.title);
+        "The last block proposal was missed".clone_into(&mut finding.title);
         finding.consequence =
-            format!("That has cost the block of {}, and can cost the next one.", when(failure));
+            format!("The block in {} was missed, and the next one is at risk.", when(failure));
     } else {
-        finding.consequence =
-            format!("{} The latest such duty was in {}.", finding.consequence, when(failure));
+        finding.consequence = format!("{} The last miss was in {}.", finding.consequence, when(failure));
     }
     Some(finding)
 }
@@ -114,21 +113,21 @@ fn missed(failure: &Failure, miss: &Miss, kind: DutyKind) -> Option<Finding> {
 fn building(failure: &Failure, fault: BuildFault) -> Option<Finding> {
     let Party::BeaconNode(name) = &failure.party else { return None };
     let (what, step) = match fault {
-        BuildFault::NoBlock => ("has built no block in time".to_owned(), Step::RepairBuilding),
+        BuildFault::NoBlock => ("failed to build a block in time".to_owned(), Step::RepairBuilding),
         BuildFault::Slow(ms) => (format!("took {} to build a block", seconds(ms)), Step::SpeedUpBuilding),
-        BuildFault::Empty => ("has built a block without transactions".to_owned(), Step::FillTransactionPool),
+        BuildFault::Empty => ("built a block with no transactions".to_owned(), Step::FillTransactionPool),
         BuildFault::FeeRecipient => {
-            ("has built a block with another fee recipient".to_owned(), Step::CorrectFeeRecipient)
+            ("built a block with the wrong fee recipient".to_owned(), Step::CorrectFeeRecipient)
         }
     };
     let consequence = match fault {
-        BuildFault::Empty => "Such a block earns no fees.",
-        _ => "The next block is lost unless another beacon node of the cluster does better.",
+        BuildFault::Empty => "An empty block earns no fees.",
+        _ => "The next block will be missed unless another beacon node in the cluster builds it.",
     };
 
-    let title = format!("The beacon node {name} {what}");
+    let title = format!("Beacon node {name} {what}");
     let finding = Finding::new(Subject::Building(failure.position?), Level::Poor, &title, consequence, step);
-    Some(finding.because(&format!("In {}, the beacon node {name} {what}", when(failure))))
+    Some(finding.because(&format!("In {}, beacon node {name} {what}", when(failure))))
 }
 
 fn publishing(failure: &Failure, kind: DutyKind, status: Option<u16>) -> Option<Finding> {
@@ -138,12 +137,13 @@ fn publishing(failure: &Failure, kind: DutyKind, status: Option<u16>) -> Option<
     let step = match status {
         Some(413) => "Raise the request size limit of its proxy to 16 MiB (nginx: client_max_body_size).",
         Some(401 | 403) => "Check that its proxy or provider allows publishing with these credentials.",
-        _ => "Find the error in the logs of that beacon node and of any proxy in front of it.",
+        _ => "Look for the error in the logs of that beacon node and any proxy in front of it.",
     };
 
-    let title = format!("The beacon node {name} failed to publish a {what}");
-    let consequence =
-        format!("The next {what} is lost unless another beacon node of the cluster publishes it in time.");
+    let title = format!("Beacon node {name} failed to publish a {what}");
+    let consequence = format!(
+        "The next {what} will be missed unless another beacon node in the cluster publishes it in time."
+    );
     let finding =
         Finding::new(Subject::Publishing(failure.position?), Level::Poor, &title, &consequence, step);
     Some(finding.because(&format!("{title} in {}: {response}", when(failure))))
@@ -167,34 +167,34 @@ fn unsigned(failure: &Failure, kind: DutyKind, facts: &Facts) -> Option<Finding>
     };
 
     let title = capitalized(&format!("{who} did not sign the latest {what}"));
-    let consequence = "For that duty, the cluster survives one failure fewer.";
+    let consequence = "The cluster has less fault tolerance for that duty.";
     let finding = Finding::new(Subject::Unsigned(position), Level::Poor, &title, consequence, step);
     Some(finding.because(&format!("{title}, in {}", when(failure))))
 }
 
 fn lost_fees(&Failure { slot, position, .. }: &Failure, loss: &FeeLoss, facts: &Facts) -> Finding {
     let cause = match loss {
-        FeeLoss::Diverted => format!("The fees of the block of slot {slot} have gone to another address"),
+        FeeLoss::Diverted => format!("The fees for the block in slot {slot} went to a different address"),
         FeeLoss::Underpaid => {
-            format!("The block of slot {slot} has paid much less than this node's own would have")
+            format!("The block in slot {slot} paid much less than a locally built block would have")
         }
-        FeeLoss::Missing => format!("The block of slot {slot} has brought no transactions onto the chain"),
+        FeeLoss::Missing => format!("The block in slot {slot} got no transactions on chain"),
         FeeLoss::BrokenPromise(builder) => broken_promise(builder, slot),
     };
     let step = match (loss, position) {
         (FeeLoss::BrokenPromise(_), _) => Step::suggest_builders(
-            "Compare with the other operators' `phalanx report`. Then run `phalanx suggest builders` with less trust in this \
-             builder, or without it.",
+            "Compare with the other operators' `phalanx report`. Then run `phalanx suggest builders` to lower this builder's trust \
+             limit or remove it.",
         ),
         (_, Some(leader)) => {
-            format!("Read `phalanx report`, and ask {} where the block came from.", facts.operator(leader))
+            format!("Run `phalanx report`, and ask {} where the block came from.", facts.operator(leader))
                 .into()
         }
         (_, None) => {
             "Compare with the other operators' `phalanx report`, and ask where the block came from.".into()
         }
     };
-    Finding::new(Subject::Fees, Level::Poor, "A block has not paid its fees in full", LATER_FEES, step)
+    Finding::new(Subject::Fees, Level::Poor, "A block paid less in fees than expected", LATER_FEES, step)
         .because(&cause)
 }
 
@@ -202,16 +202,16 @@ fn lost_fees(&Failure { slot, position, .. }: &Failure, loss: &FeeLoss, facts: &
 fn lost_bids(lost: &LostBids) -> Finding {
     let (cause, step) = match lost {
         LostBids::Unsigned(names) => (
-            format!("Too few nodes had signed the requests to {}", names.join(", ")),
-            "Ask each operator to run `phalanx check`. A validator client has to list the same builders as the cluster.".into(),
+            format!("Too few nodes signed the builder requests to {}", names.join(", ")),
+            "Ask each operator to run `phalanx check`. Every validator client must list the same builders as the cluster.".into(),
         ),
         LostBids::Spoiled => (
-            "The beacon node gave a usable block only without asking the builders".to_owned(),
+            "The beacon node only returned a usable block when builders were left out".to_owned(),
             Step::suggest_builders(
                 "Find the failing builder with `phalanx check` or in the beacon node's log, and remove it with `phalanx suggest builders`.",
             ),
         ),
     };
-    let title = "This node's latest block was built without bids of its builders";
+    let title = "This node's last block was built without builder bids";
     Finding::new(Subject::Bids, Level::Poor, title, WITHOUT_BUILDERS, step).because(&cause)
 }

@@ -14,19 +14,19 @@ use crate::words::Advice;
 /// One finding for each cause, from the day on which the fork is announced or scheduled.
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     if let Some(announced) = facts.gloas_announced {
-        let title = format!("The beacon node lacks the Gloas fork of {}", utc_time(announced));
+        let title = format!("The beacon node has not scheduled the Gloas fork ({})", utc_time(announced));
         let Advice { cause, step } = announcement_missed();
-        let consequence = "This node does no duty from the fork on.";
+        let consequence = "This node will miss all duties after the fork.";
         return vec![Finding::new(Subject::Gloas, Level::Poor, &title, consequence, step).because(&cause)];
     }
 
     let Some(begins) = facts.gloas_begins else { return Vec::new() };
     let title = if facts.now < begins {
-        format!("The cluster can lose fees from the Gloas fork on, which begins at {}", utc_time(begins))
+        format!("The cluster may lose fees after the Gloas fork at {}", utc_time(begins))
     } else {
-        "The cluster can lose fees, now that Gloas has begun".to_owned()
+        "The cluster may be losing fees since the Gloas fork".to_owned()
     };
-    let consequence = "Under Gloas that can cost blocks or their fees.";
+    let consequence = "After the Gloas fork, this can cost blocks or fees.";
     let finding = |advice: &Advice| {
         Finding::new(Subject::Gloas, Level::Poor, &title, consequence, advice.step.clone())
             .because(&advice.cause)
@@ -76,7 +76,7 @@ fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     if let Some(operators) = facts.operators(|node| node.lacks_gloas && node.is_connected) {
         causes.push(Advice::new(
             format!("the beacon nodes of {operators} have not scheduled Gloas for the same epoch"),
-            "ask there for an update of the beacon nodes",
+            "ask them to update their beacon nodes",
         ));
     }
     if facts.are_builders_unlisted {
@@ -84,14 +84,16 @@ fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     }
     if let Some(operators) = facts.operators(|node| node.has_other_builders && node.is_connected) {
         causes.push(Advice::new(
-            format!("the builders of {operators} differ from this node's, and a builder is asked only if a threshold of nodes name it"),
-            Step::suggest_builders("upgrade all nodes, and move any --builder-urls into one list with `phalanx suggest builders`"),
+            format!("the builder list of {operators} differs from this node's, and a builder is only used if a threshold of nodes list it"),
+            Step::suggest_builders("upgrade all nodes, and replace any --builder-urls with one shared list using `phalanx suggest builders`"),
         ));
     }
     if let Some(operators) = facts.operators(|node| node.runs_charon) {
         causes.push(Advice::new(
-            format!("the node of {operators} runs Charon, which cannot agree with Phalanx on a block that a beacon node has built itself"),
-            "let all operators run the same program",
+            format!(
+                "Charon, used by {operators}, cannot reach consensus with Phalanx on locally built blocks"
+            ),
+            "have all operators run the same software",
         ));
     }
     causes
@@ -113,9 +115,9 @@ fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
         let name = party.name();
         let cause = match grade {
             Grade::Unmet => format!("the {name} of {operators} is not ready for Gloas"),
-            Grade::Unknown => format!("it is unknown whether the {name} of {operators} is ready for Gloas"),
+            Grade::Unknown => format!("could not verify that the {name} of {operators} is ready for Gloas"),
         };
-        causes.push(Advice::new(cause, "ask them to run `phalanx check`, which names the remedy"));
+        causes.push(Advice::new(cause, "ask them to run `phalanx check` and follow its advice"));
     }
     causes
 }

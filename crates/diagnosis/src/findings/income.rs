@@ -11,8 +11,8 @@ use crate::rewards::Shortfall;
 use crate::status::{Finding, Level, NodeState, Subject};
 use crate::step::Step;
 
-pub(super) const LATER_FEES: &str = "Later blocks can lose their fees likewise.";
-pub(super) const WITHOUT_BUILDERS: &str = "The blocks earn no payments of builders.";
+pub(super) const LATER_FEES: &str = "Future blocks may lose their fees in the same way.";
+pub(super) const WITHOUT_BUILDERS: &str = "Blocks earn no builder payments.";
 
 pub(super) fn missed_duties(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -52,9 +52,9 @@ fn recent_misses(facts: &Facts) -> Option<Finding> {
         return None;
     }
 
-    let consequence = "That has cost attestations in the last epochs.";
-    let step = "If more duties are missed, run `phalanx replay --missed`, which shows each step.";
-    let finding = Finding::new(Subject::Duties, Level::Poor, "Missing duties", consequence, step);
+    let consequence = "Some attestations were missed in recent epochs.";
+    let step = "If more duties are missed, run `phalanx replay --missed` to see each step.";
+    let finding = Finding::new(Subject::Duties, Level::Poor, "Missed duties", consequence, step);
     Some(finding.because(&losses::advice(latest, DutyKind::Attester).cause))
 }
 
@@ -77,10 +77,10 @@ pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
         return None;
     }
 
-    let title = "The attestations keep earning too little";
-    let consequence = "That goes on until its cause is mended. With few validators, the repair shows only after a day or two.";
+    let title = "Attestation rewards are consistently low";
+    let consequence = "This will continue until the cause is fixed. With only a few validators, the improvement takes a day or two to show.";
     let cause = format!(
-        "With their penalties, the latest {} have lost {lost_percent} % of their rewards",
+        "The last {} lost {lost_percent}% of their rewards, including penalties",
         count(attestations, "attestation")
     );
     Some(Finding::new(Subject::Rewards, Level::Poor, title, consequence, Step::ReadReport).because(&cause))
@@ -88,25 +88,26 @@ pub(super) fn poor_rewards(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
 
 pub(super) fn broken_trust(facts: &Facts) -> Option<Finding> {
     let BrokenTrust { slot, builder, command } = facts.broken_trust.as_ref()?;
-    let title = "The cluster trusts a builder that has broken a promise";
-    let step =
-        format!("Compare with the other operators' `phalanx report`. To end the trust, run `{command}`.");
+    let title = "The cluster still trusts a builder that failed to pay as promised";
+    let step = format!(
+        "Compare with the other operators' `phalanx report`. To stop trusting this builder, run `{command}`."
+    );
     let finding = Finding::new(Subject::Fees, Level::Poor, title, LATER_FEES, Step::suggest_builders(step));
     Some(finding.because(&broken_promise(builder, *slot)))
 }
 
 pub(super) fn broken_promise(builder: &str, slot: Slot) -> String {
-    format!("The builder {builder} has not paid what it promised for slot {slot}")
+    format!("Builder {builder} did not pay what it promised for slot {slot}")
 }
 
 /// The cluster goes on proposing its beacon nodes' own blocks, so no missed duty shows this loss.
 pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     let operators = facts.operators(|node| node.blocks_builders)?;
-    let title = "The cluster takes no builders' blocks, because the nodes' settings differ";
-    let step = "Have `builder-api = true` set there. To do without builders, set `builder-api = false` at all nodes.";
+    let title = "The cluster is not using builders, because the nodes' settings differ";
+    let step = "Ask them to set `builder-api = true`. To run without builders, set `builder-api = false` on all nodes.";
     Some(
         Finding::new(Subject::Bids, Level::Poor, title, WITHOUT_BUILDERS, step)
-            .because(&format!("Builders are off at {operators}")),
+            .because(&format!("Builders are disabled by {operators}")),
     )
 }
 
@@ -119,7 +120,7 @@ pub(super) fn builder_setting(facts: &Facts) -> Option<Finding> {
     }
 
     let title = "Most peers use builders, but this node does not";
-    let consequence = "The blocks that this node chooses earn no builder payments.";
+    let consequence = "Blocks chosen by this node earn no builder payments.";
     let step = "Set up MEV-boost, set `builder-api = true`, and restart the node. To keep builders off, set `builder-api = false`.";
     Some(Finding::new(Subject::BuilderSetting, Level::Poor, title, consequence, step))
 }

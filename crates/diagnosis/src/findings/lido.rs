@@ -29,15 +29,15 @@ pub(super) fn deposit(facts: &Facts) -> Option<Finding> {
                 count(facts.lido.unfunded, "Lido validator"),
                 count(others, "other validator")
             ),
-            "Never deposit for a Lido validator yourself. Run `phalanx deposit check`, which says what to pay for the others. If you \
-             have just paid, do not pay again.",
+            "Never deposit for a Lido validator yourself. Run `phalanx deposit check` to see what to deposit for the others. If you \
+             have just made a deposit, do not send it again.",
         ),
     };
     Some(Finding::new(
         Subject::Deposit,
         Level::Poor,
         &title,
-        "A validator earns only after its deposit.",
+        "Validators only start earning after the deposit.",
         step,
     ))
 }
@@ -117,7 +117,10 @@ mod tests {
         {
             let tasks = diagnosed(validators).1.tasks.unwrap_or_default();
             let [task] = &tasks[..] else { panic!("{tasks:?}") };
-            assert_eq!((task.step.contains("Lido"), task.step.contains("to pay")), (names_lido, asks_to_pay));
+            assert_eq!(
+                (task.step.contains("Lido"), task.step.contains("to deposit")),
+                (names_lido, asks_to_pay)
+            );
         }
     }
 }

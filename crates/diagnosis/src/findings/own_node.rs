@@ -10,15 +10,15 @@ use crate::shares::Urgency;
 use crate::status::{Finding, Level, Subject};
 use crate::words::capitalized;
 
-const OUT_OF_CLUSTER: &str = "The cluster cannot count on this node.";
+const OUT_OF_CLUSTER: &str = "The cluster cannot rely on this node.";
 
 pub(super) fn brake(facts: &Facts) -> Option<Finding> {
     if facts.readiness != Readiness::Brake {
         return None;
     }
-    let title = "A slashing has stopped this node's attestations and blocks";
+    let title = "Slashing detected: this node has stopped attesting and proposing";
     let advice = explain(facts);
-    let consequence = "That costs a little, and protects the other validators' stake.";
+    let consequence = "This costs a little in missed rewards, but protects the other validators' stake.";
     Some(Finding::new(Subject::Brake, Level::Wrong, title, consequence, advice.step).because(&advice.cause))
 }
 
@@ -28,7 +28,7 @@ pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let title = format!("{} of {} slashed", facts.slashed, count(facts.validators, "validator"));
-    let step = "Find out with the other operators whether the validators' keys sign anywhere else, and stop that at once.";
+    let step = "Check with the other operators whether the validator keys are signing anywhere else, and stop that immediately.";
     let finding =
         Finding::new(Subject::Slashed, Level::Wrong, &title, "More validators may be slashed.", step);
     Some(Finding { is_symptom: facts.readiness == Readiness::Brake, ..finding })
@@ -43,7 +43,13 @@ pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
         Urgency::Alarm => Level::Wrong,
     };
     let title = capitalized(&notice.advice.cause);
-    Some(Finding::new(Subject::SharesEnd, level, &title, "This node then signs nothing.", notice.advice.step))
+    Some(Finding::new(
+        Subject::SharesEnd,
+        level,
+        &title,
+        "After that, this node will not sign.",
+        notice.advice.step,
+    ))
 }
 
 /// If more peers differ than may fail, the outdated lock may well be this node's.
@@ -52,10 +58,11 @@ pub(super) fn outdated_lock(facts: &Facts) -> Option<Finding> {
     if others <= qbft::faults(facts.nodes.len()) {
         return None;
     }
-    let title = format!("This node's cluster lock differs from that of {}", count(others, "peer"));
-    let consequence = "A node with an older lock lacks key shares, and hears no suggestions.";
-    let step = "Ask the peers which lock is newer. If theirs is, and you have no such lock from `phalanx edit`, stop this node and \
-                restore your latest backup. Delete no backup.";
+    let title = format!("This node's cluster lock does not match that of {}", count(others, "peer"));
+    let consequence =
+        "A node with an outdated cluster lock is missing key shares and does not receive suggested changes.";
+    let step = "Ask the other operators which cluster lock is newer. If theirs is, and `phalanx edit` did not give you that lock, stop this \
+         node and restore your latest backup. Do not delete any backups.";
     Some(Finding::new(Subject::OwnLock, Level::Wrong, &title, consequence, step))
 }
 
@@ -68,7 +75,7 @@ pub(super) fn not_ready(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     }
     let advice = explain(facts);
     Some(
-        Finding::new(Subject::NotReady, Level::Wrong, "Not ready", OUT_OF_CLUSTER, advice.step)
+        Finding::new(Subject::NotReady, Level::Wrong, "This node is not ready", OUT_OF_CLUSTER, advice.step)
             .because(&advice.cause),
     )
 }
@@ -77,13 +84,13 @@ pub(super) fn fork_ahead(facts: &Facts) -> Option<Finding> {
     if facts.readiness != Readiness::ForkAhead {
         return None;
     }
-    let title = "The next fork needs a newer release";
-    let step = "Install a newer release before the fork begins. The log names the epoch.";
+    let title = "The next fork requires a Phalanx upgrade";
+    let step = "Upgrade Phalanx before the fork. The log shows the fork epoch.";
     Some(Finding::new(
         Subject::Fork,
         Level::Poor,
         title,
-        "From that fork on, this release misses every block.",
+        "This release will miss every block after that fork.",
         step,
     ))
 }

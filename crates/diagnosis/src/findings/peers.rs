@@ -5,7 +5,7 @@ use super::own_node::not_ready;
 use super::risks::unusable_signer;
 use crate::facts::Facts;
 use crate::nodes::{Nodes, in_words};
-use crate::status::{ChangeKind, Finding, Level, NodeState, Subject};
+use crate::status::{ChangeKind, Finding, Level, NodeState, Subject, node_count};
 use crate::step::Step;
 use crate::words::sentence;
 
@@ -14,14 +14,18 @@ pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
         return None;
     }
     let is_alone = nodes.reached == 1 && nodes.all.len() > 1;
+    let down = format!("Cluster down: {}, {} needed", node_count(&nodes.all), facts.needed);
     let (title, consequence) = if !nodes.stands_still {
         ("The cluster may stop at any moment", "The validators would then miss every duty.")
     } else if is_alone {
-        ("This node is cut off, or the cluster stands still", "The validators may be missing every duty.")
+        (
+            "Either this node is disconnected or the cluster is down",
+            "The validators may be missing every duty.",
+        )
     } else {
         (
-            "The cluster stands still",
-            "The validators miss every duty, and lose about as much as they would earn.",
+            down.as_str(),
+            "The validators are missing every duty, and losing about as much as they would normally earn.",
         )
     };
     let own = own_failure(facts, nodes);
@@ -56,9 +60,9 @@ pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let consequence = if nodes.are_too_few() {
         "The cluster needs that node."
     } else if nodes.able + nodes.starting == facts.needed {
-        "One more failure stops the cluster."
+        "One more failure will stop the cluster."
     } else {
-        "The cluster survives one failure fewer."
+        "The cluster has less fault tolerance."
     };
     // A standstill's own step is to call these operators, unless this node has failed too.
     let is_symptom = nodes.are_too_few() && own_failure(facts, nodes).is_none();
@@ -69,15 +73,16 @@ pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
             NodeState::Able | NodeState::Starting | NodeState::Unknown => continue,
             NodeState::Disconnected if facts.changes.iter().any(|change| change.restarts_nodes) => {
                 Step::from(format!(
-                    "Wait a minute, since each node restarts for the change. Then ask {operator} to check that its node runs."
+                    "Wait a minute, because each node restarts to apply the change. Then ask {operator} to check that their node is \
+                     running."
                 ))
             }
             NodeState::Disconnected | NodeState::Silent => Step::AskToStart(operator.clone()),
             NodeState::OtherLock => Step::Suggest(
                 ChangeKind::ReplaceOperator,
                 format!(
-                    "Call {operator}. Whoever has the older lock stops its node, and restores its latest backup or is replaced with \
-                 `phalanx suggest replace-operator`."
+                    "Contact {operator}. Whoever has the older cluster lock must stop their node, and then restore their latest backup \
+                     or be replaced with `phalanx suggest replace-operator`."
                 ),
             ),
             NodeState::Unable | NodeState::BeaconNodeFailing => Step::AskForStatus(operator.clone()),

@@ -12,8 +12,8 @@ pub fn of_exposed_secrets(paths: &[String]) -> Option<Finding> {
     }
 
     let arguments: Vec<String> = paths.iter().take(SHOWN).map(|path| shell_word(path)).collect();
-    let title = "Other users of this machine can read this node's keys or their passwords";
-    let consequence = "Whoever copies them can sign as this node.";
+    let title = "Other users on this machine can read this node's keys or passwords";
+    let consequence = "Anyone who copies them can sign as this node.";
     let step = format!("Run `chmod o= {}`.", arguments.join(" "));
     Some(Finding::new(Subject::Permissions, Level::Poor, title, consequence, step).because(title))
 }

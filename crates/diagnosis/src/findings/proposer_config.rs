@@ -12,7 +12,7 @@ pub(super) fn problem(facts: &Facts) -> Option<Finding> {
 pub fn of_proposer_config(cause: &str, help: &str) -> Finding {
     let title = "Proposer config mismatch";
     let consequence =
-        "Fees may go to another address than you expect, and under Gloas the cluster may lose bids.";
+        "Fees may go to an unexpected address, and after the Gloas fork the cluster may lose builder bids.";
     Finding::new(Subject::ProposerConfig, Level::Poor, title, consequence, help).because(cause)
 }
 
@@ -23,7 +23,7 @@ pub(super) fn restart(facts: &Facts) -> Option<Finding> {
             Level::Poor,
             "Proposer config updated",
             "A validator client keeps its old settings until it restarts.",
-            "Restart the validator client, unless you already have. This reminder ends after an hour.",
+            "Restart the validator client if you have not already. This reminder disappears after an hour.",
         )
         .because("Phalanx has updated proposer-config.json")
     })

@@ -28,78 +28,78 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
     let with = |title: &str, consequence, step: &str| {
         Finding::new(Subject::Risk(risk), level, title, consequence, step)
     };
-    let weakened = "That weakens the cluster's protection from slashing.";
+    let weakened = "This weakens the cluster's slashing protection.";
     let check_directory =
-        "Check the room and the permissions of the node's directory. The log has the error.";
+        "Check the free space and permissions of the data directory. The log shows the error.";
     match risk {
         Risk::OtherClient => with(
-            "Another client attests with the validators' whole keys",
-            "This node signs nothing meanwhile, or the validators would be slashed.",
-            "Stop that client for good, and delete the keys from it.",
+            "Another validator client is attesting with the full validator keys",
+            "This node will not sign until it stops, because the validators would be slashed.",
+            "Stop that client permanently, and delete the keys from it.",
         ),
         Risk::ForeignBlock => with(
-            "The beacon node has a block of a validator on which the cluster has not decided",
-            "If something else signs with the keys, the validators can be slashed.",
-            "Find out with the other operators whether the validators' keys sign anywhere else, and stop that at once.",
+            "The beacon node has seen a block from one of your validators that the cluster did not sign",
+            "If something else is signing with the keys, the validators can be slashed.",
+            "Check with the other operators whether the validator keys are signing anywhere else, and stop that immediately.",
         ),
         Risk::SecondNode => {
-            let title = "A second node runs with this node's key";
+            let title = "A second node is running with this node's identity key";
             Finding::new(Subject::Risk(risk), level, title, weakened, Step::StopSecondNode(None))
         }
         Risk::PeerRunsTwice(peer) => Finding::new(
             Subject::Risk(risk),
             level,
-            &format!("Two nodes run with the key of {}", facts.operator(peer)),
+            &format!("Two nodes are running with the identity key of {}", facts.operator(peer)),
             weakened,
             Step::StopSecondNode(Some(facts.operator(peer))),
         ),
         Risk::WrongSignatures(peer) => with(
-            &format!("The node of {} sends wrong signatures", facts.operator(peer)),
-            "The cluster cannot count on that node.",
+            &format!("Received invalid signatures from {}", facts.operator(peer)),
+            "The cluster cannot rely on that node.",
             &format!(
-                "Ask {} to run `phalanx check`, and to check whatever signs for its node.",
+                "Ask {} to run `phalanx check` and check their validator client or signer.",
                 facts.operator(peer)
             ),
         ),
         Risk::FeeChangeIgnored => with(
-            "A change of the fee recipients does not count at this node",
-            "Fees can still go to the former address.",
-            "Run `phalanx fee-recipient list`, which shows what counts. The log says what is wrong with the file.",
+            "This node is ignoring a fee recipient change",
+            "Fees may still go to the old address.",
+            "Run `phalanx fee-recipient list` to see the addresses in use. The log shows what is wrong with the file.",
         ),
         Risk::Keymanager => with(
-            "The keymanager has not taken this node's keystores",
-            "Without them it cannot sign for this node.",
-            "Check --switch-keymanager-address and --switch-keymanager-token-file. The log has the error.",
+            "Failed to import this node's keystores through the keymanager API",
+            "The validator client or signer cannot sign without them.",
+            "Check --switch-keymanager-address and --switch-keymanager-token-file. The log shows the error.",
         ),
         Risk::RemoteSigner(position) => with(
-            &format!("Remote signer number {} of --web3signer-url cannot be used", position + 1),
-            "Unless another signer has its key shares, this node does not sign with them.",
-            "Check that it runs. `phalanx check` shows the error.",
+            &format!("Remote signer {} in --web3signer-url is unavailable", position + 1),
+            "This node cannot sign with those key shares unless another signer has them.",
+            "Check that the signer is running. `phalanx check` shows the error.",
         ),
         Risk::Unstored(StoredFile::Brake) => with(
-            "The node cannot keep its list of slashed validators on the disk",
-            "After a restart it may sign despite a slashing.",
+            "Failed to save the list of slashed validators to disk",
+            "After a restart, this node may sign despite a slashing.",
             check_directory,
         ),
         Risk::Unstored(StoredFile::Watermarks) => with(
-            "The node cannot write to its directory",
-            "A restart would forget what the peers have signed, and any new exit or fee recipient.",
+            "Cannot write to the data directory",
+            "A restart would lose the record of what peers have signed, and any new exits or fee recipients.",
             check_directory,
         ),
         Risk::Unstored(StoredFile::Suggestions) => with(
-            "The node cannot follow suggested changes",
-            "It takes no part in a change of the cluster.",
+            "This node cannot process suggested changes",
+            "It cannot take part in cluster changes.",
             check_directory,
         ),
         Risk::Unstored(StoredFile::FeeRecipients) => with(
-            "The node cannot store a change of the fee recipients",
-            "After a restart it uses the former address until a peer tells it the new one.",
+            "Failed to save a fee recipient change",
+            "After a restart, this node will use the old address until a peer sends it the new one.",
             check_directory,
         ),
         Risk::AlertUndelivered(position) => with(
-            &format!("The latest alert has not reached receiver number {} of --notify", position + 1),
-            "You may not hear of a failure.",
-            "Run `phalanx notify test`, which shows the error.",
+            &format!("The last alert was not delivered to receiver {} in --notify", position + 1),
+            "You may not be notified of failures.",
+            "Run `phalanx notify test` to see the error.",
         ),
     }
 }
@@ -107,26 +107,26 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
 pub(super) fn disk(facts: &Facts) -> Option<Finding> {
     let free_bytes = facts.free_bytes.filter(|bytes| *bytes < LITTLE_SPACE)?;
     let level = if free_bytes < TOO_LITTLE_SPACE { Level::Wrong } else { Level::Poor };
-    let title = format!("The disk is filling up: {} MB are free", free_bytes / 1_000_000);
+    let title = format!("Low disk space: {} MB free", free_bytes / 1_000_000);
     Some(Finding::new(
         Subject::Disk,
         level,
         &title,
-        "A node that cannot write its slashing ledger signs nothing.",
-        "Make room.",
+        "The node will stop signing if it cannot write to its slashing protection database.",
+        "Free up disk space.",
     ))
 }
 
 pub(super) fn exits(facts: &Facts) -> Option<Finding> {
     let (title, step) = if facts.split_exits > 0 {
         (
-            format!("The operators have signed {} for different epochs", count(facts.split_exits, "exit")),
-            "Read `phalanx exit list`, and have all sign again with the same --exit-epoch.",
+            format!("Operators signed {} with different exit epochs", count(facts.split_exits, "exit")),
+            "Run `phalanx exit list`, and have everyone sign again with the same --exit-epoch.",
         )
     } else if facts.refused_exits > 0 {
         (
-            format!("The beacon nodes refuse {}", count(facts.refused_exits, "exit")),
-            "Read their reason in this node's log. The node tries again in each epoch.",
+            format!("The beacon nodes rejected {}", count(facts.refused_exits, "exit")),
+            "Check this node's log for the reason. The node retries every epoch.",
         )
     } else {
         return None;
@@ -135,7 +135,7 @@ pub(super) fn exits(facts: &Facts) -> Option<Finding> {
         Subject::Exit,
         Level::Poor,
         &title,
-        "The stake is not paid out, and the duties go on.",
+        "The stake will not be withdrawn, and the validators must keep attesting.",
         step,
     ))
 }

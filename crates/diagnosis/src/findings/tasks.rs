@@ -18,34 +18,34 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
         && !facts.shares.is_fetching()
     {
         let advice = backup_advice(need);
-        let consequence = "If its disk fails, its key shares may be lost.";
+        let consequence = "If the disk fails, its key shares may be lost.";
         tasks.push(
-            Finding::new(Subject::Backup, Level::Poor, "A backup is due", consequence, advice.step)
+            Finding::new(Subject::Backup, Level::Poor, "Backup needed", consequence, advice.step)
                 .because(&advice.cause),
         );
     }
     if let Some(task) = super::lido::deposit(facts) {
         tasks.push(task);
     } else if facts.stages.has([Stage::Unpaid, Stage::Underpaid]) {
-        let step = "Run `phalanx deposit check`, which says whether to pay, and what. If you have just paid, do not pay again.";
-        let consequence = "A validator earns only after its deposit.";
+        let step = "Run `phalanx deposit check` to see whether to deposit, and how much. If you have just made a deposit, do not send it again.";
+        let consequence = "Validators only start earning after the deposit.";
         tasks.push(Finding::new(
             Subject::Deposit,
             Level::Poor,
-            "The node has not seen all deposits yet",
+            "Some deposits have not been seen on chain yet",
             consequence,
             step,
         ));
     }
     if facts.active == 0 && facts.is_in_sync_committee && facts.stages.has([Stage::Exited, Stage::Withdrawn])
     {
-        let title = "A validator that has exited is still in a sync committee";
-        let step = "Keep the node running. `phalanx validators` says until when.";
+        let title = "An exited validator is still in a sync committee";
+        let step = "Keep the node running. `phalanx validators` shows until when.";
         tasks.push(Finding::new(
             Subject::SyncCommittee,
             Level::Poor,
             title,
-            "Its absence would be penalised.",
+            "It will be penalised if it goes offline.",
             step,
         ));
     }
@@ -61,44 +61,44 @@ fn ignored_settings(reasons: &[String]) -> Option<Finding> {
     if reasons.is_empty() {
         return None;
     }
-    let title = format!("The node ignores {} of its settings", count(reasons.len(), "line"));
+    let title = format!("Ignoring {} in the settings", count(reasons.len(), "line"));
     let cause = format!("{title}: {}", reasons[..reasons.len().min(SHOWN)].join("; "));
-    let step = "Correct the settings, try them with `phalanx config check`, and restart the node.";
+    let step = "Fix the settings, verify them with `phalanx config check`, and restart the node.";
     Some(
-        Finding::new(Subject::Settings, Level::Poor, &title, "Such a line has no effect.", step)
+        Finding::new(Subject::Settings, Level::Poor, &title, "Ignored lines have no effect.", step)
             .because(&cause),
     )
 }
 
 fn approval(change: &Change, facts: &Facts) -> Finding {
-    let title = format!("A change waits for your approval: {}", change.title);
+    let title = format!("Approval needed: {}", change.title);
     let finding = Finding::new(
         Subject::Approval,
         Level::Poor,
         &title,
-        "It waits for your answer.",
+        "Your approval is needed.",
         next_step(change, facts),
     );
-    finding.because(&format!("{} has made a suggestion to {}", change.author, change.title))
+    finding.because(&format!("{} has suggested a change: {}", change.author, change.title))
 }
 
 /// Why a backup is due, and how to make it.
 pub fn backup_advice(need: BackupNeed) -> Advice {
-    let keep_older = "run `phalanx backup`, and keep the older backups too";
+    let keep_older = "run `phalanx backup`, and keep your older backups too";
     match need {
         BackupNeed::NoBackup => Advice::new(
-            "this node has no backup",
-            "run `phalanx backup`, and keep the file on another machine",
+            "this node has not been backed up",
+            "run `phalanx backup` and store the file on another machine",
         ),
         BackupNeed::NewShares => Advice::new(
-            "the new key shares of this node are in no backup",
-            "run `phalanx backup` now, and keep the older backups too",
+            "this node's new key shares have not been backed up",
+            "run `phalanx backup` now, and keep your older backups too",
         ),
         BackupNeed::NewLock => {
-            Advice::new("the cluster has changed since the last backup of this node", keep_older)
+            Advice::new("the cluster has changed since this node's last backup", keep_older)
         }
         BackupNeed::NoRecoveryKey => Advice::new(
-            "the backup of this node would not restore after a change of the cluster",
+            "this node's backup could not be restored after a cluster change",
             "run `phalanx backup` again",
         ),
     }
@@ -119,12 +119,12 @@ fn next_step(change: &Change, facts: &Facts) -> String {
     let Change { id, title, .. } = change;
     let deadline = utc_time(deadline_s(change, facts));
     if change.waits_for_me {
-        format!("Answer the suggestion to {title} by {deadline}: `phalanx approve {id}` shows it, and asks.")
+        format!("Run `phalanx approve {id}` by {deadline} to review the suggestion to {title}.")
     } else if change.missing.is_empty() {
-        format!("Wait until the nodes have carried out suggestion {id}, to {title}.")
+        format!("Wait for the nodes to apply suggestion {id} ({title}).")
     } else {
         format!(
-            "Ask {} to answer suggestion {id}, to {title}, by {deadline}.",
+            "Ask {} to respond to suggestion {id} ({title}) by {deadline}.",
             listed(change.missing.iter().cloned())
         )
     }

@@ -4,7 +4,8 @@ use super::gaps::{ExecutionProblem, Gap, TestAnswer};
 use crate::step::Step;
 use crate::words::Advice;
 
-const GIVE_FEE_RECIPIENTS: &str = "give it the addresses of `phalanx fee-recipient list`";
+const GIVE_FEE_RECIPIENTS: &str =
+    "configure the validator client with the addresses from `phalanx fee-recipient list`";
 
 impl Gap {
     /// The cause and the next step, in whole sentences.
@@ -16,110 +17,109 @@ impl Gap {
         match self {
             Gap::ClientFeeRecipient(sent, wanted) => Advice::new(
                 format!(
-                    "the validator client has the fee recipient {sent} in place of {wanted}, so from Gloas on the node refuses its \
-                     proposer preferences"
+                    "the validator client uses fee recipient {sent} instead of {wanted}, so this node will reject its proposer \
+                     preferences after the Gloas fork"
                 ),
                 GIVE_FEE_RECIPIENTS,
             ),
             Gap::ClientGasLimit(sent, wanted) => Advice::new(
                 format!(
-                    "the validator client has the gas limit {sent}, and from Gloas on a threshold of nodes must sign the same one"
+                    "the validator client uses gas limit {sent}, but after the Gloas fork a threshold of nodes must sign the same gas \
+                     limit"
                 ),
                 format!(
-                    "remove the client's own gas limit, so that it follows the network's schedule. Set {wanted} there only if it still differs"
+                    "remove the client's gas limit setting so that it follows the network default. Set it to {wanted} only if it still \
+                     differs"
                 ),
             ),
             Gap::ClientSignsNoPreferences => Advice::new(
-                "the validator client has signed no proposer preferences for its latest proposal",
-                "update it and its signer to releases that know Gloas",
+                "the validator client did not sign proposer preferences for its last proposal",
+                "update the validator client and its signer to releases that support Gloas",
             ),
             Gap::ClientSignsNoRequests(builders) => Advice::new(
                 format!(
-                    "the validator client has signed no request to {} for its latest proposal",
+                    "the validator client did not sign a builder request to {} for its last proposal",
                     builders.join(", ")
                 ),
-                "list the cluster's builders in the client",
+                "add the cluster's builders to the validator client's configuration",
             ),
             Gap::ClientUnreadable => unknown(
-                "the validator client has the cluster's settings: its preparations or registrations cannot be read",
-                "update it",
+                "the validator client's settings match the cluster's: its proposer preparations or registrations could not be parsed",
+                "update the validator client",
             ),
             Gap::ClientSilent => unknown(
-                "the validator client has the cluster's fee recipient: it has sent none",
+                "the validator client uses the cluster's fee recipient: it has not sent one",
                 GIVE_FEE_RECIPIENTS,
             ),
             Gap::SignerRefuses(name, kinds) => Advice::new(
-                format!("under Gloas {name} refuses to sign {}", kinds.join(", ")),
-                "update it to a release that knows this network's fork",
+                format!("under Gloas, {name} refuses to sign {}", kinds.join(", ")),
+                "update the signer to a release that supports this network's Gloas fork",
             ),
             Gap::SignerLimitsSize(name) => Advice::new(
                 format!(
-                    "{name} refuses a request of the size of a payload, which it has to sign under Gloas"
+                    "{name} rejects requests as large as an execution payload, which it must sign after the Gloas fork"
                 ),
-                "allow requests of 32 MiB at the signer's proxy (nginx: client_max_body_size 32m)",
+                "allow 32 MiB requests in the signer's proxy (nginx: client_max_body_size 32m)",
             ),
             Gap::BeaconNodeRefusesTest(name) => unknown(
                 &format!(
-                    "the beacon node {name} takes proposer preferences: it refuses an empty list, as it might without that route"
+                    "beacon node {name} accepts proposer preferences: it rejected an empty test list, which may mean that the endpoint \
+                     is missing"
                 ),
-                "see whether its release notes name Gloas",
+                "check its release notes for Gloas support",
             ),
             Gap::SignerUntested(name, answer) => unknown(
-                &format!("{name} can sign for Gloas: it {}", behaviour(*answer)),
-                "read its log and its release notes",
+                &format!("{name} can sign Gloas messages: it {}", behaviour(*answer)),
+                "check its log and release notes",
             ),
             Gap::BeaconNodeLacksFork(name, epoch) => Advice::new(
-                format!("the beacon node {name} has not scheduled Gloas for epoch {epoch}"),
-                "update it and its execution client",
+                format!("beacon node {name} has not scheduled Gloas for epoch {epoch}"),
+                "update the beacon node and its execution client",
             ),
             Gap::BeaconNodeLacksRoutes(name, routes) => Advice::new(
                 format!(
-                    "the beacon node {name} takes no POST to {}, which Gloas needs",
+                    "beacon node {name} does not accept POST requests to {}, which Gloas requires",
                     routes.join(" and ")
                 ),
-                "update it, or let the proxy before it pass these requests",
+                "update the beacon node, or allow these requests in its proxy",
             ),
             Gap::BeaconNodeUntested(name, answer) => unknown(
-                &format!("the beacon node {name} is ready for Gloas: it {}", behaviour(*answer)),
-                "read its log",
+                &format!("beacon node {name} is ready for Gloas: it {}", behaviour(*answer)),
+                "check its log",
             ),
             Gap::BuilderWithoutAddress(name, network) => Advice::new(
-                format!("the builder {name} has no real address"),
-                Step::suggest_builders(format!(
-                    "list its address for {network} with `phalanx suggest builders`"
-                )),
+                format!("builder {name} only has a placeholder URL"),
+                Step::suggest_builders(format!("add its {network} URL with `phalanx suggest builders`")),
             ),
             Gap::BuilderSilent(name) => unknown(
-                &format!("the builder {name} can bid: the request for its status fails"),
-                "`phalanx check` shows why",
+                &format!("builder {name} can bid: its status request failed"),
+                "run `phalanx check` to see why",
             ),
             Gap::BuildersNeverWin(names, blocks) => Advice::new(
-                format!("no bid of {} has won any of the cluster's last {blocks} blocks", names.join(" or ")),
+                format!("none of the cluster's last {blocks} blocks used a bid from {}", names.join(" or ")),
                 Step::suggest_builders(
-                    "ask the builder for its key, and whether it pays inside the payload, which needs trust. Check --builder-min-bid too. \
-                 Correct or remove the entry with `phalanx suggest builders`",
+                    "ask the builder for its public key, and whether it pays inside the payload, which requires trust. Also check \
+                     --builder-min-bid. Correct or remove the entry with `phalanx suggest builders`",
                 ),
             ),
             Gap::BuilderKeyInactive(name, key) => Advice::new(
                 format!(
-                    "the key {:.12}… of {name} is no active builder on the chain, so it signs no valid bid",
+                    "key {:.12}… of {name} is not an active builder on chain, so its bids are invalid",
                     key.to_string()
                 ),
                 Step::suggest_builders(
-                    "ask the builder for the key of its bids, and correct the list with `phalanx suggest builders`",
+                    "ask the builder which key signs its bids, and correct the list with `phalanx suggest builders`",
                 ),
             ),
             Gap::BuilderKeysNotServed(name) => unknown(
-                &format!("the keys of {name} are right: no beacon node lists the chain's builders"),
-                "compare the keys with those that the builder publishes",
+                &format!("the keys of {name} are correct: no beacon node serves the builder registry"),
+                "compare the keys with the ones the builder publishes",
             ),
             Gap::BuilderKeysUnusable(name) => unknown(
-                &format!(
-                    "the keys of {name} are right: no beacon node gives a usable list of the chain's builders"
-                ),
-                "read their logs",
+                &format!("the keys of {name} are correct: no beacon node returned a valid builder registry"),
+                "check the beacon nodes' logs",
             ),
-            Gap::NoExecutionClient => promises_unchecked("it knows no execution client"),
+            Gap::NoExecutionClient => promises_unchecked("no execution client is configured"),
             Gap::ExecutionClient(name, problem) => of_execution_client(name, problem),
         }
     }
@@ -128,14 +128,14 @@ impl Gap {
 fn of_execution_client(name: &str, problem: &ExecutionProblem) -> Advice {
     match problem {
         ExecutionProblem::Refuses => {
-            promises_unchecked(&format!("the execution client {name} refuses to tell a balance"))
+            promises_unchecked(&format!("execution client {name} rejects balance queries"))
         }
         ExecutionProblem::NotOn(network) => {
-            promises_unchecked(&format!("the execution client {name} is not on {network}"))
+            promises_unchecked(&format!("execution client {name} is not on {network}"))
         }
         ExecutionProblem::Untested => unknown(
             &format!(
-                "this node can check the promises of builders: the execution client {name} gives no usable answer"
+                "this node can check builder payments: execution client {name} returned an invalid response"
             ),
             "check --execution-client-rpc-endpoint",
         ),
@@ -145,20 +145,20 @@ fn of_execution_client(name: &str, problem: &ExecutionProblem) -> Advice {
 fn promises_unchecked(why: &str) -> Advice {
     Advice::new(
         format!(
-            "the cluster trusts promises of builders, and this node cannot check whether they are kept: {why}"
+            "the cluster trusts builders' promised payments, but this node cannot check that they arrive: {why}"
         ),
-        "set --execution-client-rpc-endpoint to the JSON-RPC port of an execution client of this network",
+        "set --execution-client-rpc-endpoint to the JSON-RPC URL of an execution client on this network",
     )
 }
 
 fn unknown(condition: &str, step: &str) -> Advice {
-    Advice::new(format!("it is unknown whether {condition}"), step)
+    Advice::new(format!("could not verify that {condition}"), step)
 }
 
 fn behaviour(answer: TestAnswer) -> String {
     match answer {
-        TestAnswer::Nothing => "does not answer the test".to_owned(),
-        TestAnswer::Status(status) => format!("answers the test with status {status}"),
-        TestAnswer::Unusable => "gives no usable answer to the test".to_owned(),
+        TestAnswer::Nothing => "did not respond to the test request".to_owned(),
+        TestAnswer::Status(status) => format!("responded to the test request with HTTP {status}"),
+        TestAnswer::Unusable => "returned an invalid response to the test request".to_owned(),
     }
 }

@@ -1,9 +1,9 @@
 //! The one line that `status`, `check` and the dashboard always have about the fork.
 
-use cluster::utc_time;
 use serde::{Deserialize, Serialize};
 
 use super::Grade;
+use crate::words::utc_minute;
 
 /// How a node stands for Gloas, the best first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -16,6 +16,17 @@ pub enum ForkReadiness {
     Untested,
     /// A condition is unmet.
     NotReady,
+}
+
+impl ForkReadiness {
+    /// The words for screens. No test before the fork can prove readiness, so they only say that the checks have passed.
+    pub fn text(self) -> &'static str {
+        match self {
+            ForkReadiness::Ready => "readiness checks passed",
+            ForkReadiness::Untested => "readiness not fully verified",
+            ForkReadiness::NotReady => "not ready",
+        }
+    }
 }
 
 impl From<Grade> for ForkReadiness {
@@ -31,14 +42,10 @@ impl From<Grade> for ForkReadiness {
 /// times are Unix seconds.
 pub fn fork_line(begins: Option<u64>, missed: Option<u64>, now: u64, readiness: ForkReadiness) -> String {
     let date = match (missed, begins) {
-        (Some(announced), _) => format!("Gloas is announced for {}", utc_time(announced)),
-        (None, Some(begins)) if now < begins => format!("Gloas begins at {}", utc_time(begins)),
-        (None, Some(begins)) => format!("Gloas began at {}", utc_time(begins)),
-        (None, None) => return "Gloas has no date on this chain: untested".to_owned(),
+        (Some(announced), _) => format!("announced for {}", utc_minute(announced)),
+        (None, Some(begins)) if now < begins => utc_minute(begins),
+        (None, Some(begins)) => format!("active since {}", utc_minute(begins)),
+        (None, None) => return "not scheduled on this network".to_owned(),
     };
-    match readiness {
-        ForkReadiness::Ready => format!("{date}: ready, as far as this node can test"),
-        ForkReadiness::Untested => format!("{date}: untested in part"),
-        ForkReadiness::NotReady => format!("{date}: not ready"),
-    }
+    format!("{date}, {}", readiness.text())
 }

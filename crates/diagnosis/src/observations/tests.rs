@@ -204,7 +204,8 @@ fn the_only_signer_is_named_when_it_signs_nothing() {
     status.client_heard_at = now;
     assert_eq!(status.readiness(now, &spec), Readiness::KeysMissing);
     let text = explain(&status, now);
-    let expected = format!("nobody signs for these validators: this node's keystores should sign for {key}.");
+    let expected =
+        format!("some validators have no working signer: this node's keystores should be signing for {key}.");
     assert!(text.starts_with(&expected), "{text}");
 }
 
@@ -246,7 +247,7 @@ fn a_missing_key_share_counts_at_once_if_no_validator_client_can_have_it() {
             "{has_validator_api} {starting_signers} {stage:?}"
         );
         let text = explain(&status, Time(0));
-        let names_the_validator = text.contains(&format!("should sign for {lacking_key}."));
+        let names_the_validator = text.contains(&format!("should be signing for {lacking_key}."));
         assert_eq!(names_the_validator, expected == Readiness::KeysMissing, "{text}");
     }
 }
@@ -262,15 +263,15 @@ fn the_operator_reads_what_is_waited_for_and_until_when() {
         all_from: Epoch(5),
     };
     let text = rollback_check(&check).text();
-    assert!(text.contains("0 of 2 reports") && text.contains("confirm the time"), "{text}");
+    assert!(text.contains("0 of 2 responses") && text.contains("confirm the current time"), "{text}");
     let text = rollback_check(&StartCheck { answered: 1, is_time_confirmed: true, ..check }).text();
-    for part in ["1 of 2 reports", "slot 100", "epoch 4", "epoch 5"] {
+    for part in ["1 of 2 responses", "slot 100", "epoch 4", "epoch 5"] {
         assert!(text.contains(part), "{text}");
     }
     let text =
         rollback_check(&StartCheck { answered: 3, is_time_confirmed: true, all_from: Epoch(4), ..check })
             .text();
-    assert!(text.contains("2 of 2 reports") && text.ends_with("attestations from epoch 4 on"), "{text}");
+    assert!(text.contains("2 of 2 responses") && text.ends_with("attestations from epoch 4"), "{text}");
 }
 
 #[test]
@@ -291,9 +292,9 @@ fn an_outage_covers_the_slots_that_mostly_lacked_a_quorum() {
 #[test]
 fn the_text_of_the_brake_names_a_few_validators_and_the_command_for_all() {
     for (count, begin, end) in [
-        (1, "validator 0 is slashed", "--slashed 0`"),
-        (3, "the validators 0, 1, 2 are slashed", "--slashed 0,1,2`"),
-        (10_000, "the validators 0, 1, 2 and 9997 more are slashed", "--slashed all`"),
+        (1, "validator 0 has been slashed", "--slashed 0`"),
+        (3, "validators 0, 1, 2 have been slashed", "--slashed 0,1,2`"),
+        (10_000, "validators 0, 1, 2 and 9997 more have been slashed", "--slashed all`"),
     ] {
         let text = brake(&(0..count).map(ValidatorIndex).collect::<Vec<_>>()).text();
         assert!(text.starts_with(begin) && text.ends_with(end), "{text}");

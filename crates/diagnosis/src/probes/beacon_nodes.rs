@@ -93,6 +93,15 @@ impl BeaconNodes {
         findings
     }
 
+    /// The names of those whose own probe has failed.
+    pub(super) fn failing(&self) -> Vec<&str> {
+        let is_failing = |endpoint: &&Endpoint| match &endpoint.answers {
+            Ok(Answers { health: Ok(health), .. }) => matches!(health.fault(), Some((Level::Wrong, ..))),
+            _ => true,
+        };
+        self.endpoints.iter().filter(is_failing).map(|endpoint| endpoint.name.as_str()).collect()
+    }
+
     /// A beacon node that does not answer has not been tested for Gloas.
     pub(super) fn gloas_grades(&self) -> Vec<Grade> {
         let mut grades: Vec<Grade> = self.gloas_gaps.iter().map(Gap::grade).collect();
@@ -111,7 +120,7 @@ impl BeaconNodes {
         let mut untested = Vec::new();
         for Endpoint { name, .. } in self.endpoints.iter().filter(|endpoint| endpoint.answers.is_ok()) {
             if let Some(slot) = node.and_then(|node| node.built_slot(name)) {
-                let seen = format!("{name} has built a good block for slot {slot}");
+                let seen = format!("{name} built a valid block for slot {slot}");
                 findings.push(Finding::probed("building", Level::Good, seen));
             } else if !node.is_some_and(|node| node.remembers_failed_build(name)) {
                 untested.push(name.clone());
@@ -120,8 +129,8 @@ impl BeaconNodes {
 
         if !untested.is_empty() {
             let seen = format!(
-                "building a block is untested at {}, because a trial can spoil a real one. The cluster's next block tests that, and \
-                 also its signing and its publication",
+                "block production has not been tested on {}, because a test request could disrupt a real proposal. The cluster's next \
+                 proposal will test building, signing and publishing",
                 listed(untested.into_iter())
             );
             findings
@@ -141,7 +150,9 @@ impl Endpoint {
         };
 
         let health = match &answers.health {
-            Ok(health) => health.finding(title),
+            Ok(health) => {
+                health.finding(title).in_brief(format!("{name} synced ({} ms)", health.latency.as_millis()))
+            }
             Err(why) => Finding::probed(title, Level::Wrong, why),
         };
         let can_work = health.level != Level::Wrong;
@@ -158,7 +169,7 @@ fn chain(name: &str, spec: &Spec) -> Finding {
     let network = Network::from_fork_version(spec.genesis.genesis_fork_version)
         .map_or_else(|| spec.config_name.clone(), |network| network.name.into_owned());
     let seen = format!(
-        "{name} is on {network}, with {} slots of {} ms in an epoch",
+        "{name} is on {network} ({} slots per epoch, {} ms per slot)",
         spec.slots_per_epoch, spec.slot_duration_ms
     );
     Finding::probed("spec", Level::Good, seen)
@@ -169,7 +180,7 @@ fn forks(name: &str, spec: &Spec, now: u64) -> Finding {
         return Finding::probed(
             "forks",
             Level::Good,
-            format!("this release knows all that {name} has scheduled"),
+            format!("this release supports every fork that {name} has scheduled"),
         );
     };
 
@@ -181,25 +192,24 @@ impl Answers {
     fn proposals(&self, name: &str) -> Finding {
         let title = format!("proposals at {name}");
         if let Err(why) = &self.lists_proposers {
-            return Finding::probed(title, Level::Poor, format!("it does not list the proposers: {why}"))
-                .with_step("check its log, and that no proxy blocks the routes of validators");
+            return Finding::probed(title, Level::Poor, format!("failed to fetch proposer duties: {why}"))
+                .with_step("check its log, and that no proxy is blocking the validator endpoints");
         }
 
         match self.takes_large_requests {
             Some(true) => Finding::probed(
                 title,
                 Level::Good,
-                "it lists the proposers, and takes a request with the size of ten blobs",
+                "serves proposer duties, and accepts requests large enough for ten blobs",
             ),
             Some(false) => {
-                let seen = "it or a proxy refuses a request with the size of ten blobs, so such a block cannot be published there";
-                Finding::probed(title, Level::Poor, seen)
-                    .with_step("raise the limit for the size of requests to 16 MiB")
+                let seen = "the beacon node or its proxy rejects requests large enough for ten blobs, so it cannot publish such a block";
+                Finding::probed(title, Level::Poor, seen).with_step("raise the request size limit to 16 MiB")
             }
             None => Finding::probed(
                 title,
                 Level::Good,
-                "it lists the proposers; its limit for the size of requests is untested",
+                "serves proposer duties; its request size limit could not be tested",
             ),
         }
     }
@@ -211,7 +221,7 @@ impl Health {
         if let Some(client) = &self.execution_client {
             seen.push_str(&format!(" with {client}"));
         }
-        seen.push_str(&format!(", answers in {} ms", self.latency.as_millis()));
+        seen.push_str(&format!(", latency {} ms", self.latency.as_millis()));
         if let Some(peers) = self.peers {
             seen.push_str(&format!(", {}", count(peers, "peer")));
         }
@@ -227,7 +237,7 @@ impl Health {
     /// A fault that a running node can see too has the same step there.
     fn fault(&self) -> Option<(Level, &'static str, Step)> {
         if self.is_syncing || self.sync_distance > SYNCING_SLOTS {
-            Some((Level::Wrong, "it is syncing", Step::AwaitSync))
+            Some((Level::Wrong, "still syncing", Step::AwaitSync))
         } else if self.is_execution_offline {
             Some((Level::Wrong, "its execution client is offline", Step::RepairExecutionClient))
         } else if self.is_optimistic {
@@ -237,9 +247,13 @@ impl Health {
                 Step::RepairExecutionClient,
             ))
         } else if self.peers == Some(0) {
-            Some((Level::Wrong, "it has no peers", "check its ports and its network".into()))
+            Some((Level::Wrong, "it has no peers", "check its P2P ports and internet connection".into()))
         } else if self.latency > SLOW_ANSWER {
-            Some((Level::Poor, "it is slow", "use one on this machine or near it".into()))
+            Some((
+                Level::Poor,
+                "responding slowly",
+                "use a beacon node on this machine or local network".into(),
+            ))
         } else {
             None
         }
@@ -290,7 +304,9 @@ mod tests {
             ["a", "b", "c"].map(|name| Endpoint { name: name.to_owned(), answers: Ok(answers()) });
         let probed = BeaconNodes { endpoints: endpoints.into(), ..BeaconNodes::default() };
         let [untested] = &probed.building(None)[..] else { panic!("one finding names all") };
-        assert!(untested.key == Subject::Untested && untested.remedy.contains("untested at a, b and c,"));
+        assert!(
+            untested.key == Subject::Untested && untested.remedy.contains("not been tested on a, b and c,")
+        );
 
         let status = json!({
             "beacon_nodes": { "own": [{ "name": "a", "built_slot": "7" }, { "name": "b" }, { "name": "c" }] },
@@ -303,7 +319,7 @@ mod tests {
         let [built, untested] = &probed.building(Some(&node))[..] else {
             panic!("the verdict tells of the failure")
         };
-        assert_eq!(built.remedy, "a has built a good block for slot 7");
-        assert!(untested.remedy.contains("untested at c,"));
+        assert_eq!(built.remedy, "a built a valid block for slot 7");
+        assert!(untested.remedy.contains("not been tested on c,"));
     }
 }

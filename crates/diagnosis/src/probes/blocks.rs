@@ -86,13 +86,18 @@ impl Demands {
 /// A block takes two round trips and the upload of its copies.
 fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
     let Some(round_trip) = lines.round_trip else {
-        return (Level::Poor, "no round trip is known: check again when a peer answers".to_owned());
+        return (
+            Level::Poor,
+            "cannot estimate block timing without a peer's latency: check again when a peer is online"
+                .to_owned(),
+        );
     };
     let trip_ms = round_trip.as_millis() as u64;
     let time_ms = demands.time.as_millis() as u64;
     let Some(upload_ms @ 1..) = time_ms.checked_sub(2 * trip_ms) else {
         let text = format!(
-            "late: two round trips of {trip_ms} ms take all of the {time_ms} ms that a block has. Look for a full uplink or a distant P2P relay"
+            "too slow: two round trips of {trip_ms} ms use up the {time_ms} ms available for a block. Check for a saturated uplink or \
+             a distant P2P relay"
         );
         return (Level::Poor, text);
     };
@@ -102,15 +107,15 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String)
     let charon_kib = CHARON_COPIES * demands.full_kib;
     let (kib, what, remedy) = match protocol {
         Protocol::Unknown | Protocol::Fast => {
-            (BLINDED_KIB, "under the fast protocol a block".to_owned(), None)
+            (BLINDED_KIB, "with the fast protocol, a block".to_owned(), None)
         }
         Protocol::FullBlocks(names) => {
             let what = format!("a full block of {} KiB", demands.full_kib);
-            (demands.full_kib, what, Some(format!("remove --full-blocks at {names}")))
+            (demands.full_kib, what, Some(format!("ask {names} to remove --full-blocks")))
         }
         Protocol::Charon(names) => {
-            let what = format!("under Charon's protocol a self-built block of {} KiB", demands.full_kib);
-            (charon_kib, what, Some(format!("replace Charon or the earlier Phalanx at {names}")))
+            let what = format!("with Charon's protocol, a locally built block of {} KiB", demands.full_kib);
+            (charon_kib, what, Some(format!("ask {names} to upgrade from Charon or their older Phalanx")))
         }
     };
     let needed = needed_mbit(kib);
@@ -118,17 +123,17 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String)
         Some(mbit) => {
             let takes_ms = 2 * trip_ms + kilobits(kib).div_ceil(mbit.max(1).into());
             let takes = format!(
-                "{what} takes about {takes_ms} of {time_ms} ms at {mbit} Mbit/s and a round trip of {trip_ms} ms"
+                "{what} takes about {takes_ms} of the available {time_ms} ms at {mbit} Mbit/s and a round trip of {trip_ms} ms"
             );
             if takes_ms <= time_ms {
-                (true, format!("in time: {takes}"))
+                (true, format!("fast enough: {takes}"))
             } else {
-                (false, format!("late: {takes}. It needs an uplink of {needed} Mbit/s"))
+                (false, format!("too slow: {takes}. Upgrade the uplink to {needed} Mbit/s"))
             }
         }
         None => {
             let text = format!(
-                "{what} needs an uplink of {needed} Mbit/s at a round trip of {trip_ms} ms. The uplink is not measured: give --uplink-mbit"
+                "{what} needs {needed} Mbit/s of upload bandwidth at a round trip of {trip_ms} ms. To check yours, pass --uplink-mbit"
             );
             // Any line that carries a beacon node carries blinded blocks too.
             (remedy.is_none(), text)
@@ -138,7 +143,10 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String)
         text += &format!(", or {remedy}");
     }
     if matches!(protocol, Protocol::Unknown) {
-        text += &format!(". Beside Charon or an earlier Phalanx it needs {} Mbit/s", needed_mbit(charon_kib));
+        text += &format!(
+            ". With Charon or an older Phalanx in the cluster, a block needs {} Mbit/s",
+            needed_mbit(charon_kib)
+        );
     }
     (if is_in_time { Level::Good } else { Level::Poor }, text)
 }
@@ -154,11 +162,11 @@ mod tests {
 
     #[test]
     fn a_home_line_carries_blinded_blocks_but_not_those_of_charons_protocol() {
-        let text = "in time: under the fast protocol a block takes about 219 of 2500 ms at 25 Mbit/s and a round trip of 80 ms";
+        let text = "fast enough: with the fast protocol, a block takes about 219 of the available 2500 ms at 25 Mbit/s and a round trip of 80 ms";
         assert_eq!(of_four(80, Some(25), &Protocol::Fast), (Level::Good, text.to_owned()));
         let charon = Protocol::Charon("eve".to_owned());
-        let text = "late: under Charon's protocol a self-built block of 2048 KiB takes about 6200 of 2500 ms at 25 Mbit/s and a round \
-                    trip of 80 ms. It needs an uplink of 65 Mbit/s, or replace Charon or the earlier Phalanx at eve";
+        let text = "too slow: with Charon's protocol, a locally built block of 2048 KiB takes about 6200 of the available 2500 ms at 25 \
+             Mbit/s and a round trip of 80 ms. Upgrade the uplink to 65 Mbit/s, or ask eve to upgrade from Charon or their older Phalanx";
         assert_eq!(of_four(80, Some(25), &charon), (Level::Poor, text.to_owned()));
         assert_eq!([64, 65].map(|mbit| of_four(80, Some(mbit), &charon).0), [Level::Poor, Level::Good]);
     }
@@ -169,15 +177,15 @@ mod tests {
         assert_eq!(of_four(80, Some(25), &full).0, Level::Good);
         let (level, text) = of_four(80, Some(10), &full);
         assert!(
-            level == Level::Poor && text.ends_with("22 Mbit/s, or remove --full-blocks at bob"),
+            level == Level::Poor && text.ends_with("22 Mbit/s, or ask bob to remove --full-blocks"),
             "{text}"
         );
     }
 
     #[test]
     fn without_an_uplink_the_finding_says_which_one_is_needed() {
-        let text = "under the fast protocol a block needs an uplink of 1 Mbit/s at a round trip of 80 ms. The uplink is not measured: \
-                    give --uplink-mbit. Beside Charon or an earlier Phalanx it needs 65 Mbit/s";
+        let text = "with the fast protocol, a block needs 1 Mbit/s of upload bandwidth at a round trip of 80 ms. To check yours, pass \
+             --uplink-mbit. With Charon or an older Phalanx in the cluster, a block needs 65 Mbit/s";
         assert_eq!(of_four(80, None, &Protocol::Unknown), (Level::Good, text.to_owned()));
         assert_eq!(of_four(80, None, &Protocol::Charon("eve".to_owned())).0, Level::Poor);
     }
@@ -185,7 +193,7 @@ mod tests {
     #[test]
     fn no_uplink_makes_up_for_a_long_or_unknown_round_trip() {
         let (level, text) = of_four(1250, Some(1000), &Protocol::Fast);
-        assert!(level == Level::Poor && text.starts_with("late: two round trips of 1250 ms"), "{text}");
+        assert!(level == Level::Poor && text.starts_with("too slow: two round trips of 1250 ms"), "{text}");
         let lines = Lines { nodes: 4, round_trip: None, uplink_mbit: Some(1000) };
         assert_eq!(judge(lines, Demands::USUAL, &Protocol::Fast).0, Level::Poor);
     }

@@ -54,7 +54,7 @@ impl Builders {
 
         for name in &self.unused {
             let seen = format!(
-                "an entry for {name} is not used, because a later one has the same data or the node has {BUILDERS_MAX} builders already"
+                "ignoring an entry for {name}, because it duplicates a later entry or the node already has {BUILDERS_MAX} builders"
             );
             findings.push(Finding::probed("--builder-urls", Level::Poor, seen));
         }
@@ -85,19 +85,24 @@ impl Builders {
             return Finding::probed(
                 TITLE,
                 Level::Poor,
-                "the nodes differ in --builder-api, so blocks may be missed",
+                "the nodes have different --builder-api settings, so blocks may be missed",
             )
-            .with_step("set it alike at all");
+            .with_step("use the same setting on all nodes");
         }
 
         let seen = if self.is_on {
-            "their blocks are taken; those that the beacon node itself names are not examined"
+            "enabled; builders and relays configured in the beacon node itself are not checked"
         } else if self.has_listed_builders {
-            "the cluster's builders are asked from Gloas on, and none before"
+            "the cluster's builder list will be used after the Gloas fork; no builders are used before it"
         } else {
-            "not used: the beacon node builds the blocks"
+            "disabled: the beacon node builds blocks locally"
         };
-        Finding::probed(TITLE, Level::Good, seen)
+        let brief = match (self.is_on, self.has_listed_builders) {
+            (true, _) => "enabled",
+            (false, true) => "enabled from the Gloas fork",
+            (false, false) => "disabled, blocks are built locally",
+        };
+        Finding::probed(TITLE, Level::Good, seen).in_brief(brief)
     }
 
     /// A builder that fails is never wrong, because the beacon node then builds the block.
@@ -112,21 +117,23 @@ impl Builders {
             node.is_some_and(|node| node.status.promise_broken_by == Some(builder.name()));
         let finding = match &asked.answer {
             Err(why) => Finding::probed(title, Level::Poor, why)
-                .with_step("correct --builder-urls or the cluster's list, or leave this one out"),
+                .with_step("correct --builder-urls or the cluster's builder list, or remove this builder"),
             Ok(took) if *took >= SLOW => Finding::probed(
                 title,
                 Level::Poor,
-                format!("answers in {} ms, too late for a bid", took.as_millis()),
+                format!("latency {} ms, too slow for a bid", took.as_millis()),
             )
-            .with_step("use a nearer one"),
-            Ok(_) if has_broken_promise => {
-                Finding::probed(title, Level::Poor, format!("{}, although it has broken one", trust(builder)))
-                    .with_step("`phalanx status` prints the command that ends this trust")
-            }
+            .with_step("use a closer builder"),
+            Ok(_) if has_broken_promise => Finding::probed(
+                title,
+                Level::Poor,
+                format!("{}, although it has failed to pay before", trust(builder)),
+            )
+            .with_step("run `phalanx status` for the command to stop trusting it"),
             Ok(took) => {
-                let mut seen = format!("answers in {} ms; {}", took.as_millis(), trust(builder));
+                let mut seen = format!("latency {} ms; {}", took.as_millis(), trust(builder));
                 if self.is_before_keys && !builder.keys.is_empty() {
-                    seen.push_str("; its keys can be verified only from Gloas on");
+                    seen.push_str("; its keys can only be verified after the Gloas fork");
                 }
                 Finding::probed(title, Level::Good, seen)
             }
@@ -137,7 +144,7 @@ impl Builders {
 
 fn trust(builder: &Builder) -> String {
     match builder.trusted_gwei {
-        0 => "its promises do not count".to_owned(),
-        gwei => format!("its promises count up to {} ETH", eth(gwei)),
+        0 => "promised payments are not trusted".to_owned(),
+        gwei => format!("promised payments are trusted up to {} ETH", eth(gwei)),
     }
 }

@@ -68,8 +68,8 @@ impl ChainViews {
         let title = format!("head of {}", view.name);
         let slot = view.head;
         if !self.is_possible(view) {
-            return Finding::probed(title, Level::Wrong, format!("slot {slot}, which has not begun"))
-                .with_step("check the clocks of both machines");
+            return Finding::probed(title, Level::Wrong, format!("slot {slot}, which is in the future"))
+                .with_step("check the clocks on both machines");
         }
 
         let lag = self.lag(view);
@@ -84,8 +84,12 @@ impl ChainViews {
         let age = self.slot.0.saturating_sub(slot.0);
         if age >= FAR_BEHIND_SLOTS {
             let level = if age >= 2 * slots_per_epoch { Level::Wrong } else { Level::Poor };
-            return Finding::probed(title, level, format!("slot {slot}, {age} slots behind the clock"))
-                .with_step(Step::CompareWithExplorer);
+            return Finding::probed(
+                title,
+                level,
+                format!("slot {slot}, {age} slots behind the current slot"),
+            )
+            .with_step(Step::CompareWithExplorer);
         }
         Finding::probed(title, Level::Good, format!("slot {slot}"))
     }
@@ -103,7 +107,7 @@ fn checkpoints(views: &[&View], is_unsettled: bool) -> Finding {
 
     let described = sides.iter().map(|(checkpoints, names)| {
         format!(
-            "{} at {}",
+            "{} from {}",
             checkpoints.map_or("no attestation data".to_owned(), source_and_target),
             names.join(", ")
         )
@@ -113,12 +117,13 @@ fn checkpoints(views: &[&View], is_unsettled: bool) -> Finding {
     match sides.iter().filter(|side| side.0.is_some()).count() {
         1 if sides.len() == 1 => Finding::probed(TITLE, Level::Good, seen),
         0 | 1 => Finding::probed(TITLE, Level::Poor, seen)
-            .with_step("check the log and the load of a beacon node that gives none"),
-        _ if is_unsettled => Finding::probed(TITLE, Level::Poor, format!("they differ: {seen}"))
-            .with_step("the epoch has just begun, so check again in a minute"),
-        _ => {
-            Finding::probed(TITLE, Level::Wrong, format!("they differ: {seen}")).with_step(Step::SettleSplit)
+            .with_step("check the log and load of the beacon node that returned no attestation data"),
+        _ if is_unsettled => {
+            Finding::probed(TITLE, Level::Poor, format!("the beacon nodes disagree: {seen}"))
+                .with_step("the epoch has just started, so check again in a minute")
         }
+        _ => Finding::probed(TITLE, Level::Wrong, format!("the beacon nodes disagree: {seen}"))
+            .with_step(Step::SettleSplit),
     }
 }
 
@@ -148,10 +153,10 @@ mod tests {
         assert_eq!(
             said(100, &[(90, Some(9)), (100, Some(1)), (99, Some(1))]),
             [
-                "Wrong head of a: slot 90, 10 slots behind b. Check its execution client and its peers, even if it calls itself synced",
+                "Wrong head of a: slot 90, 10 slots behind b. Check its execution client and peer count, even if it reports being synced",
                 "Good head of b: slot 100",
                 "Good head of c: slot 99",
-                "Good checkpoints: source epoch 0 (0x00000000) and target epoch 3 (0x01010101) at b, c",
+                "Good checkpoints: source epoch 0 (0x00000000) and target epoch 3 (0x01010101) from b, c",
             ]
         );
         assert!(
@@ -164,15 +169,16 @@ mod tests {
         assert_eq!(said(100, &[(96, None)]), ["Good head of a: slot 96"]);
         assert!(
             said(100, &[(95, None)])[0]
-                .starts_with("Poor head of a: slot 95, 5 slots behind the clock. Compare")
+                .starts_with("Poor head of a: slot 95, 5 slots behind the current slot. Compare")
         );
         assert!(
-            said(100, &[(36, None)])[0].starts_with("Wrong head of a: slot 36, 64 slots behind the clock")
+            said(100, &[(36, None)])[0]
+                .starts_with("Wrong head of a: slot 36, 64 slots behind the current slot")
         );
         assert_eq!(
             said(100, &[(u64::MAX, None), (100, None)])[..2],
             [
-                "Wrong head of a: slot 18446744073709551615, which has not begun. Check the clocks of both machines",
+                "Wrong head of a: slot 18446744073709551615, which is in the future. Check the clocks on both machines",
                 "Good head of b: slot 100",
             ]
         );
@@ -182,11 +188,14 @@ mod tests {
     fn different_checkpoints_are_wrong_unless_the_epoch_has_just_begun() {
         assert_eq!(
             said(98, &[(98, Some(1)), (98, Some(2))])[2],
-            "Wrong checkpoints: they differ: source epoch 0 (0x00000000) and target epoch 3 (0x01010101) at a; source epoch 0 \
-             (0x00000000) and target epoch 3 (0x02020202) at b. Read docs/operate/chain-trouble.md before you change anything"
+            "Wrong checkpoints: the beacon nodes disagree: source epoch 0 (0x00000000) and target epoch 3 (0x01010101) from a; source epoch 0 \
+             (0x00000000) and target epoch 3 (0x02020202) from b. Read docs/operate/chain-trouble.md before changing anything"
         );
-        assert!(said(97, &[(97, Some(1)), (97, Some(2))])[2].starts_with("Poor checkpoints: they differ"));
+        assert!(
+            said(97, &[(97, Some(1)), (97, Some(2))])[2]
+                .starts_with("Poor checkpoints: the beacon nodes disagree")
+        );
         let silent = &said(98, &[(98, Some(1)), (98, None)])[2];
-        assert!(silent.starts_with("Poor") && silent.contains("; no attestation data at b. "), "{silent}");
+        assert!(silent.starts_with("Poor") && silent.contains("; no attestation data from b. "), "{silent}");
     }
 }

@@ -1,7 +1,7 @@
 //! Makes the finding of a probe.
 
 use crate::gloas::Gap;
-use crate::status::{Finding, Level, Subject};
+use crate::status::{Finding, Level, Subject, Topic};
 use crate::step::Step;
 use crate::words::{Advice, sentence};
 
@@ -21,7 +21,7 @@ impl Finding {
 
     pub(super) fn of_gloas(advice: &Advice) -> Finding {
         let finding = Finding::probed("Gloas", Level::Poor, &advice.cause).with_step(advice.step.clone());
-        Finding { key: Subject::Gloas, remedy: advice.sentences(), ..finding }
+        Finding { key: Subject::Gloas, topic: Topic::Gloas, remedy: advice.sentences(), ..finding }
     }
 
     pub(super) fn with_step(self, step: impl Into<Step>) -> Finding {
@@ -32,6 +32,16 @@ impl Finding {
             action: advice.step,
             ..self
         }
+    }
+
+    /// The same finding in this row of the screen.
+    pub(super) fn under(self, topic: Topic) -> Finding {
+        Finding { topic, ..self }
+    }
+
+    /// The same finding, with the words that sum it up if all is well.
+    pub(super) fn in_brief(self, brief: impl Into<String>) -> Finding {
+        Finding { brief: brief.into(), ..self }
     }
 
     /// A party that is not known to be ready for Gloas is never good.

@@ -8,6 +8,8 @@ use crate::gloas::{ForkReadiness, Gap, Grade, begins, first_epoch, fork_line, mi
 use crate::status::{Finding, Level};
 use crate::words::{Advice, sentence};
 
+pub(super) const SUMMARY: &str = "fork readiness";
+
 pub(super) fn findings(member: &Member, spec: Option<&Spec>) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Some(advice) = member.execution_gap.as_ref().map(Gap::advice) {
@@ -19,8 +21,9 @@ pub(super) fn findings(member: &Member, spec: Option<&Spec>) -> Vec<Finding> {
 
     if is_client_unseen(member, spec) {
         findings.push(Finding::of_gloas(&Advice::new(
-            "it is unknown whether the validator client is ready for Gloas, because only a running node sees its settings",
-            "check again when both have run for an epoch",
+            "could not verify that the validator client is ready for Gloas, because its settings are only visible while the node is \
+             running",
+            "check again after both have been running for an epoch",
         )));
     }
     findings
@@ -32,20 +35,18 @@ fn is_client_unseen(member: &Member, spec: Option<&Spec>) -> bool {
 
 /// The fork's line, from all probes and from what the running node knows.
 pub(super) fn summary(probes: &Probes, member: Option<&Member>) -> Finding {
-    const TITLE: &str = "fork readiness";
     let Some(spec) = &probes.beacon_nodes.spec else {
-        return Finding::probed(
-            TITLE,
-            Level::Poor,
-            "Gloas is untested, because no beacon node tells its date",
-        );
+        // The beacon nodes' own findings say why.
+        let seen = "Gloas: not tested, because no beacon node reported the fork schedule";
+        return Finding { is_symptom: true, ..Finding::probed(SUMMARY, Level::Poor, seen) };
     };
 
     let readiness = readiness(probes, member, spec);
     let missed = missed_announcement(spec);
     let has_date = missed.is_some() || begins(spec).is_some();
     let level = if has_date && readiness != ForkReadiness::Ready { Level::Poor } else { Level::Good };
-    Finding::probed(TITLE, level, fork_line(begins(spec), missed, probes.now, readiness))
+    let line = fork_line(begins(spec), missed, probes.now, readiness);
+    Finding::probed(SUMMARY, level, format!("Gloas: {line}")).in_brief(line)
 }
 
 fn readiness(probes: &Probes, member: Option<&Member>, spec: &Spec) -> ForkReadiness {

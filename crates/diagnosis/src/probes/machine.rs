@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::running_node::RunningNode;
+use crate::explanation::in_general;
 use crate::readiness::Readiness;
 use crate::risk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
 use crate::status::{Finding, Level};
@@ -59,19 +60,19 @@ impl Machine {
     fn clock(&self, node: Option<&RunningNode>) -> Finding {
         const TITLE: &str = "clock";
         if node.is_some_and(|node| node.is(Readiness::ClockWrong)) {
-            return Finding::probed(TITLE, Level::Wrong, Readiness::ClockWrong.text());
+            return Finding::probed(TITLE, Level::Wrong, in_general(Readiness::ClockWrong).text());
         }
 
         match self.is_clock_synchronised {
-            Some(true) => Finding::probed(TITLE, Level::Good, "synchronised"),
+            Some(true) => Finding::probed(TITLE, Level::Good, "synchronised").in_brief("clock synchronised"),
             Some(false) => Finding::probed(TITLE, Level::Wrong, "not synchronised")
-                .with_step("switch time synchronisation on (`timedatectl set-ntp true`)"),
+                .with_step("enable time synchronisation (`timedatectl set-ntp true`)"),
             None => Finding::probed(
                 TITLE,
                 Level::Poor,
-                "the system does not tell whether its clock is synchronised",
+                "could not determine whether the system clock is synchronised",
             )
-            .with_step("make sure that it is"),
+            .with_step("make sure that NTP is enabled"),
         }
     }
 }
@@ -89,10 +90,10 @@ impl Disk {
 
         let seen = format!("{:.1} GB free", free as f64 / 1e9);
         if free >= LITTLE_SPACE {
-            return Finding::probed(TITLE, Level::Good, seen);
+            return Finding::probed(TITLE, Level::Good, &seen).in_brief(seen);
         }
         let level = if free < TOO_LITTLE_SPACE { Level::Wrong } else { Level::Poor };
-        Finding::probed(TITLE, level, seen).with_step("make room")
+        Finding::probed(TITLE, level, seen).with_step("free up disk space")
     }
 
     fn speed(&self) -> Finding {
@@ -103,20 +104,20 @@ impl Disk {
                 return Finding::probed(
                     TITLE,
                     Level::Wrong,
-                    format!("cannot write in {}: {error}", self.directory),
+                    format!("cannot write to {}: {error}", self.directory),
                 )
-                .with_step("check the path, and run this as the node's user");
+                .with_step("check the path, and run this command as the node's user");
             }
         };
 
         let seen =
-            format!("{:.1} ms, at most {:.1} ms", median.as_secs_f64() * 1e3, slowest.as_secs_f64() * 1e3);
+            format!("median {:.1} ms, max {:.1} ms", median.as_secs_f64() * 1e3, slowest.as_secs_f64() * 1e3);
         if *median <= SLOW_WRITE {
             return Finding::probed(TITLE, Level::Good, seen);
         }
         let level = if *median > TOO_SLOW_WRITE { Level::Wrong } else { Level::Poor };
-        Finding::probed(TITLE, level, format!("{seen}: every attestation waits for it"))
-            .with_step("put the slashing ledger on a faster disk")
+        Finding::probed(TITLE, level, format!("{seen}: slow writes delay every attestation"))
+            .with_step("move the slashing protection database to a faster disk")
     }
 }
 

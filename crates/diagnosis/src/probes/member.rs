@@ -7,10 +7,11 @@ use super::network::Peers;
 use super::running_node::RunningNode;
 use super::signers::Signers;
 use super::validators::Validators;
+use crate::explanation::in_general;
 use crate::findings::of_exposed_secrets;
 use crate::gloas::Gap;
 use crate::readiness::Readiness;
-use crate::status::{Finding, Level};
+use crate::status::{Finding, Level, Topic};
 
 /// What was found out about a node that has a cluster.
 pub struct Member {
@@ -78,53 +79,71 @@ pub enum Confinement {
 impl Member {
     pub(super) fn findings(&self, is_network_known: bool) -> Vec<Finding> {
         let cluster = format!(
-            "{}, {}; this is operator {}",
+            "{}, {}; you are operator {}",
             count(self.validators, "validator"),
             count(self.operators, "operator"),
             self.me
         );
 
-        let mut findings = vec![Finding::probed("cluster files", Level::Good, cluster)];
+        let mut findings = vec![Finding::probed("cluster files", Level::Good, &cluster).in_brief(cluster)];
         findings.extend(self.obstacles.iter().map(|why| Finding::probed("other files", Level::Wrong, why)));
         findings
             .extend(self.damaged_files.iter().map(|why| Finding::probed("other files", Level::Poor, why)));
-        let exposed = of_exposed_secrets(&self.exposed_secrets);
-        findings.extend(exposed.map(|finding| Finding::probed("permissions", finding.level, finding.remedy)));
-        findings.push(self.ledger(is_network_known));
-        findings.push(self.confinement());
+        findings.iter_mut().for_each(|finding| finding.topic = Topic::Cluster);
+
+        if let Some(Finding { level, cause, step, remedy, .. }) = of_exposed_secrets(&self.exposed_secrets) {
+            findings.push(Finding {
+                remedy,
+                step,
+                ..Finding::probed("permissions", level, cause).under(Topic::Keys)
+            });
+        }
+        findings.push(self.ledger(is_network_known).under(Topic::SlashingDb));
+        findings.push(self.confinement().under(Topic::Machine));
         findings
     }
 
     /// How many failed nodes the cluster survives, and what a second beacon node adds.
     pub(super) fn spares(&self, beacon_nodes: usize) -> Finding {
-        let own = match beacon_nodes {
-            0 | 1 => "This node has no second one: add one to --beacon-node-endpoints".to_owned(),
-            _ => format!("This node has {beacon_nodes}"),
-        };
-        Finding::probed("spares", Level::Good, format!("{}. {own}", survival(self.operators, self.threshold)))
+        const TITLE: &str = "spares";
+        if beacon_nodes <= 1 {
+            return Finding::probed(TITLE, Level::Good, "only one beacon node is configured").with_step(
+                "add a second to --beacon-node-endpoints, so that this node keeps signing if one fails",
+            );
+        }
+
+        let survival = survival(self.operators, self.threshold);
+        Finding::probed(TITLE, Level::Good, format!("{survival}. This node has {beacon_nodes} beacon nodes"))
     }
 
     fn ledger(&self, is_network_known: bool) -> Finding {
         const TITLE: &str = "slashing ledger";
         for state in [Readiness::LedgerClosed, Readiness::SharesExpired] {
             if self.running_node.as_ref().is_some_and(|node| node.is(state)) {
-                return Finding::probed(TITLE, Level::Wrong, state.text());
+                return Finding::probed(TITLE, Level::Wrong, in_general(state).text());
             }
         }
 
         let seen = match &self.ledger {
             Ledger::Refused(why) => return Finding::probed(TITLE, Level::Wrong, why),
-            Ledger::ToBeCreated => "the first start creates it from the declared history".to_owned(),
+            Ledger::ToBeCreated => {
+                "will be created from the declared signing history at first start".to_owned()
+            }
             Ledger::Intact(path) if is_network_known => {
-                format!("{path} is intact, and is of this cluster and network")
+                format!("{path} is intact and matches this cluster and network")
             }
             Ledger::Intact(path) => {
                 format!(
-                    "{path} is intact, and is of this cluster; its network can be told when a beacon node answers"
+                    "{path} is intact and matches this cluster; the network cannot be verified until a beacon node responds"
                 )
             }
         };
-        Finding::probed(TITLE, Level::Good, seen)
+        let is_new = matches!(self.ledger, Ledger::ToBeCreated);
+        Finding::probed(TITLE, Level::Good, seen).in_brief(if is_new {
+            "will be created at first start"
+        } else {
+            "intact"
+        })
     }
 
     /// The running node has the last word, since a service may have another filter of system calls than this command.
@@ -133,30 +152,35 @@ impl Member {
         let (level, text) = match (is_confined, &self.confinement) {
             (Some(true) | None, Confinement::Confined { is_as_root: true }) => (
                 Level::Poor,
-                "the network code is in a sandbox, but as root that guarantees nothing. Run the node as another user",
+                "networking code is sandboxed, but the sandbox offers no protection when running as root. Run the node as another user",
             ),
-            (Some(true), _) => (Level::Good, "the network code cannot read the key shares"),
+            (Some(true), _) => (Level::Good, "networking code is sandboxed and cannot read the key shares"),
             (_, Confinement::Open { why, is_meant: true }) => (Level::Good, why.as_str()),
             (_, Confinement::Open { why, is_meant: false }) => (Level::Poor, why.as_str()),
             (_, Confinement::Refused(why)) => (Level::Wrong, why.as_str()),
             (Some(false), Confinement::Confined { .. }) => (
                 Level::Poor,
-                "the network code runs in one process with the key shares, and the start of the node's log says why. A service of \
-                 systemd has to allow the system calls of Landlock and seccomp",
+                "networking code is running unsandboxed, in the same process as the key shares. The startup log shows why. A systemd \
+                 service must allow the Landlock and seccomp system calls",
             ),
             (None, Confinement::Confined { .. }) => {
-                (Level::Good, "this machine can keep the network code from the key shares")
+                (Level::Good, "this machine can sandbox the networking code away from the key shares")
             }
         };
-        Finding::probed("confinement", level, text)
+        let is_off = is_confined != Some(true) && matches!(self.confinement, Confinement::Open { .. });
+        Finding::probed("confinement", level, text).in_brief(if is_off {
+            "sandbox off"
+        } else {
+            "sandbox on"
+        })
     }
 }
 
 /// What a cluster tolerates. A stale beacon node stops its node, which never signs on its peers' word.
 pub fn survival(nodes: usize, threshold: usize) -> String {
     format!(
-        "{}. A node whose only beacon node is stale or down counts as failed. A node with a second beacon node goes on, so the cluster \
-         then survives more faults",
+        "{}. A node counts as offline if its only beacon node is down or out of sync. A second beacon node keeps it signing, so the \
+         cluster tolerates more failures",
         crate::tolerance::tolerance(nodes, threshold)
     )
 }
@@ -164,14 +188,12 @@ pub fn survival(nodes: usize, threshold: usize) -> String {
 /// For an operator who collects exit files, and lacks those of so many validators that can get one.
 pub fn exit_files(lacking: usize) -> Finding {
     const TITLE: &str = "exit files";
-    if lacking == 0 {
-        return Finding::probed(
-            TITLE,
-            Level::Good,
-            "you have collected one of each validator that has an index",
-        );
-    }
-
-    let seen = format!("you collect exit files, and have none of {}", count(lacking, "validator"));
-    Finding::probed(TITLE, Level::Poor, seen).with_step("repeat `phalanx suggest exit-files`")
+    let finding = if lacking == 0 {
+        let seen = "collected for every validator that has an index";
+        Finding::probed(TITLE, Level::Good, seen).in_brief(seen)
+    } else {
+        Finding::probed(TITLE, Level::Poor, format!("not yet collected for {}", count(lacking, "validator")))
+            .with_step("run `phalanx suggest exit-files` again")
+    };
+    finding.under(Topic::ExitFiles)
 }

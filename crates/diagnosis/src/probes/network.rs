@@ -9,7 +9,7 @@ use crate::status::{Finding, Level};
 /// The round trip from which on the first round of a consensus may time out.
 const SLOW: Duration = Duration::from_millis(400);
 
-const OPEN_PORT: &str = "open the port in firewall and router, or name a P2P relay with --p2p-relays";
+const OPEN_PORT: &str = "open the port in your firewall and router, or set a P2P relay with --p2p-relays";
 
 /// The node's port for peers.
 pub struct Port {
@@ -57,34 +57,34 @@ impl Port {
     pub(super) fn finding(&self, node: Option<&RunningNode>) -> Finding {
         const TITLE: &str = "port";
         if node.is_some_and(|node| node.metrics.is_reached_from_outside) {
-            return Finding::probed(TITLE, Level::Good, "a peer has connected from outside");
+            return Finding::probed(TITLE, Level::Good, "reachable: a peer has connected from outside");
         }
         if node.is_some_and(RunningNode::has_all_peers) {
             return Finding::probed(
                 TITLE,
                 Level::Good,
-                "no peer has connected from outside, but none needs to: all are connected",
+                "no inbound connections, but none are needed: all peers are connected",
             );
         }
         if self.addresses.is_empty() {
-            return Finding::probed(TITLE, Level::Poor, "none, so no peer can connect directly")
+            return Finding::probed(TITLE, Level::Poor, "not listening, so peers cannot connect directly")
                 .with_step("set --p2p-tcp-address");
         }
 
         let addresses = self.addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        let unreached = format!("no peer has reached {addresses} from outside");
+        let unreached = format!("no peer has connected to {addresses} from outside");
         let (seen, step) = match (node, &self.obstacle) {
             (Some(node), _) if node.has_a_peer() => {
-                (unreached, format!("ask first whether the missing peers run. If they do, {OPEN_PORT}"))
+                (unreached, format!("first check whether the missing peers are running. If they are, {OPEN_PORT}"))
             }
             (Some(_), _) => (unreached, OPEN_PORT.to_owned()),
             (None, None) => (
-                format!("{addresses} is free, but only peers can tell whether it is open from outside"),
-                "check again while the nodes run".to_owned(),
+                format!("{addresses} is available, but only a peer connection can show whether it is reachable from outside"),
+                "check again while the nodes are running".to_owned(),
             ),
             (None, Some(PortObstacle::InUse(address))) => (
-                format!("{address} is in use"),
-                "if that is this node, name its --monitoring-address; else choose another --p2p-tcp-address"
+                format!("{address} is already in use"),
+                "if this node is using it, pass its --monitoring-address. Otherwise choose a different --p2p-tcp-address"
                     .to_owned(),
             ),
             (None, Some(PortObstacle::Refused(why))) => return Finding::probed(TITLE, Level::Wrong, why),
@@ -93,57 +93,83 @@ impl Port {
     }
 }
 
-pub(super) fn findings(peers: &Peers, node_runs: bool) -> Vec<Finding> {
-    match peers {
-        Ok(peers) => peers.iter().map(|peer| peer.finding(node_runs)).collect(),
-        Err(why) => vec![Finding::probed("peers", Level::Wrong, why)],
+pub(super) fn findings(peers: &Peers, node: Option<&RunningNode>) -> Vec<Finding> {
+    let peers = match peers {
+        Ok(peers) => peers,
+        Err(why) => return vec![Finding::probed("peers", Level::Wrong, why)],
+    };
+
+    let mut findings = Vec::new();
+    for peer in peers {
+        // The node's own finding says that the peer is offline, and these probes add nothing to it.
+        let is_symptom = matches!(peer.reach, Reach::NoAddress | Reach::Silent(_))
+            && node.is_some_and(|node| node.reports_failure_of(&peer.operator));
+        findings.push(Finding { is_symptom, ..peer.finding(node.is_some()) });
+    }
+    if let Some(first) = findings.first_mut() {
+        first.brief = in_brief(peers, node.is_some());
+    }
+    findings
+}
+
+/// As in `3 of 3 connected, 22 to 48 ms`.
+fn in_brief(peers: &[Peer], node_runs: bool) -> String {
+    let pings = peers.iter().filter_map(|peer| peer.round_trip(node_runs)).map(|ping| ping.as_millis());
+    let state = if node_runs { "connected" } else { "reachable" };
+    let counted = format!("{} of {} {state}", pings.clone().count(), peers.len());
+
+    match pings.clone().min().zip(pings.max()) {
+        Some((least, most)) if least < most => format!("{counted}, {least} to {most} ms"),
+        Some((ping, _)) => format!("{counted}, {ping} ms"),
+        None => counted,
     }
 }
 
-/// A running node cannot count on a peer to which it is not connected.
 pub(super) fn longest_round_trip(peers: &Peers, node_runs: bool) -> Option<Duration> {
-    let round_trips = peers.iter().flatten().filter_map(|peer| match peer.reach {
-        Reach::Connected(round_trip) => Some(round_trip),
-        Reach::Answers(_, round_trip) if !node_runs => Some(round_trip),
-        _ => None,
-    });
-    round_trips.max()
+    peers.iter().flatten().filter_map(|peer| peer.round_trip(node_runs)).max()
 }
 
 impl Peer {
+    /// A running node cannot count on a peer to which it is not connected.
+    fn round_trip(&self, node_runs: bool) -> Option<Duration> {
+        match self.reach {
+            Reach::Connected(round_trip) => Some(round_trip),
+            Reach::Answers(_, round_trip) if !node_runs => Some(round_trip),
+            _ => None,
+        }
+    }
+
     fn finding(&self, node_runs: bool) -> Finding {
         let (seen, step) = match &self.reach {
             Reach::Connected(round_trip) => return self.of_round_trip("connected", *round_trip),
             Reach::Answers(address, round_trip) if !node_runs => {
-                return self.of_round_trip(&format!("{address} answers"), *round_trip);
+                return self.of_round_trip(&format!("{address} is reachable"), *round_trip);
             }
-            Reach::Answers(address, _) => {
-                (format!("{address} answers, but the node is not connected to it"), "see the node's log")
-            }
+            Reach::Answers(address, _) => (
+                format!("{address} is reachable, but this node is not connected to it"),
+                "check the node's log",
+            ),
             Reach::NoAddress => (
-                "no address is known".to_owned(),
-                "name one with --p2p-peers, or let the peer connect to this node",
+                "no known address".to_owned(),
+                "set one with --p2p-peers, or let the peer connect to this node",
             ),
             Reach::Unresolved(names) => (
-                format!("{} cannot be resolved", names.join(", ")),
-                "check its spelling, /etc/hosts and /etc/resolv.conf",
+                format!("cannot resolve {}", names.join(", ")),
+                "check the spelling, /etc/hosts and /etc/resolv.conf",
             ),
             Reach::Silent(addresses) => (
-                format!(
-                    "{} does not answer: the peer is off, or a firewall is between",
-                    addresses.join(", ")
-                ),
-                "a peer that connects to this node needs no open port",
+                format!("{} is unreachable: the peer is offline or behind a firewall", addresses.join(", ")),
+                "the peer does not need an open port if it can connect to this node",
             ),
         };
         Finding::probed(&self.operator, Level::Poor, seen).with_step(step)
     }
 
     fn of_round_trip(&self, how: &str, round_trip: Duration) -> Finding {
-        let seen = format!("{how}, round trip {} ms", round_trip.as_millis());
+        let seen = format!("{how}, ping {} ms", round_trip.as_millis());
         if round_trip > SLOW {
             return Finding::probed(&self.operator, Level::Poor, seen)
-                .with_step("look for a full uplink at either end, or a distant P2P relay");
+                .with_step("check for a saturated uplink at either end, or a distant P2P relay");
         }
         Finding::probed(&self.operator, Level::Good, seen)
     }

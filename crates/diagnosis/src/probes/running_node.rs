@@ -10,7 +10,7 @@ use cluster::OperatorName;
 use eth::Slot;
 
 use crate::readiness::Readiness;
-use crate::status::{ClusterState, Finding, Harm, Level, NodeStatus, OwnBeaconNode, Subject};
+use crate::status::{ClusterState, Finding, Harm, Level, NodeStatus, OwnBeaconNode, Subject, Topic};
 
 /// The node that is examined.
 #[derive(Default)]
@@ -73,7 +73,7 @@ impl RunningNode {
         let seen = match &self.starting_title {
             Some(title) => title,
             None if self.is(Readiness::BeaconNodeDown) && self.status.peers.is_empty() => {
-                "the node still waits for a beacon node, so its port and its peers cannot be checked yet"
+                "the node is still waiting for a beacon node, so its port and peers cannot be checked yet"
             }
             None => return None,
         };
@@ -114,6 +114,13 @@ impl RunningNode {
         self.own_beacon_nodes().find(|own| own.name == name)?.built_slot
     }
 
+    /// Whether the node's verdict has a finding about this operator's node.
+    pub(super) fn reports_failure_of(&self, operator: &str) -> bool {
+        let verdict = &self.status.verdict;
+        let position = verdict.nodes.iter().position(|node| node.operator == operator);
+        position.is_some_and(|position| verdict.has(Subject::Peer(position)))
+    }
+
     pub(super) fn remembers_failed_build(&self, name: &str) -> bool {
         let position = self.own_beacon_nodes().position(|own| own.name == name);
         position.is_some_and(|position| self.status.verdict.has(Subject::Building(position)))
@@ -125,7 +132,9 @@ impl RunningNode {
         let mut findings = Vec::new();
         for own in &nodes.own {
             let level = if own.remedy.is_none() { Level::Good } else { Level::Poor };
-            findings.push(Finding::probed(format!("condition of {}", own.name), level, &own.line));
+            // The node's verdict has a finding for each unhealthy one.
+            let finding = Finding::probed(format!("condition of {}", own.name), level, &own.line);
+            findings.push(Finding { is_symptom: true, ..finding.under(Topic::BeaconNodes) });
         }
 
         // Clients that are not known are nothing good, and the exposure names their operators.
@@ -133,53 +142,82 @@ impl RunningNode {
         for operator in &nodes.operators {
             if !operator.clients.is_empty() && !exposure.unknown.contains(&operator.name) {
                 let title = format!("clients of {}", operator.name);
-                findings.push(Finding::probed(title, Level::Good, operator.clients.join("; ")));
+                findings.push(
+                    Finding::probed(title, Level::Good, operator.clients.join("; ")).under(Topic::Diversity),
+                );
             }
         }
 
         let is_safe =
             exposure.harm == Harm::Nothing && exposure.unknown.is_empty() && !exposure.lacks_second_client;
         let level = if is_safe { Level::Good } else { Level::Poor };
-        findings.extend(exposure.lines.iter().map(|line| Finding::probed("exposure", level, line)));
-        findings.extend(nodes.split.iter().map(|line| Finding::probed("split", Level::Wrong, line)));
+        for line in &exposure.lines {
+            let finding = Finding::probed("exposure", level, line).under(Topic::Diversity);
+            findings.push(finding.in_brief("no single client bug can lock the cluster onto an invalid fork"));
+        }
+        for line in &nodes.split {
+            findings.push(Finding::probed("split", Level::Wrong, line).under(Topic::BeaconNodes));
+        }
         findings
     }
 
     /// The node's own diagnosis. Only what keeps it from its duties is wrong here. Nothing for a release that tells no margin.
-    pub(super) fn verdict_findings(&self) -> Vec<Finding> {
+    /// `failing` names the beacon nodes whose probes already show a failure.
+    pub(super) fn verdict_findings(&self, failing: &[&str]) -> Vec<Finding> {
         let verdict = &self.status.verdict;
         let Some(is_working) = verdict.is_working else { return Vec::new() };
         let worst = if is_working { Level::Poor } else { Level::Wrong };
 
+        // The title and the margin only sum up the troubles and the tasks.
         let mut findings = Vec::new();
         if verdict.state == ClusterState::Starting && verdict.level != Level::Good && !is_working {
             findings.push(starting(&verdict.title));
         } else {
-            findings.push(Finding::probed("verdict", verdict.level.min(worst), &verdict.title));
+            let finding = Finding::probed("verdict", verdict.level.min(worst), &verdict.title);
+            findings.push(Finding { is_symptom: true, ..finding.in_brief("running") });
         }
 
         let margin = &verdict.margin;
         if margin.text != verdict.title {
             let is_full = margin.nodes == margin.able.saturating_add(margin.starting);
-            findings.push(Finding::probed(
-                "margin",
-                if is_full { Level::Good } else { Level::Poor },
-                &margin.text,
-            ));
+            let finding =
+                Finding::probed("margin", if is_full { Level::Good } else { Level::Poor }, &margin.text);
+            findings.push(Finding { is_symptom: true, ..finding.under(Topic::Cluster) });
         }
 
         for trouble in &verdict.troubles {
             let finding = Finding::probed("trouble", trouble.level.min(worst), in_one_line(trouble));
             // The command checks these subjects itself unless the node has reported them.
             let is_also_checked = matches!(trouble.key, Subject::ProposerConfig | Subject::LidoFees);
-            let key = if is_also_checked { trouble.key } else { finding.key };
-            findings.push(Finding { key, ..finding });
+            let key = if is_also_checked { trouble.key } else { Subject::Probe };
+            let is_symptom = self.is_shown_elsewhere(trouble, failing);
+            let cause = trouble.cause.clone();
+            findings.push(Finding { key, is_symptom, cause, ..finding.under(Topic::of(trouble.key)) });
         }
         // The command looks at the permissions itself, and the node may not have seen a fix yet.
         for task in verdict.tasks.iter().flatten().filter(|task| task.key != Subject::Permissions) {
-            findings.push(Finding::probed("to do", Level::Poor, &task.remedy));
+            let text = if task.cause.is_empty() {
+                task.remedy.clone()
+            } else {
+                format!("{} {}", task.cause, task.step)
+            };
+            findings.push(Finding::probed("to do", Level::Poor, text).under(Topic::of(task.key)));
         }
         findings
+    }
+
+    fn is_shown_elsewhere(&self, trouble: &Finding, failing: &[&str]) -> bool {
+        let is_probed = |own: &OwnBeaconNode| failing.contains(&own.name.as_str());
+        match trouble.key {
+            Subject::BeaconNode(position) => self.own_beacon_nodes().nth(position).is_some_and(is_probed),
+            Subject::NotReady => {
+                !failing.is_empty()
+                    && (self.is(Readiness::BeaconNodeDown) || self.is(Readiness::BeaconNodeSyncing))
+            }
+            // Each failed peer is listed, although one step covers them all.
+            Subject::Peer(_) | Subject::PeerSigning(_) => false,
+            _ => trouble.is_symptom,
+        }
     }
 }
 
@@ -188,9 +226,11 @@ fn starting(seen: &str) -> Finding {
     Finding { key: Subject::Starting, ..Finding::probed("verdict", Level::Wrong, seen) }
 }
 
-fn in_one_line(Finding { title, consequence, remedy, .. }: &Finding) -> String {
-    // A node of an earlier release tells no consequence, and the title of a loss is its consequence already.
-    if consequence.is_empty() || consequence.starts_with(title) {
+fn in_one_line(Finding { key, title, cause, consequence, step, remedy, .. }: &Finding) -> String {
+    // A node of an earlier release reports no cause. That of an outage lists the failed nodes, which have findings of their own.
+    if !cause.is_empty() && *key != Subject::Standstill {
+        format!("{cause} {consequence} {step}")
+    } else if consequence.is_empty() || consequence.starts_with(title) {
         format!("{title}. {remedy}")
     } else {
         format!("{title}. {consequence} {remedy}")

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::GroupKey;
+use cluster::words::count;
 
 use crate::gloas::{Gap, Grade};
 use crate::status::{Finding, Level};
@@ -55,11 +56,14 @@ pub enum Passwords {
 impl Signers {
     pub(super) fn findings(&self, validators: usize) -> Vec<Finding> {
         if self.all.is_empty() {
-            return vec![Finding::probed(
-                "keystores",
-                Level::Good,
-                "none are named, so a validator client has to sign",
-            )];
+            return vec![
+                Finding::probed(
+                    "keystores",
+                    Level::Good,
+                    "no keystores configured, so an external validator client must sign",
+                )
+                .in_brief("held by an external validator client"),
+            ];
         }
 
         let covered: BTreeSet<&GroupKey> = self.all.iter().filter_map(Signer::keys).flatten().collect();
@@ -92,20 +96,22 @@ impl Signer {
             Signer::Keystores(Err(why)) | Signer::Remote(Err(why)) => {
                 return Finding::probed(title, Level::Wrong, why);
             }
-            Signer::Keystores(Ok(keys)) => (keys, "decrypt".to_owned(), None),
+            Signer::Keystores(Ok(keys)) => (keys, "decrypted".to_owned(), None),
             Signer::Remote(Ok(RemoteSigner { name, latency, keys, gloas_gap })) => {
-                (keys, format!("at {name}, which answers in {} ms", latency.as_millis()), gloas_gap.as_ref())
+                (keys, format!("loaded in {name}, latency {} ms", latency.as_millis()), gloas_gap.as_ref())
             }
         };
 
         let seen = format!("{} of {validators} key shares {how}", keys.len());
         let finding = if keys.is_empty() {
-            Finding::probed(title, Level::Wrong, seen).with_step("give it the keystores of this node")
+            Finding::probed(title, Level::Wrong, seen).with_step("import this node's keystores into it")
         } else if covered < validators {
             Finding::probed(title, Level::Poor, seen)
-                .with_step("something else has to sign for the other validators")
+                .with_step("another signer or validator client must sign for the remaining validators")
         } else {
+            let place = if matches!(self, Signer::Keystores(_)) { "" } else { " on a remote signer" };
             Finding::probed(title, Level::Good, seen)
+                .in_brief(format!("{}{place}", count(keys.len(), "key share")))
         };
         finding.with_gap(gap)
     }
@@ -118,21 +124,27 @@ impl Passwords {
             Passwords::Beside { keystores, of } => {
                 // That is the default, with which a node starts unattended. Only a mixture is most likely a mistake.
                 let level = if keystores == of { Level::Good } else { Level::Poor };
+                let whose = if keystores == of {
+                    "the keystores".to_owned()
+                } else {
+                    format!("{keystores} of {of} keystores")
+                };
                 let seen = format!(
-                    "those of {keystores} of {of} keystores lie beside them, so a copy of these files has the key shares"
+                    "stored unencrypted next to {whose}, so anyone who copies the directory gets the key shares"
                 );
                 Finding::probed(TITLE, level, seen)
-                    .with_step("`phalanx keys encrypt` replaces them by one passphrase")
+                    .with_step("run `phalanx keys encrypt` to protect them with one passphrase")
             }
             Passwords::PassphraseBeside(file) => {
                 let seen = format!(
-                    "the passphrase in {file} lies beside the keystores, so a copy of these files has the key shares"
+                    "the passphrase file {file} is stored next to the keystores, so anyone who copies the directory gets the key shares"
                 );
                 Finding::probed(TITLE, Level::Poor, seen)
-                    .with_step("keep it in another place, or in a systemd credential")
+                    .with_step("move it elsewhere, or into a systemd credential")
             }
             Passwords::PassphraseApart => {
-                Finding::probed(TITLE, Level::Good, "one passphrase, which is not kept with the keystores")
+                Finding::probed(TITLE, Level::Good, "encrypted with a passphrase that is stored separately")
+                    .in_brief("encrypted with a passphrase")
             }
         }
     }

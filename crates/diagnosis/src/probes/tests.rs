@@ -4,7 +4,6 @@ mod chain;
 mod gloas;
 mod node;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::GroupKey;
@@ -164,7 +163,7 @@ fn a_member_is_checked_in_full_and_only_its_port_cannot_be_proven() {
     let not_good: Vec<_> = found.0.iter().filter(|finding| finding.level != Level::Good).collect();
     let [port] = not_good[..] else { panic!("{not_good:#?}") };
     assert_eq!((port.key, port.title.as_str()), (crate::status::Subject::Probe, "port"));
-    assert_eq!(port.step, "Check again while the nodes run.");
+    assert_eq!(port.step, "Check again while the nodes are running.");
 }
 
 #[test]
@@ -172,7 +171,7 @@ fn a_node_without_a_cluster_is_checked_as_far_as_possible() {
     let not_joined = after(|probes| probes.cluster = Cluster::NotJoined("lock.json".to_owned()));
     let unusable = after(|probes| probes.cluster = Cluster::Unusable("it is damaged".to_owned()));
 
-    not_joined.assert("cluster files", POOR, "there is no lock.json yet");
+    not_joined.assert("cluster files", POOR, "lock.json does not exist yet");
     unusable.assert("cluster files", WRONG, "it is damaged");
     for found in [not_joined, unusable] {
         assert!(found.titles().ends_with("next block, builders, fork readiness, port"), "{}", found.titles());

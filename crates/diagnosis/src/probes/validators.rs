@@ -2,7 +2,7 @@
 
 use cluster::words::count;
 
-use crate::status::{Finding, Level, Subject};
+use crate::status::{Finding, Level, Subject, Topic};
 use crate::step::Step;
 
 /// The results of the probes that need the validators. The default means that none applied.
@@ -29,7 +29,7 @@ pub enum Liveness {
 
 impl Validators {
     pub(super) fn findings(&self) -> impl Iterator<Item = Finding> {
-        self.stopped().into_iter().chain(self.liveness())
+        self.stopped().into_iter().chain(self.liveness().map(|finding| finding.under(Topic::BeaconNodes)))
     }
 
     /// Only a warning, because scripts run `phalanx check` before they start a node.
@@ -39,12 +39,9 @@ impl Validators {
         }
 
         let active = count(self.active_while_stopped, "active validator");
-        let finding = Finding::probed(
-            "node",
-            Level::Poor,
-            format!("the node is not running, and the cluster has {active}"),
-        )
-        .with_step("read the end of its log, and start it, unless it runs on another machine");
+        let finding =
+            Finding::probed("node", Level::Poor, format!("not running, although the cluster has {active}"))
+                .with_step("check the end of its log and start it, unless it is running on another machine");
         Some(Finding { key: Subject::Stopped, ..finding })
     }
 
@@ -55,7 +52,8 @@ impl Validators {
         for (name, response) in &self.liveness {
             match response {
                 Liveness::Served => {
-                    let seen = format!("{name} serves the requests of the doppelganger check");
+                    let seen =
+                        format!("{name} supports the liveness requests used by the doppelganger check");
                     return Some(Finding::probed(TITLE, Level::Good, seen));
                 }
                 Liveness::Rejected(code) => rejections.push(format!("{name} (HTTP {code})")),

@@ -29,7 +29,7 @@ impl BeaconNodes {
         // The sides stay, in case that beacon node has lost its peers by rejecting an invalid block.
         let mut split = words::split(overview, name);
         if Isolation::of(overview, &observed.peerless_beacon_nodes, me).explains_split {
-            "A beacon node of this node has no peers and is stuck at an old block. All others agree on source and target."
+            "One of this node's beacon nodes has no peers and is stuck at an old block. All others agree on source and target."
                 .clone_into(&mut split[0]);
         }
 
@@ -74,8 +74,8 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
     if let Some(failed) = build.filter(|attempt| attempt.is_failure())
         && remedy.is_none()
     {
-        text = "answering, but has failed at its latest block".to_owned();
-        remedy = Some(format!("That was in slot {}.", failed.slot));
+        text = "responding, but failed to build its last block".to_owned();
+        remedy = Some(format!("The failure was in slot {}.", failed.slot));
     }
 
     // These figures are from the last response, so they expire when the responses stop.
@@ -85,7 +85,7 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
     let latency_ms = detail.latency_ns.filter(|_| gives_data).map(|latency| latency / 1_000_000);
     let notes = [
         slots_behind.filter(|slots| *slots > 1).map(|slots| format!(", {slots} slots behind")),
-        latency_ms.map(|ms| format!(", answers in {ms} ms")),
+        latency_ms.map(|ms| format!(", latency {ms} ms")),
         remedy.as_ref().map(|remedy| format!(". {remedy}")),
     ];
     let line = format!("{role}, {clients}, {text}{}", notes.into_iter().flatten().collect::<String>());
@@ -123,7 +123,7 @@ mod tests {
         let row = own("one", &detail, &attempts);
         assert_eq!(
             (&*row.condition, &*row.text),
-            ("healthy", "answering, but has failed at its latest block")
+            ("healthy", "responding, but failed to build its last block")
         );
 
         attempts.dismiss(|_| true);
@@ -157,7 +157,7 @@ mod tests {
         status.beacon_endpoints = vec!["one".to_owned()];
         assert!(BeaconNodes::of(&status, &peers, 0).is_none());
         status.beacon_overview = Some(overview.clone().into());
-        let remedy = "Check its execution client and its peers, even if it calls itself synced.";
+        let remedy = "Check its execution client and peer count, even if it reports being synced.";
         let operator = |name, clients| json!({ "name": name, "clients": [clients] });
         assert_eq!(
             serde_json::to_value(BeaconNodes::of(&status, &peers, 0)).expect("JSON"),
@@ -165,7 +165,7 @@ mod tests {
                 "own": [{
                     "name": "one", "role": "main", "clients": "Lighthouse + Geth", "condition": "behind", "text": "behind the chain",
                     "remedy": remedy, "slots_behind": 10, "latency_ms": 12,
-                    "line": format!("main, Lighthouse + Geth, behind the chain, 10 slots behind, answers in 12 ms. {remedy}"),
+                    "line": format!("main, Lighthouse + Geth, behind the chain, 10 slots behind, latency 12 ms. {remedy}"),
                 }],
                 "operators": [
                     operator("a", "Lighthouse + Geth (behind the chain)"),

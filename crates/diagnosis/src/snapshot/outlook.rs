@@ -4,22 +4,12 @@ use eth::{Epoch, Slot, Spec, ValidatorIndex};
 
 use crate::facts::{Age, Facts};
 use crate::history::History;
-use crate::status::{Outcome, Outlook, Verdict};
+use crate::status::{Outcome, Outlook, Restart, Verdict};
 
 /// Slots that are searched for the next duty.
 const AHEAD: u64 = 64;
 /// Proposals that are put into words.
 const NAMED: usize = 3;
-
-/// What the restart of one node does to the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Restart {
-    Survived,
-    /// It stops the cluster, because other nodes are missing.
-    Stops,
-    /// The cluster always needs this node, so there is no better time than between two duties.
-    AlwaysStops,
-}
 
 impl Restart {
     /// What a restart of this node would do. `None` while no duty succeeds.
@@ -50,34 +40,37 @@ impl Outlook {
         proposals.sort_unstable();
         let time = |slots: u64| cluster::words::duration(slots * spec.slot_duration_ms / 1000);
         let proposal = |(at, validator): &(Slot, ValidatorIndex)| {
-            format!("Validator {validator} proposes in slot {at}, within {}", time(at.0 - slot.0))
+            format!("Validator {validator} will propose in slot {at}, within {}", time(at.0 - slot.0))
         };
         let mut lines: Vec<String> = proposals.iter().take(NAMED).map(proposal).collect();
         match proposals.len() {
-            0 => lines.push("No proposal is known".to_owned()),
-            all if all > NAMED => lines.push(format!("{all} proposals are known in all")),
+            0 => lines.push("No upcoming proposals".to_owned()),
+            all if all > NAMED => lines.push(format!("{all} upcoming proposals in total")),
             _ => {}
         }
         let epoch = spec.epoch_of(slot);
         let sync_members = sync_members_in(history, epoch);
         match (sync_members, sync_members_in(history, Epoch(epoch.0 + 1))) {
             (0, 0) => {}
-            (0, next) => {
-                lines.push(format!("Validators in the sync committee from the next epoch on: {next}"))
-            }
+            (0, next) => lines.push(format!("Validators in the sync committee from the next epoch: {next}")),
             (now, _) => lines.push(format!("Validators in the sync committee: {now}")),
         }
         let quiet_slots = if restart == Some(Restart::Stops) { 0 } else { quiet_slots(history, slot, spec) };
         lines.extend(restart.map(|restart| match (restart, quiet_slots) {
             (Restart::Stops, _) => "Do not restart: the cluster would stop".to_owned(),
-            (Restart::AlwaysStops, 0) => "A restart stops this cluster, and now may cost a duty".to_owned(),
-            (Restart::AlwaysStops, slots) => {
-                format!("A restart stops this cluster, but no duty is due for {}", time(slots))
+            (Restart::AlwaysStops, 0) => {
+                "Restarting stops this cluster and may miss a duty right now".to_owned()
             }
-            (Restart::Survived, 0) => "A restart now may cost a duty".to_owned(),
-            (Restart::Survived, slots) => format!("A restart now costs nothing for {}", time(slots)),
+            (Restart::AlwaysStops, slots) => {
+                format!("Restarting stops this cluster, but no duty is due for {}", time(slots))
+            }
+            (Restart::Survived, 0) => "Restarting now may miss a duty".to_owned(),
+            (Restart::Survived, slots) => format!("Safe to restart for the next {}", time(slots)),
         }));
-        Outlook { proposals, sync_members, quiet_slots, lines }
+
+        let attesting = history.planned.values().flat_map(|planned| &planned.attesting);
+        let attestation = attesting.filter(|at| **at > slot).min().copied();
+        Outlook { proposals, sync_members, quiet_slots, attestation, restart, lines }
     }
 }
 
@@ -146,12 +139,8 @@ mod tests {
         assert_eq!(at(5).quiet_slots, 0, "a proposal may be due");
         tell(Vec::new(), DutyKind::PayloadAttestation);
         assert_eq!([5, 19, 20, 21].map(|slot| at(slot).quiet_slots), [14, 0, 0, 10]);
-        assert_eq!(
-            at(5).lines[1],
-            "A restart now costs nothing for 2 minutes",
-            "168 seconds are not 3 minutes"
-        );
-        assert_eq!(Outlook::of(&history.borrow(), Slot(5), &spec, None).lines, ["No proposal is known"]);
+        assert_eq!(at(5).lines[1], "Safe to restart for the next 2 minutes", "168 seconds are not 3 minutes");
+        assert_eq!(Outlook::of(&history.borrow(), Slot(5), &spec, None).lines, ["No upcoming proposals"]);
         let needed = Outlook::of(&history.borrow(), Slot(5), &spec, Some(Restart::Stops));
         assert_eq!((needed.quiet_slots, &*needed.lines[1]), (0, "Do not restart: the cluster would stop"));
         let duty = Duty::new(Slot(4), DutyKind::Attester);

@@ -1,9 +1,11 @@
 //! The result of the diagnosis.
 
+use cluster::words::count;
 use eth::Slot;
 use serde::{Deserialize, Serialize};
 
 use super::subject::Subject;
+use super::topic::Topic;
 use crate::step::Step;
 use crate::words::sentence;
 
@@ -39,12 +41,22 @@ pub struct Verdict {
     pub tasks: Option<Vec<Finding>>,
     /// The readiness for Gloas, which the last fact has in words. A node up to release 0.6.0 does not tell, and counts as untested.
     pub gloas: crate::gloas::ForkReadiness,
+    /// The fork's date with that readiness, for screens. `None` up to release 0.7.0.
+    pub gloas_text: Option<String>,
+    /// What this node is waiting for after its start. `None` up to release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait: Option<String>,
 }
 
 impl Verdict {
     /// The findings whose steps the operator should take, in that order.
     pub fn to_do(&self) -> impl Iterator<Item = &Finding> {
         self.troubles.iter().chain(self.tasks.iter().flatten()).filter(|finding| !finding.is_symptom)
+    }
+
+    /// As in `3 of 4 nodes online`.
+    pub(crate) fn node_count(&self) -> String {
+        node_count(&self.nodes)
     }
 
     /// Whether one of the troubles has this subject.
@@ -61,6 +73,20 @@ impl Verdict {
     /// Whether the node's key shares are going to end unless the operator acts.
     pub fn has_stop_ahead(&self) -> bool {
         self.troubles.iter().any(|trouble| trouble.key == Subject::SharesEnd && trouble.level == Level::Wrong)
+    }
+}
+
+/// Counts the nodes that can sign. They are called "online" only if all the others are offline.
+pub(crate) fn node_count(nodes: &[NodeVerdict]) -> String {
+    use NodeState::{Able, Disconnected, Silent, Starting};
+
+    let counted = |states: &[NodeState]| nodes.iter().filter(|node| states.contains(&node.state)).count();
+    let state = if counted(&[Able, Disconnected, Silent]) == nodes.len() { "online" } else { "working" };
+    let text = format!("{} of {} {state}", counted(&[Able]), count(nodes.len(), "node"));
+
+    match counted(&[Starting]) {
+        0 => text,
+        starting => format!("{text}, {starting} starting"),
     }
 }
 
@@ -91,6 +117,15 @@ pub struct Finding {
     /// Whether the step of another finding also ends this one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_symptom: bool,
+    /// When the node first saw it, in Unix seconds. `None` for a task, a remembered failure, and up to release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since_s: Option<u64>,
+    /// The row of `phalanx check` that shows it.
+    #[serde(skip)]
+    pub topic: Topic,
+    /// A few words for that row if all is well. Empty if it is not worth a mention.
+    #[serde(skip)]
+    pub brief: String,
 }
 
 impl Finding {
@@ -113,8 +148,8 @@ impl Finding {
             remedy: step.clone(),
             step,
             action,
-            failed_slot: None,
-            is_symptom: false,
+            topic: Topic::of(key),
+            ..Finding::default()
         }
     }
 
@@ -129,7 +164,7 @@ impl Finding {
     pub(crate) fn remembered_from(mut self, slot: Slot) -> Finding {
         self.failed_slot = Some(slot);
         self.replace_step(format!(
-            "{} When that is settled, run `phalanx status --dismiss {slot}`.",
+            "{} Once this is fixed, run `phalanx status --dismiss {slot}`.",
             self.step
         ));
         self

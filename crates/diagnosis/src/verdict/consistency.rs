@@ -7,7 +7,7 @@ use super::{ClusterState, Facts, Level, Readiness, diagnose};
 use crate::attempts::{Fault, FeeLoss, Miss};
 use crate::risk::Lapse;
 use crate::samples::{fail, healthy, restart, tally};
-use crate::snapshot::outlook::Restart;
+use crate::status::Restart;
 use crate::validator_status::Stage;
 
 /// Each row has the values of one fact, the first of which changes nothing.
@@ -64,20 +64,20 @@ const CHOICES: [&[fn(&mut Facts)]; 7] = [
 
 /// No screen may have both parts of a pair.
 const CONTRADICTIONS: [(&str, &str); 14] = [
-    ("Safe and earning", "0 of "),
-    ("Safe and earning", "are being missed"),
-    ("Safe and earning", "Ask "),
-    ("Safe and earning", "does not take"),
-    ("Safe and earning", "has not paid"),
-    ("Safe and earning", "at once"),
-    ("stands still", "the cluster survives"),
-    ("stands still", "failure stops the cluster"),
-    ("stands still", "Starting:"),
-    ("stands still", "are being missed"),
-    ("may stop at any moment", "the cluster survives"),
-    ("A slashing has stopped", "Call the operators"),
-    ("A slashing has stopped", "are being missed"),
-    ("cannot tell how the cluster stands", "is not connected"),
+    ("Healthy", "0 of "),
+    ("Healthy", "are being missed"),
+    ("Healthy", "Ask "),
+    ("Healthy", "is rejecting"),
+    ("Healthy", "paid less"),
+    ("Healthy", "immediately"),
+    ("Cluster down", "tolerates"),
+    ("Cluster down", "failure will stop the cluster"),
+    ("Cluster down", "Starting:"),
+    ("Cluster down", "are being missed"),
+    ("may stop at any moment", "tolerates"),
+    ("Slashing detected", "Contact the operators"),
+    ("Slashing detected", "are being missed"),
+    ("Cluster state unknown", "is offline"),
 ];
 
 fn slash(facts: &mut Facts, acknowledged: usize) {
@@ -112,11 +112,11 @@ fn no_combination_of_facts_makes_lines_that_contradict_each_other() {
         );
         assert!(verdict.level != Level::Good || verdict.state == ClusterState::Working, "{lines:#?}");
         assert!(verdict.level != Level::Wrong || !verdict.advice.is_empty(), "nothing to do: {lines:#?}");
-        assert!(facts.slashed > facts.acknowledged || !has("sign anywhere else"), "{lines:#?}");
+        assert!(facts.slashed > facts.acknowledged || !has("signing anywhere else"), "{lines:#?}");
         let is_free = Restart::of(&verdict, &facts) == Some(Restart::Survived);
-        let is_needed = verdict.nodes[0].text == "works" && has("failure stops the cluster");
+        let is_needed = verdict.nodes[0].text == "works" && has("failure will stop the cluster");
         assert!(
-            !(is_free && (is_needed || has("stands still") || has("may stop"))),
+            !(is_free && (is_needed || has("Cluster down") || has("may stop"))),
             "a restart is invited: {lines:#?}"
         );
     }

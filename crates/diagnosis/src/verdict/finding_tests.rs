@@ -17,13 +17,13 @@ type Plant = fn(&mut Facts);
 const FORK_S: u64 = 86_400;
 
 const GLOAS_CAUSES: [(Plant, &str); 7] = [
-    (|facts| facts.gloas_gaps = vec![Gap::ClientSignsNoPreferences], "has signed no proposer preferences"),
+    (|facts| facts.gloas_gaps = vec![Gap::ClientSignsNoPreferences], "did not sign proposer preferences"),
     (|facts| facts.nodes[1].gloas_gaps = GapKinds(4), "The remote signer of operator 1 is not ready"),
-    (|facts| facts.nodes[2].gloas_gaps = GapKinds(1 << 16), "unknown whether the beacon node of operator 2"),
+    (|facts| facts.nodes[2].gloas_gaps = GapKinds(1 << 16), "not verify that the beacon node of operator 2"),
     (|facts| facts.nodes[3].lacks_gloas = true, "of operator 3 have not scheduled Gloas"),
-    (|facts| facts.are_builders_unlisted = true, "none is listed"),
-    (|facts| facts.nodes[2].has_other_builders = true, "The builders of operator 2 differ"),
-    (|facts| facts.nodes[3].runs_charon = true, "The node of operator 3 runs Charon"),
+    (|facts| facts.are_builders_unlisted = true, "list is empty"),
+    (|facts| facts.nodes[2].has_other_builders = true, "The builder list of operator 2 differs"),
+    (|facts| facts.nodes[3].runs_charon = true, "Charon, used by operator 3"),
 ];
 
 fn broken_promise(facts: &mut Facts) {
@@ -33,30 +33,30 @@ fn broken_promise(facts: &mut Facts) {
 #[test]
 fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
     let cases: [(Plant, &str, &str); 14] = [
-        (|facts| facts.risks = [Risk::FeeChangeIgnored].into(), "fee_change", "does not count"),
+        (|facts| facts.risks = [Risk::FeeChangeIgnored].into(), "fee_change", "is ignoring"),
         (
             |facts| fail(facts, Fault::Bids(LostBids::Unsigned(vec!["a.example".into()]))),
             "bids",
             "requests to a.example",
         ),
-        (|facts| fail(facts, Fault::Bids(LostBids::Spoiled)), "bids", "without asking the builders"),
-        (|facts| facts.nodes[2].blocks_builders = true, "bids", "Builders are off at operator 2"),
-        (broken_promise, "fees", "a.example has not paid"),
+        (|facts| fail(facts, Fault::Bids(LostBids::Spoiled)), "bids", "builders were left out"),
+        (|facts| facts.nodes[2].blocks_builders = true, "bids", "Builders are disabled by operator 2"),
+        (broken_promise, "fees", "a.example did not pay"),
         (
             |facts| facts.earning.shortfall = Some(Shortfall { attestations: 40, lost_percent: 26 }),
             "rewards",
-            "40 attestations have lost 26 %",
+            "40 attestations lost 26%",
         ),
         (|facts| facts.free_bytes = Some(1_000_000), "disk", "1 MB"),
-        (|facts| facts.split_exits = 1, "exit", "different epochs"),
-        (|facts| facts.refused_exits = 2, "exit", "refuse 2 exits"),
-        (|facts| facts.risks = [Risk::ForeignBlock].into(), "foreign_block", "has not decided"),
+        (|facts| facts.split_exits = 1, "exit", "different exit epochs"),
+        (|facts| facts.refused_exits = 2, "exit", "rejected 2 exits"),
+        (|facts| facts.risks = [Risk::ForeignBlock].into(), "foreign_block", "did not sign"),
         (|facts| facts.risks = [Risk::Keymanager].into(), "keymanager", "keystores"),
-        (|facts| facts.risks = [Risk::RemoteSigner(1)].into(), "remote_signer/1", "number 2"),
+        (|facts| facts.risks = [Risk::RemoteSigner(1)].into(), "remote_signer/1", "signer 2"),
         (
             |facts| facts.risks = [Risk::Unstored(StoredFile::Watermarks)].into(),
             "watermarks_file",
-            "cannot write",
+            "Cannot write",
         ),
         (|facts| facts.risks = [Risk::AlertUndelivered(0)].into(), "receiver/0", "--notify"),
     ];
@@ -89,10 +89,10 @@ fn each_cause_of_a_loss_under_gloas_is_told_from_the_day_on_which_the_fork_is_sc
     assert_eq!(verdict.to_do().filter(|finding| finding.key == Subject::Gloas).count(), GLOAS_CAUSES.len());
     assert_eq!(
         verdict.title,
-        format!("The cluster can lose fees from the Gloas fork on, which begins at {}", utc_time(FORK_S))
+        format!("The cluster may lose fees after the Gloas fork at {}", utc_time(FORK_S))
     );
     with_all.now = FORK_S;
-    assert_eq!(diagnose(&with_all).title, "The cluster can lose fees, now that Gloas has begun");
+    assert_eq!(diagnose(&with_all).title, "The cluster may be losing fees since the Gloas fork");
 }
 
 #[test]
@@ -100,26 +100,26 @@ fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
     let line = |plant: Plant| {
         let mut facts = Facts { gloas_begins: Some(FORK_S), has_passed_gloas_tests: true, ..healthy(4) };
         plant(&mut facts);
-        diagnose(&facts).facts.pop().expect("a line").replace(&utc_time(FORK_S), "DATE")
+        diagnose(&facts).facts.pop().expect("a line").replace(&crate::words::utc_minute(FORK_S), "DATE")
     };
-    assert_eq!(line(|_| ()), "Gloas begins at DATE: ready, as far as this node can test");
-    assert_eq!(line(|facts| facts.now = FORK_S), "Gloas began at DATE: ready, as far as this node can test");
-    assert_eq!(line(|facts| facts.has_passed_gloas_tests = false), "Gloas begins at DATE: untested in part");
+    assert_eq!(line(|_| ()), "Gloas fork: DATE, readiness checks passed");
+    assert_eq!(line(|facts| facts.now = FORK_S), "Gloas fork: active since DATE, readiness checks passed");
+    assert_eq!(
+        line(|facts| facts.has_passed_gloas_tests = false),
+        "Gloas fork: DATE, readiness not fully verified"
+    );
     assert_eq!(
         line(|facts| facts.gloas_gaps = vec![Gap::ClientSilent]),
-        "Gloas begins at DATE: untested in part"
+        "Gloas fork: DATE, readiness not fully verified"
     );
-    assert_eq!(
-        line(|facts| facts.gloas_gaps = vec![Gap::NoExecutionClient]),
-        "Gloas begins at DATE: not ready"
-    );
+    assert_eq!(line(|facts| facts.gloas_gaps = vec![Gap::NoExecutionClient]), "Gloas fork: DATE, not ready");
     assert_eq!(
         line(|facts| facts.gloas_announced = facts.gloas_begins.take()),
-        "Gloas is announced for DATE: not ready"
+        "Gloas fork: announced for DATE, not ready"
     );
-    assert_eq!(line(|facts| facts.gloas_begins = None), "Gloas has no date on this chain: untested");
+    assert_eq!(line(|facts| facts.gloas_begins = None), "Gloas fork: not scheduled on this network");
     for (plant, words) in GLOAS_CAUSES {
-        assert!(!line(plant).contains(": ready"), "{words}");
+        assert!(!line(plant).contains("checks passed"), "{words}");
     }
 }
 
@@ -148,7 +148,8 @@ fn no_step_asks_for_a_second_suggestion_while_one_of_its_kind_is_open() {
         plant(&mut facts);
         assert!(diagnose(&facts).troubles[0].step.contains("phalanx suggest"));
         let deadline_s = if kind == ChangeKind::Builders { FORK_S } else { 7 * FORK_S };
-        for (waits_for_me, words) in [(true, "`phalanx approve 7f3a`"), (false, "Ask operator 3 to answer")] {
+        for (waits_for_me, words) in [(true, "`phalanx approve 7f3a`"), (false, "Ask operator 3 to respond")]
+        {
             let missing = vec!["operator 3".to_owned()];
             facts.changes = vec![Change {
                 id: "7f3a".into(),
@@ -182,7 +183,7 @@ fn a_restored_node_that_fetches_its_new_key_shares_needs_nothing() {
     let verdict = diagnose(&facts);
     assert_eq!(
         (verdict.state, &*verdict.title),
-        (ClusterState::Starting, "Starting: fetches its new key shares from a peer")
+        (ClusterState::Starting, "Starting: fetching new key shares from a peer")
     );
     assert_eq!(verdict.to_do().count(), 0);
 }

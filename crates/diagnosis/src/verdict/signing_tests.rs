@@ -8,7 +8,7 @@ use crate::facts::{Age, Tally};
 use crate::own_ability;
 use crate::rewards::Shortfall;
 use crate::samples::{fail, healthy, restart, tally};
-use crate::snapshot::outlook::Restart;
+use crate::status::Restart;
 
 type Change = fn(&mut Facts);
 

@@ -9,7 +9,7 @@ use crate::attempts::{Fault, Miss};
 use crate::facts::{Age, ForkDissent, Move, NodeFacts, Way};
 use crate::risk::Lapse;
 use crate::samples::{fail, healthy, restart, tally};
-use crate::snapshot::outlook::Restart;
+use crate::status::Restart;
 use crate::validator_status::NextStage;
 
 fn shown(nodes: usize, change: impl FnOnce(&mut Facts)) -> String {
@@ -24,32 +24,32 @@ fn shown(nodes: usize, change: impl FnOnce(&mut Facts)) -> String {
     )
 }
 
-const NO_MARGIN: &str = "Poor, working: 3 of 4 nodes: one more failure stops the cluster";
-const SAFE: &str = "Good, working: Safe and earning";
+const NO_MARGIN: &str = "Poor, working: 3 of 4 nodes working, one more failure will stop the cluster";
+const SAFE: &str = "Good, working: Healthy";
 
 #[test]
 fn the_verdict_keeps_its_keys_and_has_the_margin() {
     let mut facts = healthy(3);
     facts.nodes[2].is_connected = false;
     let node = |position, state, text| serde_json::json!({ "operator": format!("operator {position}"), "state": state, "text": text });
-    let remedy = "Ask operator 2 to check that its node runs and has a network.";
-    let margin = "2 of 3 nodes: one more failure stops the cluster";
+    let remedy = "Ask operator 2 to check that their node is running and online.";
+    let margin = "2 of 3 nodes online, one more failure will stop the cluster";
     assert_eq!(
         serde_json::to_value(diagnose(&facts)).expect("JSON"),
         serde_json::json!({
             "level": "poor", "title": margin, "detail": "1 of 1 validator is active, 1 of 1 attestation done",
             "state": "working", "is_working": true, "is_earning": true, "can_sign": true,
             "facts": [
-                "Operator 2 is not connected", "1 of 1 validator is active", "1 of 1 attestation succeeded in the last epochs",
-                "Gloas has no date on this chain: untested",
+                "Operator 2 is offline", "1 validator active", "1 of 1 attestation succeeded in recent epochs",
+                "Gloas fork: not scheduled on this network",
             ],
-            "gloas": "untested",
+            "gloas": "untested", "gloas_text": "not scheduled on this network",
             "advice": [remedy],
             "margin": { "nodes": 3, "able": 2, "starting": 0, "needed": 2, "text": margin },
-            "nodes": [node(0, "able", "works"), node(1, "able", "works"), node(2, "disconnected", "is not connected")],
+            "nodes": [node(0, "able", "works"), node(1, "able", "works"), node(2, "disconnected", "is offline")],
             "troubles": [{
-                "key": "node/2", "level": "poor", "title": "Operator 2 is not connected",
-                "cause": "Operator 2 is not connected.", "consequence": "One more failure stops the cluster.",
+                "key": "node/2", "level": "poor", "title": "Operator 2 is offline",
+                "cause": "Operator 2 is offline.", "consequence": "One more failure will stop the cluster.",
                 "step": remedy, "remedy": remedy,
             }],
             "tasks": [],
@@ -59,11 +59,15 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
 
 #[test]
 fn the_margin_says_how_many_failures_are_left() {
-    let text = |nodes, able| survived_failures(nodes, able, 0, qbft::quorum(nodes));
-    assert_eq!(text(4, 4), "4 of 4 nodes: the cluster survives 1 failure");
-    assert_eq!(text(10, 9), "9 of 10 nodes: the cluster survives 2 more failures");
-    assert_eq!(text(2, 2), "2 of 2 nodes: one failure stops the cluster");
-    assert_eq!(text(4, 2), "2 of 4 nodes can work, and the cluster needs 3");
+    let text = |nodes, able: usize| {
+        let mut facts = healthy(nodes);
+        facts.nodes[able..].iter_mut().for_each(|node| node.is_connected = false);
+        diagnose(&facts).margin.text
+    };
+    assert_eq!(text(4, 4), "4 of 4 nodes online, tolerates 1 failure");
+    assert_eq!(text(10, 9), "9 of 10 nodes online, tolerates 2 more failures");
+    assert_eq!(text(2, 2), "2 of 2 nodes online, one failure will stop the cluster");
+    assert_eq!(text(4, 2), "2 of 4 nodes online, 3 needed");
     assert_eq!([1, 2, 4].map(|nodes| shown(nodes, |_| {})), [SAFE; 3]);
 }
 
@@ -76,7 +80,11 @@ fn a_peer_that_is_gone_frozen_unable_lagging_or_not_signing_costs_the_margin() {
         |node| node.beacon_node = Some(Condition::Behind),
         |node| node.signed = vec![(Slot(9), false), (Slot(7), false), (Slot(6), true)],
     ];
-    assert_eq!(faults.map(|fault| shown(4, |facts| fault(&mut facts.nodes[2]))), [NO_MARGIN; 5]);
+    let offline = NO_MARGIN.replace("nodes working", "nodes online");
+    assert_eq!(
+        faults.map(|fault| shown(4, |facts| fault(&mut facts.nodes[2]))),
+        [&offline, &offline, NO_MARGIN, NO_MARGIN, NO_MARGIN]
+    );
     let two_lost = vec![(Slot(9), false), (Slot(8), false), (Slot(7), true), (Slot(6), false)];
     assert_eq!(shown(4, |facts| facts.nodes[2].signed = two_lost), SAFE);
 }
@@ -88,7 +96,7 @@ fn too_few_peers_stop_the_cluster_at_once_and_the_others_are_not_blamed() {
         facts.nodes[1].says_unable = true;
         (facts.nodes[2].is_connected, facts.nodes[3].is_silent) = (false, true);
         let verdict = diagnose(&facts);
-        assert_eq!(verdict.title, "The cluster stands still");
+        assert_eq!(verdict.title, "Cluster down: 2 of 4 nodes online, 3 needed");
         assert_eq!((verdict.level, verdict.is_working), (Level::Wrong, Some(false)));
         let subjects: Vec<Subject> = verdict.troubles.iter().map(|trouble| trouble.key).collect();
         assert_eq!(subjects, [Subject::Standstill, Subject::Peer(2), Subject::Peer(3)]);
@@ -105,9 +113,9 @@ fn a_node_without_any_peer_does_not_claim_to_know_that_the_cluster_stands_still(
     };
     assert!(
         alone(Readiness::Ready)
-            .starts_with("Wrong, stopped: This node is cut off, or the cluster stands still")
+            .starts_with("Wrong, stopped: Either this node is disconnected or the cluster is down")
     );
-    assert_eq!(alone(Readiness::SharesExpired), "Wrong, stopped: Not ready");
+    assert_eq!(alone(Readiness::SharesExpired), "Wrong, stopped: This node is not ready");
 }
 
 #[test]
@@ -119,15 +127,15 @@ fn lagging_beacon_nodes_have_stopped_the_cluster_only_once_a_vote_is_missed() {
         })
     };
     assert_eq!(with_latest(1), "Wrong, working: The cluster may stop at any moment");
-    assert_eq!(with_latest(0), "Wrong, stopped: The cluster stands still");
+    assert_eq!(with_latest(0), "Wrong, stopped: Cluster down: 2 of 4 nodes working, 3 needed");
 }
 
 #[test]
 fn the_worst_trouble_gives_the_title() {
-    assert_eq!(shown(4, |facts| facts.is_split = true), "Wrong, working: The beacon nodes have split");
+    assert_eq!(shown(4, |facts| facts.is_split = true), "Wrong, working: Chain split detected");
     assert_eq!(
         shown(4, |facts| (facts.is_split, facts.readiness) = (true, Readiness::BeaconNodeSyncing)),
-        "Wrong, stopped: Not ready"
+        "Wrong, stopped: This node is not ready"
     );
     assert_eq!(
         shown(4, |facts| (facts.slashed, facts.is_split) = (1, true)),
@@ -135,19 +143,19 @@ fn the_worst_trouble_gives_the_title() {
     );
     assert_eq!(
         shown(4, |facts| fail(facts, Fault::Missed(Miss::LeftOut))),
-        "Poor, working: The latest block was missed"
+        "Poor, working: The last block proposal was missed"
     );
-    assert_eq!(shown(4, |facts| facts.attestations.push(tally(8, 0))), "Good, working: Safe and earning");
-    assert_eq!(shown(4, |facts| facts.attestations = vec![tally(8, 0)]), "Poor, working: Missing duties");
+    assert_eq!(shown(4, |facts| facts.attestations.push(tally(8, 0))), "Good, working: Healthy");
+    assert_eq!(shown(4, |facts| facts.attestations = vec![tally(8, 0)]), "Poor, working: Missed duties");
     assert_eq!(
         shown(4, |facts| facts.beacon_nodes.push(("http://two".to_owned(), Condition::Behind))),
-        "Poor, working: The beacon node http://two is behind the chain"
+        "Poor, working: Beacon node http://two is behind the chain"
     );
     assert_eq!(
         shown(4, |facts| facts.readiness = Readiness::ForkAhead),
-        "Poor, working: The next fork needs a newer release"
+        "Poor, working: The next fork requires a Phalanx upgrade"
     );
-    assert_eq!(shown(4, |facts| facts.active = 0), "Poor, working: No validator is active");
+    assert_eq!(shown(4, |facts| facts.active = 0), "Poor, working: No active validators");
     assert_eq!(
         shown(4, |facts| facts.attestations.clear()),
         "Poor, working: Waiting for the first attestation"
@@ -160,12 +168,12 @@ fn a_peer_with_another_lock_counts_as_failed_on_both_sides() {
         let mut facts = healthy(4);
         (facts.nodes[2].has_other_lock, facts.nodes[2].is_connected) = (true, is_connected);
         let verdict = serde_json::to_value(diagnose(&facts)).expect("JSON");
-        assert_eq!(verdict["title"], "3 of 4 nodes: one more failure stops the cluster");
+        assert_eq!(verdict["title"], "3 of 4 nodes working, one more failure will stop the cluster");
         assert_eq!(verdict["nodes"][2]["state"], "other_lock");
-        assert_eq!(verdict["troubles"][0]["title"], "Operator 2 runs another cluster lock");
+        assert_eq!(verdict["troubles"][0]["title"], "Operator 2 is using a different cluster lock");
     }
     let outdated = shown(4, |facts| facts.nodes[1..].iter_mut().for_each(|node| node.has_other_lock = true));
-    assert_eq!(outdated, "Wrong, working: This node's cluster lock differs from that of 3 peers");
+    assert_eq!(outdated, "Wrong, working: This node's cluster lock does not match that of 3 peers");
 }
 
 #[test]
@@ -174,7 +182,7 @@ fn a_node_that_has_seen_no_attestation_yet_still_knows_that_the_cluster_stands_s
         facts.nodes[2..].iter_mut().for_each(|node| node.says_unable = true);
         facts.attestations.clear();
     });
-    assert_eq!(two_unable, "Wrong, stopped: The cluster stands still");
+    assert_eq!(two_unable, "Wrong, stopped: Cluster down: 2 of 4 nodes working, 3 needed");
 }
 
 #[test]
@@ -184,7 +192,7 @@ fn what_peers_said_during_an_outage_is_no_alarm_for_the_node_that_ends_it() {
         facts.nodes[1..3].iter_mut().for_each(|node| node.says_unable = true);
         facts.is_quorum_new = true;
     });
-    assert_eq!(back, "Poor, stopped: Starting: attests from 01:00:45 UTC");
+    assert_eq!(back, "Poor, stopped: Starting: attesting from 01:00:45 UTC");
 }
 
 #[test]
@@ -240,7 +248,7 @@ fn the_words_of_each_scene_are_those_of_the_snapshot() {
         ("the only beacon node is syncing", |facts| {
             (facts.readiness, facts.beacon_nodes[0].1) = (Readiness::BeaconNodeSyncing, Condition::Syncing);
         }),
-        ("nothing is paid", |facts| idle(facts, Stage::Unpaid, None)),
+        ("nothing was deposited", |facts| idle(facts, Stage::Unpaid, None)),
         ("the deposit is queued", |facts| idle(facts, Stage::Queued, next(Stage::Activating, 11_000, false))),
         ("the validators are in several stages", |facts| {
             let activating = |time| (Stage::Activating, next(Stage::Active, time, true));
@@ -283,15 +291,18 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
         let trouble = diagnose(&facts).troubles.pop()?;
         assert_eq!(
             (&*String::from(trouble.key), &*trouble.title),
-            ("fork_schedule", "The beacon nodes disagree about a fork")
+            ("fork_schedule", "The beacon nodes disagree about the fork schedule")
         );
         Some(trouble.remedy)
     };
     assert_eq!(remedy(None, [Some(9), Some(9), None, Some(9)]), None);
     assert!(remedy(Some("one"), [Some(9); 4]).is_some_and(|text| {
-        text.starts_with("GLOAS_FORK_EPOCH is 8 at one, and this node follows 9, with two. Look up")
+        text.starts_with(
+            "Beacon node one reports GLOAS_FORK_EPOCH = 8, but this node uses 9, matching two. Look up",
+        )
     }));
-    let sides = "The last scheduled fork is in epoch 9 for operator 0, operator 3; in epoch 77 for operator 1. Look up";
+    let sides =
+        "The last scheduled fork is at epoch 9 for operator 0, operator 3; epoch 77 for operator 1. Look up";
     assert!(remedy(None, [Some(9), Some(77), None, Some(9)]).is_some_and(|text| text.starts_with(sides)));
 }
 
@@ -299,7 +310,7 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
 fn a_silent_stream_of_events_is_named_unless_the_beacon_node_has_a_worse_trouble() {
     let mut facts = healthy(4);
     facts.lapses.insert(Lapse::Events(0), String::new());
-    assert_eq!(diagnose(&facts).title, "No events arrive from the beacon node http://one");
+    assert_eq!(diagnose(&facts).title, "Not receiving events from beacon node http://one");
     facts.beacon_nodes[0].1 = Condition::Down;
     assert!(diagnose(&facts).troubles.iter().all(|trouble| trouble.key != Subject::Lapse(Lapse::Events(0))));
 }
@@ -311,12 +322,12 @@ fn one_peer_or_relay_that_carries_the_quorum_is_named() {
         let mut facts = healthy(nodes);
         facts.ways.sole = sole.iter().map(|position| (*position, way.clone())).collect();
         let verdict = diagnose(&facts);
-        assert_eq!(verdict.margin.text.contains("survives"), verdict.troubles.is_empty());
+        assert_eq!(verdict.margin.text.contains("tolerates"), verdict.troubles.is_empty());
         verdict.title
     };
-    assert_eq!(title(4, &[2], &peer), "This node reaches a quorum only through operator 1");
-    assert_eq!(title(4, &[2, 3], &relay), "This node reaches a quorum only through the relay old-gate");
-    assert_eq!(title(7, &[2, 3], &peer), "This node reaches a quorum only through operator 1");
+    assert_eq!(title(4, &[2], &peer), "This node can only reach a quorum through operator 1");
+    assert_eq!(title(4, &[2, 3], &relay), "This node can only reach a quorum through relay old-gate");
+    assert_eq!(title(7, &[2, 3], &peer), "This node can only reach a quorum through operator 1");
     for (nodes, sole, way) in [(4, &[2][..], &relay), (7, &[2], &peer)] {
         assert!(!title(nodes, sole, way).contains("through"), "{nodes} nodes, {sole:?} through {way:?}");
     }
@@ -353,14 +364,20 @@ fn a_stop_that_lies_ahead_is_a_trouble_with_its_deadline_until_it_has_come() {
             facts.readiness = readiness;
         })
     };
-    assert_eq!(with(SharesState::HandingOver, Readiness::Ready), "Good, working: Safe and earning");
+    assert_eq!(with(SharesState::HandingOver, Readiness::Ready), "Good, working: Healthy");
     assert!(
         with(SharesState::PromisedElsewhere, Readiness::Ready)
-            .starts_with("Poor, working: The cluster is changed")
+            .starts_with("Poor, working: The cluster is being changed")
     );
     let alarm = with(SharesState::Promised, Readiness::Ready);
-    assert!(alarm.starts_with("Wrong, working: The DKG") && alarm.contains("after epoch 9"), "{alarm}");
-    assert_eq!(with(SharesState::Promised, Readiness::SharesExpired), "Wrong, stopped: Not ready");
+    assert!(
+        alarm.starts_with("Wrong, working: The key ceremony") && alarm.contains("after epoch 9"),
+        "{alarm}"
+    );
+    assert_eq!(
+        with(SharesState::Promised, Readiness::SharesExpired),
+        "Wrong, stopped: This node is not ready"
+    );
 }
 
 #[test]
@@ -414,6 +431,6 @@ fn without_rewards_many_attestations_show_a_steady_loss() {
             facts.earning.epochs = epochs;
         })
     };
-    assert_eq!(with_epochs(0), "Poor, working: Missing duties");
-    assert_eq!(with_epochs(40), "Good, working: Safe and earning");
+    assert_eq!(with_epochs(0), "Poor, working: Missed duties");
+    assert_eq!(with_epochs(40), "Good, working: Healthy");
 }

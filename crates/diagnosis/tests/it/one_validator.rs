@@ -131,7 +131,7 @@ fn the_accounts_explain_a_lost_block_and_outlast_the_file_of_attempts() -> Resul
         matches!(steps[..], [step] if step.key == Subject::Building(0)),
         "one fault has one step: {steps:?}"
     );
-    assert!(steps[0].consequence.starts_with("That has cost the block of slot"), "{steps:?}");
+    assert!(steps[0].consequence.starts_with("The block in slot"), "{steps:?}");
 
     trial.cluster.change_observations(0, |observed| observed.attempts = Default::default());
     trial.run(1)?;
@@ -140,7 +140,8 @@ fn the_accounts_explain_a_lost_block_and_outlast_the_file_of_attempts() -> Resul
     let summary = trial.cluster.read_books(0, |books| books.latest.summary()).expect("a summary");
     let text = summary.proposals[0].steps.as_ref().expect("its steps").text();
     assert!(
-        text.starts_with("It was requested at 0.") && text.contains("and not built. The beacon node did not"),
+        text.starts_with("The block was requested at 0.")
+            && text.contains("and not built. The beacon node did not"),
         "{text}"
     );
     Ok(())
@@ -160,7 +161,7 @@ fn a_block_that_is_lost_in_an_outage_names_the_outage() -> Result<(), String> {
 
     let troubles = trial.cluster.verdict(0).troubles;
     let lost = troubles.iter().find(|finding| finding.key == LOST_BLOCK).ok_or("the block is forgotten")?;
-    assert_eq!(lost.cause, "Too few nodes were connected.");
+    assert_eq!(lost.cause, "Too few nodes were online.");
     Ok(())
 }
 

@@ -16,26 +16,26 @@ type Repair<Action> = Option<(&'static str, Action)>;
 
 fn of_beacon_node(step: &Step) -> Repair<fn(&mut Beacon)> {
     Some(match step {
-        Step::StartBeaconNode => ("can be reached", |beacon| {
+        Step::StartBeaconNode => ("running and reachable", |beacon| {
             beacon.is_up = true;
             beacon.is_hung = false;
         }),
-        Step::AwaitSync => ("Wait until", |beacon| {
+        Step::AwaitSync => ("to sync", |beacon| {
             if beacon.is_syncing {
                 beacon.is_syncing = false;
                 beacon.stalled_at = None;
             }
         }),
-        Step::CatchUp => ("calls itself synced", |beacon| beacon.stalled_at = None),
-        Step::CatchUpInSplit => ("imports no block", |beacon| beacon.stalled_at = None),
+        Step::CatchUp => ("reports being synced", |beacon| beacon.stalled_at = None),
+        Step::CatchUpInSplit => ("not importing blocks", |beacon| beacon.stalled_at = None),
         Step::CompareWithExplorer => ("block explorer", |beacon| beacon.stalled_at = None),
-        Step::RelieveBeaconNode => ("its log and its load", |beacon| beacon.invalid_data = None),
-        Step::RepairExecutionClient => ("execution client runs", |beacon| beacon.unverified = None),
-        Step::SettleSplit => ("before you change", |beacon| beacon.fork = 0),
-        Step::SpeedUpHeads => ("its line", |beacon| beacon.block_ms = None),
-        Step::RepairBuilding => ("Find the error in the logs", |beacon| beacon.builds_nothing = false),
+        Step::RelieveBeaconNode => ("log and system load", |beacon| beacon.invalid_data = None),
+        Step::RepairExecutionClient => ("execution client is running", |beacon| beacon.unverified = None),
+        Step::SettleSplit => ("before changing", |beacon| beacon.fork = 0),
+        Step::SpeedUpHeads => ("bandwidth", |beacon| beacon.block_ms = None),
+        Step::RepairBuilding => ("error in the logs", |beacon| beacon.builds_nothing = false),
         Step::SpeedUpBuilding | Step::EndReason(Reason::BlockLate, _) => {
-            ("its builders take", |beacon| beacon.build_ms = 0)
+            ("its builders", |beacon| beacon.build_ms = 0)
         }
         Step::FillTransactionPool => ("transaction pool", |beacon| beacon.builds = Beacon::default().builds),
         Step::CorrectFeeRecipient => ("fee recipient", |beacon| beacon.fee_recipient = FEE_RECIPIENT),
@@ -53,12 +53,14 @@ fn of_beacon_node(step: &Step) -> Repair<fn(&mut Beacon)> {
 fn of_machine(step: &Step) -> Repair<fn(&mut World, usize)> {
     Some(match step {
         Step::CheckOwnNetwork => ("this node's network", start_and_connect),
-        Step::AskToStart(_) => ("its node runs", start_and_connect),
-        Step::StartSigner | Step::BecomeReady(Readiness::KeysMissing) => ("all key shares", repair_client),
-        Step::BecomeReady(Readiness::ValidatorClientSilent) => ("validator client runs", repair_client),
-        Step::ReadSignerLog => ("update it", repair_client),
+        Step::AskToStart(_) => ("their node is running", start_and_connect),
+        Step::StartSigner | Step::BecomeReady(Readiness::KeysMissing) => {
+            ("this node's key shares", repair_client)
+        }
+        Step::BecomeReady(Readiness::ValidatorClientSilent) => ("validator client is running", repair_client),
+        Step::ReadSignerLog => ("update the signer", repair_client),
         Step::BecomeReady(Readiness::LedgerClosed) => {
-            ("disk has room", |world, node| world.nodes[node].disk = Disk::Good)
+            ("has free space", |world, node| world.nodes[node].disk = Disk::Good)
         }
         Step::BecomeReady(Readiness::ClockWrong) => ("time synchronisation", |world, node| {
             world.crash(node);
@@ -67,7 +69,7 @@ fn of_machine(step: &Step) -> Repair<fn(&mut World, usize)> {
         }),
         Step::StopSecondNode(_) => ("one of the two nodes", |world, _| world.crash(world.settings.nodes)),
         Step::ReleaseBrake(_) => ("slashing resume --slashed", World::acknowledge_slashing),
-        Step::SettleTwoClientRule => ("--two-client-rule removed", |world, node| {
+        Step::SettleTwoClientRule => ("remove --two-client-rule", |world, node| {
             world.crash(node);
             world.nodes[node].endpoints.setup.rules.two_clients = false;
             world.start(node);

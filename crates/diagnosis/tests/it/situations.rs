@@ -18,8 +18,8 @@ const AT_AN_OPERATOR: [(Fault, &str); 12] = [
     (Fault::Endpoint(0, EndpointFault::Hung), "http://first is down"),
     (Fault::Endpoint(0, EndpointFault::Stale), "http://first is behind"),
     (Fault::Endpoint(0, EndpointFault::Syncing), "http://first is syncing"),
-    (Fault::Endpoint(0, EndpointFault::Optimistic), "without a working execution client"),
-    (Fault::InvalidData(InvalidData::Zero), "without attestation data"),
+    (Fault::Endpoint(0, EndpointFault::Optimistic), "running without a working execution client"),
+    (Fault::InvalidData(InvalidData::Zero), "not returning attestation data"),
     (Fault::Client(Client::Absent), "validator client"),
     (Fault::Client(Client::WrongShare), "validator client"),
     (Fault::Client(Client::SignsSomethingElse), "validator client"),
@@ -110,7 +110,7 @@ fn a_fault_at_two_peers_leads_to_both() {
 fn a_fault_at_all_operators_is_named_to_each() {
     assert_diagnosed(AT_AN_OPERATOR.map(|(fault, cause)| match fault {
         // None is behind another.
-        Fault::Endpoint(_, EndpointFault::Stale) => own(fault, ALL, "has got a block for"),
+        Fault::Endpoint(_, EndpointFault::Stale) => own(fault, ALL, "has received a block for"),
         _ => own(fault, ALL, cause),
     }));
 }
@@ -120,12 +120,12 @@ fn a_fault_at_all_operators_is_named_to_each() {
 fn faults_of_machines_and_connections_are_named() {
     let seven = || Settings { nodes: 7, ..usual() };
     assert_diagnosed([
-        of_peers(Fault::Crash, &[1], "is not connected"),
-        of_peers(Fault::Crash, &[1, 2], "is not connected"),
-        Situation { settings: seven(), ..of_peers(Fault::Crash, &[1, 2, 3], "is not connected") },
-        of_peers(Fault::Isolated, &[1], "is not connected"),
-        own(Fault::Isolated, &[0], "is not connected"),
-        own(Fault::ReceivesNothing, &[0], "does not answer"),
+        of_peers(Fault::Crash, &[1], "is offline"),
+        of_peers(Fault::Crash, &[1, 2], "is offline"),
+        Situation { settings: seven(), ..of_peers(Fault::Crash, &[1, 2, 3], "is offline") },
+        of_peers(Fault::Isolated, &[1], "is offline"),
+        own(Fault::Isolated, &[0], "is offline"),
+        own(Fault::ReceivesNothing, &[0], "is not responding"),
         own(Fault::ClockJump(5_000), &[0], "clocks"),
         of_peers(Fault::ClockJump(-5_000), &[1], "clocks"),
     ]);
@@ -147,7 +147,7 @@ fn faults_of_beacon_nodes_and_of_the_chain_are_named() {
         own(Fault::BuildsSlowly(13_000), ALL, "beacon node"),
         own(Fault::NoAggregates, ALL, "beacon node"),
         own(Fault::ReportsSlashing, ALL, "is slashed"),
-        Situation { epochs: 6, ..own(Fault::LosesFinality, &[0], "finalized nothing") },
+        Situation { epochs: 6, ..own(Fault::LosesFinality, &[0], "has not finalized") },
     ]);
 }
 

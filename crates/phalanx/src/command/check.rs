@@ -1,9 +1,11 @@
 //! `phalanx check`.
 
-use std::collections::BTreeMap;
+mod screen;
+#[cfg(test)]
+mod snapshots;
+
 use std::process::ExitCode;
 
-use cluster::words::count;
 use diagnosis::findings::{of_lido_fees, of_proposer_config};
 use diagnosis::probes::member::Confinement;
 use diagnosis::status::{Finding, Level, Subject};
@@ -49,7 +51,11 @@ pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<Exi
         findings
     };
 
-    terminal::say(&if arguments.json { json(&findings)? } else { page(&findings) })?;
+    terminal::say(&if arguments.json {
+        json(&findings)?
+    } else {
+        screen::screen(&findings, arguments.verbose)
+    })?;
     let is_wrong = findings.iter().any(|finding| finding.level == Level::Wrong);
     Ok(if is_wrong { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
@@ -106,102 +112,15 @@ fn json(findings: &[Finding]) -> serde_json::Result<String> {
     serde_json::to_string_pretty(&entries.collect::<Vec<_>>())
 }
 
-/// The parts of the page. What needs a hand comes last, where it does not scroll away.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Section {
-    Good,
-    Untested,
-    Poor,
-    Starting,
-    Wrong,
-}
-
-impl Section {
-    fn of(finding: &Finding) -> Section {
-        match (finding.key, finding.level) {
-            (Subject::Untested, _) => Section::Untested,
-            (Subject::Starting, _) => Section::Starting,
-            (_, Level::Good) => Section::Good,
-            (_, Level::Poor) => Section::Poor,
-            (_, Level::Wrong) => Section::Wrong,
-        }
-    }
-
-    fn label(self) -> &'static str {
-        match self {
-            Section::Good => "good ",
-            Section::Untested => "note ",
-            Section::Poor => "poor ",
-            Section::Starting => "wait ",
-            Section::Wrong => "WRONG",
-        }
-    }
-}
-
-fn page(findings: &[Finding]) -> String {
-    let mut sections: BTreeMap<Section, Vec<String>> = BTreeMap::new();
-    for finding in findings {
-        let section = Section::of(finding);
-        let line = format!("{}  {}: {}", section.label(), finding.title, finding.remedy);
-        sections.entry(section).or_default().push(terminal::one_line(&line));
-    }
-
-    let warnings = count(sections.get(&Section::Poor).map_or(0, Vec::len), "warning");
-    let is_stopped = findings.iter().any(|finding| finding.key == Subject::Stopped);
-    let title = match sections.last_key_value() {
-        Some((Section::Wrong, faults)) => {
-            format!("Something is wrong: {} and {warnings}", count(faults.len(), "fault"))
-        }
-        Some((Section::Starting, _)) => format!("The node is starting: no fault and {warnings}"),
-        Some((Section::Poor, _)) if is_stopped => format!("The node is not running: {warnings} below"),
-        Some((Section::Poor, _)) => format!("No fault, but {warnings} below"),
-        Some((Section::Good | Section::Untested, _)) | None => "All is well".to_owned(),
-    };
-
-    let mut parts = vec![title];
-    parts.extend(sections.values().map(|lines| lines.join("\n")));
-    parts.join("\n\n")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_verdict_comes_first_and_the_problems_last() {
-        let findings = [
-            ("clock", Subject::Probe, Level::Wrong),
-            ("port", Subject::Probe, Level::Poor),
-            ("next block", Subject::Untested, Level::Good),
-            ("disk", Subject::Probe, Level::Good),
-            ("spec", Subject::Probe, Level::Good),
-        ]
-        .map(|(title, key, level)| Finding {
-            title: title.to_owned(),
-            key,
-            level,
-            remedy: "seen".to_owned(),
-            ..Finding::default()
-        });
+    fn json_has_a_subject_a_verdict_and_a_text() {
+        let (title, remedy) = ("clock".to_owned(), "seen".to_owned());
         assert_eq!(
-            page(&findings),
-            "Something is wrong: 1 fault and 1 warning
-
-good   disk: seen
-good   spec: seen
-
-note   next block: seen
-
-poor   port: seen
-
-WRONG  clock: seen"
-        );
-        assert!(page(&findings[1..]).starts_with("No fault, but 1 warning below\n"));
-        assert!(page(&findings[2..]).starts_with("All is well\n"));
-        let stopped = Finding { key: Subject::Stopped, ..findings[1].clone() };
-        assert!(page(&[stopped]).starts_with("The node is not running: 1 warning below\n"));
-        assert_eq!(
-            json(&findings[..1]).expect("JSON"),
+            json(&[Finding { title, level: Level::Wrong, remedy, ..Finding::default() }]).expect("JSON"),
             "[\n  {\n    \"subject\": \"clock\",\n    \"verdict\": \"wrong\",\n    \"text\": \"seen\"\n  }\n]"
         );
     }

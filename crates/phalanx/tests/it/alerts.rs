@@ -100,7 +100,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
 
     third.end("KILL");
     all_have(1);
-    assert!(ask("status").well().stdout.starts_with("3 of 4 nodes: one more failure stops the cluster"));
+    assert!(ask("status").well().stdout.starts_with("Degraded: 3 of 4 nodes online."));
     wait_until(|| {
         fs::read_to_string(directory(0).join("alerts.json")).is_ok_and(|told| told.contains("node/2"))
     });
@@ -112,10 +112,11 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
     for inbox in &inboxes {
         let [down, back] = &inbox.messages()[..] else { panic!("{:?}", inbox.messages()) };
         assert!(
-            down.contains("3 of 4 nodes: one more failure stops the cluster") && !down.contains('@'),
+            down.contains("3 of 4 nodes online, one more failure will stop the cluster")
+                && !down.contains('@'),
             "{down}"
         );
-        assert!(back.contains("4 of 4 nodes") && back.contains("It lasted"), "{back}");
+        assert!(back.contains("4 of 4 nodes") && back.contains("Resolved after"), "{back}");
     }
     let alerts = |body: &String| {
         let message: Value = serde_json::from_str(body).expect("JSON");
@@ -134,9 +135,9 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
         Command::new("kill").args(["-STOP", &fourth.id().to_string()]).status().expect("it runs").success()
     );
     wait_until(|| ask("status").code == Some(1));
-    assert!(ask("status").stdout.starts_with("The cluster stands still\n  2 of 4 nodes can work"));
+    assert!(ask("status").stdout.starts_with("Cluster down: 2 of 4 nodes online, 3 needed\n"));
     let checked = ask("check");
-    assert!(checked.code == Some(1) && checked.stdout.contains("WRONG  verdict: The cluster stands still"));
+    assert!(checked.code == Some(1) && checked.stdout.contains("FAIL  Cluster       Cluster down"));
 }
 
 #[test]
@@ -146,11 +147,11 @@ fn a_node_that_waits_for_its_beacon_node_says_so_and_sends_no_heartbeat() {
     let mut command = run_in(place.path(), &beacon_node::nowhere());
     command.env("PHALANX_NOTIFY", &inbox.url).args(["--heartbeat", &heartbeats.url, "--log-level=trace"]);
     let mut running = Running::start(&mut command);
-    running.wait_for("sent an alert");
+    running.wait_for("Alert sent");
     let (_, log) = running.end("TERM");
     assert!(!log.contains(SECRET), "{log}");
     assert!(
-        matches!(&inbox.bodies()[..], [one] if one.contains("No beacon node answers")),
+        matches!(&inbox.bodies()[..], [one] if one.contains("No beacon node is responding")),
         "{:?}",
         inbox.bodies()
     );
@@ -171,16 +172,13 @@ fn a_test_names_each_receiver_with_its_outcome_and_no_output_has_a_secret() {
         );
         said
     };
-    command(&["notify", "test"]).refused(&["no receiver is set", "--notify URL"]);
+    command(&["notify", "test"]).refused(&["no alert destination is configured", "--notify URL"]);
     let shown = inbox.url.replace(SECRET, "…");
     assert_eq!(
         command(&["notify", "test", "--notify", &inbox.url]).well().stdout,
         format!("sent    {shown}\n")
     );
-    assert_eq!(
-        inbox.bodies(),
-        ["Messages arrive here. Nothing needs to be done.\nFrom phalanx notify test."]
-    );
+    assert_eq!(inbox.bodies(), ["Alerts are working. No action needed.\nFrom phalanx notify test."]);
 
     let settings =
         format!("notify = [{:?}, \"{refusing}/Hunter2\"]\nheartbeat = \"{refusing}/Hunter2\"", inbox.url);
@@ -190,23 +188,23 @@ fn a_test_names_each_receiver_with_its_outcome_and_no_output_has_a_secret() {
     assert_eq!(
         said.stdout,
         format!(
-            "sent    {shown}\nFAILED  json+{refusing}/…: it answers 404 Not Found: check the address and its credentials\n\
-             FAILED  heartbeat {refusing}/…: it answers 404 Not Found; check the path of the address\n"
+            "sent    {shown}\nFAILED  json+{refusing}/…: HTTP 404 Not Found: check the URL and its credentials\nFAILED  \
+             heartbeat {refusing}/…: the server returned 404 Not Found; check the path in the URL\n"
         )
     );
     assert!(command(&["config", "check", "--beacon-node=http://127.0.0.1:1"]).stdout.contains(&shown));
     assert_eq!(command(&["notify", "test", "--notify=https://api.telegram.org/botHunter2"]).code, Some(2));
     let many = [&inbox.url[..]; 9].join(",");
-    command(&["notify", "test", "--notify", &many]).refused(&["8 are the most"]);
+    command(&["notify", "test", "--notify", &many]).refused(&["the limit is 8"]);
 }
 
 #[test]
 fn a_heartbeat_that_the_service_drops_with_status_200_fails_the_test() {
     for (body, code, text) in [
         ("OK", 0, "sent "),
-        ("OK (not found)\n", 1, "knows no such check"),
-        ("OK (rate limited)", 1, "gets too many"),
-        ("OK (Hunter2)", 1, "has not counted it"),
+        ("OK (not found)\n", 1, "does not recognise"),
+        ("OK (rate limited)", 1, "rate limited"),
+        ("OK (Hunter2)", 1, "did not count"),
     ] {
         let said = run(["notify", "test", "--heartbeat", &serve(move |_| Answer::good(body))]);
         assert!(

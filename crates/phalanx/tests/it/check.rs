@@ -53,13 +53,9 @@ fn each_part_of_a_node_is_examined_by_itself() {
         place.path(),
         &[&peers, "--builder-api", &format!("--builder-urls={open},{nowhere}/key")],
     );
-    report.says("spares", "good", "Of 4 nodes, 1 may fail").says(
-        "spares",
-        "good",
-        "has no second one: add one to --beacon-node-endpoints",
-    );
+    report.says("spares", "good", "Add a second to --beacon-node-endpoints");
     report.says("cluster files", "good", "operator 0").says("slashing ledger", "good", "first start");
-    report.says("operator 1", "good", "round trip").says("operator 2", "poor", "--p2p-peers").says(
+    report.says("operator 1", "good", "ping").says("operator 2", "poor", "--p2p-peers").says(
         "operator 3",
         "poor",
         "firewall",
@@ -69,7 +65,7 @@ fn each_part_of_a_node_is_examined_by_itself() {
         "poor",
         "--builder-urls",
     );
-    report.says("blocks", "good", "give --uplink-mbit");
+    report.says("blocks", "good", "pass --uplink-mbit");
     Report::of_node(place.path(), &[&peers, "--uplink-mbit=25"]).says("blocks", "good", "at 25 Mbit/s");
     assert!(report.about("operator 0").is_none() && place.path().join("signing-history.json").exists());
 
@@ -84,7 +80,7 @@ fn a_machine_is_examined_before_it_joins_a_cluster() {
     let report = Report::of_machine(place.path(), &[]);
     report
         .says("cluster files", "poor", "phalanx up")
-        .says("port", "poor", "is free")
+        .says("port", "poor", "is available")
         .says("builders", "good", "");
     report.says("spec", "good", "hoodi").says("forks", "good", "");
     // How these are depends on the machine.
@@ -118,9 +114,9 @@ fn the_way_of_a_block_is_tried_as_far_as_that_does_no_harm() {
     let [limited, open] = [HOODI; 2].map(beacon_node::start);
     let endpoints = format!("--beacon-node-endpoints={limited}{},{open}", beacon_node::LIMITED);
     Report::of_machine(place.path(), &[&endpoints])
-        .says(&format!("proposals at {limited}/"), "poor", "Raise the limit")
-        .says(&format!("proposals at {open}"), "good", "takes a request")
-        .says("next block", "good", "untested");
+        .says(&format!("proposals at {limited}/"), "poor", "Raise the request size limit")
+        .says(&format!("proposals at {open}"), "good", "accepts requests")
+        .says("next block", "good", "not been tested");
 }
 
 #[test]
@@ -132,7 +128,7 @@ fn beacon_nodes_that_differ_only_in_their_paths_are_named_as_the_node_names_them
     Report::of_machine(place.path(), &[&endpoints]).says(
         &format!("proposals at {host}/…#2"),
         "poor",
-        "Raise the limit",
+        "Raise the request size limit",
     );
 }
 
@@ -168,7 +164,7 @@ fn a_ledger_that_the_node_would_refuse_is_wrong_and_none_is_changed() {
     const LEDGER: &str = "slashing-ledger.sqlite";
     let (place, foreign) = (node_directory(), foreign_directory());
     let mut node = Running::start(&mut run_in(place.path(), &beacon_node::start(HOODI)));
-    node.wait_for("the node is running");
+    node.wait_for("Node started");
     Report::of_node(place.path(), &[]).says("slashing ledger", "good", "intact");
     node.end("TERM");
     let ledger = fs::read(place.path().join(LEDGER)).expect("it exists");
@@ -188,14 +184,17 @@ fn a_running_node_tells_what_its_peers_see() {
     let (place, address) = (node_directory(), free_address());
     let mut command = run_in(place.path(), &beacon_node::start(HOODI));
     let mut node = Running::start(command.args(["--monitoring-address", &address]));
-    node.wait_for("the node is running");
+    node.wait_for("Node started");
     Report::of_node(place.path(), &["--monitoring-address", &address]).says(
         "port",
         "poor",
-        "no peer has reached",
+        "no peer has connected",
     );
-    Report::of_node(foreign_directory().path(), &["--monitoring-address", &address])
-        .says("port", "poor", "is free");
+    Report::of_node(foreign_directory().path(), &["--monitoring-address", &address]).says(
+        "port",
+        "poor",
+        "is available",
+    );
 
     // No peer of a test is outside, so the node's own page is served with other values.
     let changed = |line: &str| match line.rsplit_once(' ') {
@@ -209,10 +208,11 @@ fn a_running_node_tells_what_its_peers_see() {
     let page: String = get(&address, "/metrics").1.lines().map(changed).collect();
     let address = serve(move |_| Answer::good(page.clone())).replace("http://", "");
     let report = Report::of_node(place.path(), &["--monitoring-address", &address]);
-    report
-        .says("port", "good", "from outside")
-        .says("clock", "wrong", "peers")
-        .says("builders", "poor", "differ");
+    report.says("port", "good", "from outside").says("clock", "wrong", "peers").says(
+        "builders",
+        "poor",
+        "different",
+    );
 }
 
 /// The flag for a beacon node on whose chain this node's validators have this status. It rejects liveness requests.
@@ -231,7 +231,7 @@ fn a_stopped_node_is_reported_only_after_its_first_start_and_with_active_validat
     assert!(before_first_start.about("node").is_none());
 
     fs::write(place.path().join("earnings.sqlite"), "").expect("written");
-    Report::of_node(place.path(), &[&active]).says("node", "poor", "the node is not running");
+    Report::of_node(place.path(), &[&active]).says("node", "poor", "not running");
 
     assert!(Report::of_node(place.path(), &[]).about("node").is_none(), "before the deposit");
     for status in ["pending_queued", "exited_unslashed"] {

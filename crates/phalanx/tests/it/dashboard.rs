@@ -21,7 +21,7 @@ fn node() -> ((Running, TempDir), String) {
     let url =
         beacon_node::start_of(HOODI, vec![validator(0, "active_ongoing"), validator(1, "active_slashed")]);
     let mut running = Running::start(run_in(place.path(), &url).args(["--monitoring-address", &address]));
-    running.wait_for("are slashed on the chain");
+    running.wait_for("Validators slashed");
     ((running, place), address)
 }
 
@@ -96,14 +96,14 @@ fn a_node_without_duties_keeps_sending_events() {
 fn status_has_the_verdict_and_what_comes_next_and_a_slashed_validator_is_not_active() {
     let (_node, address) = node();
     let status = || run(["status", "--monitoring-address", &address]).stdout;
-    wait_until(|| status().contains("1 of 2 validators is slashed"));
+    wait_until(|| status().contains("1 active, 1 slashed"));
     let page = status();
     let parts = [
         "1 of 2 validators slashed\n",
-        "1 of 2 validators is active",
-        "What to do",
-        "Operators",
-        "No proposal",
+        "More validators may be slashed",
+        "1 active, 1 slashed",
+        "no upcoming proposals",
+        "OPERATOR",
     ];
     assert!(parts.map(|part| page.find(part).expect(&page)).is_sorted(), "{page}");
 }

@@ -22,15 +22,17 @@ fn assert_screen(name: &str, screen: &str) {
     assert_eq!(screen, fs::read_to_string(path).expect("the snapshot is there"), "{name}");
 }
 
-/// What a node has told in a rehearsal, without the parts that only the dashboard reads.
+/// The `/status.json` of a real node, without the parts that only the dashboard reads.
 fn status(name: &str) -> Value {
     crate::program::json(&file(&format!("{name}.json")))
 }
 
-/// Runs a command that asks a node with this status.
+/// Runs a command against a node with this status. The output shows the default address, in place of the random one.
 fn asking(status: Value, words: &[&str]) -> Said {
     let node = serve(move |_| Answer::good(status.to_string())).replace("http://", "");
-    run([words, &["--monitoring-address", &node]].concat())
+    let mut said = run([words, &["--monitoring-address", &node]].concat());
+    said.stdout = said.stdout.replace(&node, "127.0.0.1:3620");
+    said
 }
 
 #[test]
@@ -40,22 +42,48 @@ fn the_help_groups_the_commands() {
 }
 
 #[test]
-fn status_has_the_verdict_then_the_facts_and_then_what_to_do() {
-    for (name, code) in [("healthy", 0), ("starting", 1), ("one-dead", 0), ("stopped", 1), ("findings", 0)] {
+fn status_has_a_headline_each_problem_once_the_key_figures_and_the_operators() {
+    for (name, code) in [
+        ("healthy", 0),
+        ("peer-offline", 0),
+        ("beacon-node-down", 1),
+        ("cluster-down", 1),
+        ("awaiting-deposit", 0),
+    ] {
         let said = asking(status(name), &["status"]);
         assert_screen(name, &said.stdout);
         assert_eq!(said.code, Some(code), "{name}");
     }
-    crate::dialogues::assert_dialogue(
-        "watch.md",
-        "phalanx status",
-        &asking(status("findings"), &["status"]).stdout,
-    );
+
+    let healthy = asking(status("healthy"), &["status"]).stdout;
+    assert!(healthy.lines().count() <= 16 && healthy.lines().all(|line| line.len() <= 100), "{healthy}");
+    crate::dialogues::assert_dialogue("watch.md", "phalanx status", &healthy);
+}
+
+#[test]
+fn verbose_status_adds_the_other_sections() {
+    assert_screen("cluster-down-verbose", &asking(status("cluster-down"), &["status", "--verbose"]).stdout);
+}
+
+#[test]
+fn status_reads_the_nodes_of_earlier_releases() {
+    for (name, code) in [
+        ("0.2.0-healthy", 0),
+        ("0.2.0-starting", 1),
+        ("0.2.0-one-dead", 0),
+        ("0.2.0-stopped", 1),
+        ("0.5.0-findings", 0),
+        ("0.7.0-peer-offline", 0),
+    ] {
+        let said = asking(status(name), &["status"]);
+        assert_screen(name, &said.stdout);
+        assert_eq!(said.code, Some(code), "{name}");
+    }
 }
 
 #[test]
 fn no_payment_is_advised_while_the_nodes_restart_in_turns() {
-    let (place, mut told) = (node_directory(), status("healthy"));
+    let (place, mut told) = (node_directory(), status("0.2.0-healthy"));
     // The chain has not begun, so the next epochs are known.
     (told["genesis_time"], told["slot_ms"], told["slots_per_epoch"]) =
         (json!(4_102_444_800_u64), json!(12_000), json!(5));
@@ -71,7 +99,7 @@ fn an_error_has_its_remedy_on_a_line_of_help() {
     let said = run(["status", "--data-dir=/usr"]);
     assert_eq!(
         said.stderr,
-        "error: There is no node in /usr\nhelp: go into the node's directory, or name it with --data-dir\n"
+        "error: No node found in /usr\nhelp: change to the node's data directory, or set it with --data-dir\n"
     );
 }
 
@@ -79,5 +107,5 @@ fn an_error_has_its_remedy_on_a_line_of_help() {
 fn a_set_up_that_is_not_finished_is_not_taken_for_a_wrong_directory() {
     let place = tempfile::tempdir().expect("a directory");
     fs::create_dir(place.path().join(store::names::SET_UP)).expect("made");
-    run(["status", &format!("--data-dir={}", place.path().display())]).refused(&["is not finished"]);
+    run(["status", &format!("--data-dir={}", place.path().display())]).refused(&["has not finished"]);
 }

@@ -98,16 +98,16 @@ impl Outbox {
                 Ok(()) => {
                     backoff.reset();
                     delivered.fetch_max(number, Ordering::Relaxed);
-                    tracing::info!(topic = "alerts", receiver = %to, title = message.title(), "sent an alert");
+                    tracing::info!(topic = "alerts", receiver = %to, title = message.title(), "Alert sent");
                 }
                 Err((Some(demanded), why)) => {
-                    tracing::warn!(topic = "alerts", receiver = %to, why, "cannot send an alert, and will try again");
+                    tracing::warn!(topic = "alerts", receiver = %to, why, "Failed to send alert, will retry");
                     pause = backoff.pause().max(demanded);
                     self.put_back(message, number);
                 }
                 Err((None, why)) => tracing::warn!(
                     topic = "alerts", receiver = %to, why, title = message.title(),
-                    "a receiver refuses an alert. Try it with `phalanx notify test`"
+                    "Alert rejected by receiver; run `phalanx notify test` to diagnose"
                 ),
             }
             tokio::time::sleep(pause).await;
@@ -132,16 +132,14 @@ pub(super) async fn send(to: &Receiver, message: &Message, sender: &str) -> Resu
 
 fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Value) -> Failure {
     let remedy = match (status.as_u16(), service) {
-        (300..400, _) => {
-            "a redirect is not followed, because the address is a secret. Name the final address"
-        }
-        (408 | 500.., _) => "the service is in trouble",
-        (429, _) => "it receives too many messages",
+        (300..400, _) => "redirects are not followed, because the URL is a secret. Use the final URL",
+        (408 | 500.., _) => "the service is having problems",
+        (429, _) => "too many messages were sent",
         (401 | 403, Service::Ntfy) => "the topic needs an access token, as in https://:TOKEN@HOST/TOPIC",
         (401 | 404, Service::Telegram) => "check the bot's token",
-        (400 | 403, Service::Telegram) => "check chat_id, and write to the bot first or add it to the group",
+        (400 | 403, Service::Telegram) => "check chat_id, and message the bot first or add it to the group",
         (_, Service::Discord | Service::Slack) => "check that the webhook and its channel still exist",
-        _ => "check the address and its credentials",
+        _ => "check the URL and its credentials",
     };
     let remedy = named_cause(service, body).unwrap_or_else(|| remedy.to_owned());
     // Discord has the pause in the header and in the body, and Telegram documents it only in the body.
@@ -157,29 +155,29 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
         }
         _ => None,
     };
-    Failure { why: format!("it answers {status}: {remedy}"), retry_after, is_refusal }
+    Failure { why: format!("HTTP {status}: {remedy}"), retry_after, is_refusal }
 }
 
 /// The remedy for a cause that the answer names, where the status alone would lead to wrong advice.
 fn named_cause(service: Service, body: &Value) -> Option<String> {
     if let (Service::Telegram, Some(id)) = (service, body["parameters"]["migrate_to_chat_id"].as_i64()) {
-        return Some(format!("the group has become a supergroup, so write chat_id={id}"));
+        return Some(format!("the group is now a supergroup, so use chat_id={id}"));
     }
     let says =
         |part: &str| body["description"].as_str().is_some_and(|text| text.to_lowercase().contains(part));
     let remedy = match (service, body["code"].as_u64()) {
         (Service::Telegram, _) if says("messages to bots") => {
-            "chat_id is that of a bot, and bots cannot write to bots. Name your own"
+            "chat_id belongs to a bot, and bots cannot message other bots. Use your own chat_id"
         }
-        (Service::Telegram, _) if says("blocked") => "that user has blocked the bot, and has to unblock it",
-        (Service::Telegram, _) if says("rights") => "give the bot the right to send messages in that chat",
+        (Service::Telegram, _) if says("blocked") => "that user has blocked the bot and needs to unblock it",
+        (Service::Telegram, _) if says("rights") => "give the bot permission to send messages in that chat",
         (Service::Telegram, _) if says("thread") || says("topic") => {
-            "the topic is closed or gone, so check message_thread_id"
+            "the topic is closed or deleted, so check message_thread_id"
         }
         (Service::Discord, Some(220_001)) => {
-            "the channel is a forum, so add ?thread_id= with the id of one of its threads"
+            "the channel is a forum, so add ?thread_id= with the ID of one of its threads"
         }
-        (Service::Discord, Some(50_027)) => "the webhook's token is wrong, so copy the whole address again",
+        (Service::Discord, Some(50_027)) => "the webhook token is invalid, so copy the whole URL again",
         (Service::Discord, Some(50_083 | 160_005)) => "the thread is archived or locked",
         _ => return None,
     };
@@ -233,7 +231,7 @@ mod tests {
             (
                 Service::Telegram,
                 json!({ "description": "Hunter2: bots can't send messages to bots" }),
-                "of a bot",
+                "belongs to a bot",
             ),
             (
                 Service::Telegram,
@@ -242,7 +240,7 @@ mod tests {
             ),
             (Service::Telegram, json!({ "description": "Hunter2: chat not found" }), "check chat_id"),
             (Service::Discord, json!({ "code": 220_001, "message": "Hunter2" }), "thread_id"),
-            (Service::Json, json!({ "code": 220_001 }), "check the address"),
+            (Service::Json, json!({ "code": 220_001 }), "check the URL"),
         ] {
             let why = failure(service, StatusCode::BAD_REQUEST, None, &body).why;
             assert!(why.contains(part) && !why.contains("Hunter2"), "{why}");

@@ -174,7 +174,7 @@ fn each_duty_that_is_lost_at_any_stage_is_shown_with_its_cause_until_it_succeeds
             node.run(*kind, fate, 8);
             let cause = match fate {
                 Fate::Missed(reason) => reason.text(),
-                _ => "It was published, but the chain does not include it.",
+                _ => "It was published but not included on chain.",
             };
             let remedy = node.shown(key, alert).unwrap_or_default();
             assert!(remedy.starts_with(cause), "{kind}, {fate:?}: {remedy}");

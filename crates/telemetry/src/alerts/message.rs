@@ -75,7 +75,9 @@ impl Message {
 
     /// What follows the title. The margin comes early, because a phone shows only the first lines.
     pub(super) fn text(&self, sender: &str) -> String {
-        let mut lines = Vec::from_iter(self.margin.iter().map(|margin| format!("{margin}.")));
+        // The title of an outage already has it.
+        let margin = self.margin.iter().filter(|margin| !self.title().ends_with(*margin));
+        let mut lines = Vec::from_iter(margin.map(|margin| format!("{margin}.")));
         let mut told_remedies = Vec::new();
         for (position, alert) in self.alerts.iter().take(SPELLED_OUT).enumerate() {
             let remedy = if told_remedies.contains(&&alert.remedy) { "" } else { &alert.remedy };
@@ -85,7 +87,7 @@ impl Message {
         }
         let more = self.alerts.len().saturating_sub(SPELLED_OUT) + self.left_out;
         if more > 0 {
-            lines.push(format!("And {more} more: see `phalanx status`."));
+            lines.push(format!("Plus {more} more: run `phalanx status`."));
         }
         lines.push(format!("From {sender}."));
         lines.retain(|line| !line.is_empty());
@@ -142,7 +144,7 @@ pub(super) mod tests {
         let flood = (0..1_000).map(|number| of(&number.to_string(), Level::Poor));
         let all = flood.fold(of("worst", Level::Wrong), Message::followed_by);
         assert_eq!((all.title(), all.alerts().len()), ("worst", MOST_ALERTS));
-        assert!(all.text("me").ends_with("And 995 more: see `phalanx status`.\nFrom me."));
+        assert!(all.text("me").ends_with("Plus 995 more: run `phalanx status`.\nFrom me."));
     }
 
     #[test]

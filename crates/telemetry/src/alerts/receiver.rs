@@ -57,8 +57,8 @@ impl FromStr for Receiver {
             .find_map(|(service, name)| Some((*service, text.strip_prefix(name)?.strip_prefix('+')?)));
         let address = named.map_or(text, |(_, address)| address);
         if !address.starts_with("https://") && !address.starts_with("http://") {
-            return Err("begin the address with https:// or http://. For a server of your own, put ntfy+, telegram+, discord+, \
-                        slack+ or json+ before that"
+            return Err("the URL must start with https:// or http://. For a self-hosted server, prefix it with ntfy+, telegram+, discord+, \
+                 slack+ or json+"
                 .to_owned());
         }
         let url = Url::parse(address).map_err(|why| why.to_string())?;
@@ -74,7 +74,7 @@ impl FromStr for Receiver {
         };
         if public.is_some() && url.scheme() != "https" {
             return Err(
-                "begin the address with https://, or everybody on the way can read its secret".to_owned()
+                "the URL must start with https://, otherwise its secret is sent unencrypted".to_owned()
             );
         }
         let by_name = if host.starts_with("ntfy.") { Some(Service::Ntfy) } else { None };
@@ -113,15 +113,17 @@ impl Receiver {
         let is_of_topic = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         match self.service {
             Service::Ntfy if !(1..=64).contains(&topic.len()) || !topic.bytes().all(is_of_topic) => Some(
-                "an address of ntfy ends with a topic of at most 64 letters, digits, - and _, as in https://ntfy.sh/TOPIC",
+                "an ntfy URL must end with a topic of at most 64 letters, digits, - and _, as in https://ntfy.sh/TOPIC",
             ),
             Service::Telegram
                 if !path.contains("/bot") || topic != "sendMessage" || self.chat().is_none() =>
             {
-                Some("an address of Telegram is https://api.telegram.org/botTOKEN/sendMessage?chat_id=CHAT")
+                Some(
+                    "a Telegram URL must look like https://api.telegram.org/botTOKEN/sendMessage?chat_id=CHAT",
+                )
             }
             Service::Discord if !path.contains("/webhooks/") => {
-                Some("an address of Discord is that of a webhook: https://discord.com/api/webhooks/ID/TOKEN")
+                Some("a Discord URL must be a webhook: https://discord.com/api/webhooks/ID/TOKEN")
             }
             _ => None,
         }
@@ -233,7 +235,7 @@ mod tests {
         for (address, remedy) in [
             ("ntfy.sh/Hunter2", "https://"),
             ("tgram://Hunter2", "telegram+"),
-            ("http://ntfy.sh/Hunter2", "everybody on the way"),
+            ("http://ntfy.sh/Hunter2", "unencrypted"),
             ("https://ntfy.sh/", "TOPIC"),
             ("https://ntfy.sh/Hunter2!", "TOPIC"),
             ("https://api.telegram.org/botHunter2/sendMessage", "chat_id"),

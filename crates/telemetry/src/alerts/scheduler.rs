@@ -190,8 +190,10 @@ impl AlertScheduler {
                 level: Level::Good,
                 title: told.ending.clone(),
                 remedy: match course.relapses {
-                    0 => format!("It lasted {lasted}, and needs nothing more from you."),
-                    _ => format!("It came and went for {lasted}. Look for its cause, or it will come again."),
+                    0 => format!("Resolved after {lasted}. No action needed."),
+                    _ => format!(
+                        "This was intermittent for {lasted}. Find the cause, or it is likely to recur."
+                    ),
                 },
             })
         };

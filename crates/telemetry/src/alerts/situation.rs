@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster::GroupKey;
 use cluster::words::{count, eth_cut};
-use diagnosis::explanation::explain;
+use diagnosis::explanation::{explain, in_general};
 use diagnosis::facts::Tally;
 use diagnosis::findings::{gap_names, of_loss, remembered};
 use diagnosis::losses::{Loss, TOO_FEW_NODES, cause, losses};
@@ -12,7 +12,7 @@ use diagnosis::risk::{Lapse, Risk};
 use diagnosis::status::{Change, ClusterState, Finding, Level, NodeState, Subject, Verdict};
 use diagnosis::validator_status::{Stage, ValidatorSummary};
 use diagnosis::words::{capitalized, sentence};
-use diagnosis::{Facts, Readiness, diagnose, is_proven_able, is_proven_over};
+use diagnosis::{Facts, Readiness, diagnose, is_proven_able, is_proven_over, nicknames_first};
 use duty::{DutyKind, Reason};
 use earnings::{self, Fee, FeeOutcome, PaidDuty, Proposal, Summary};
 use eth::{Slot, Spec};
@@ -34,7 +34,7 @@ const START: &str = "start";
 /// A start that takes more epochs than this is a trouble.
 const START_EPOCHS: u64 = 5;
 
-const ENOUGH_NODES: &str = "The cluster has enough nodes again";
+const ENOUGH_NODES: &str = "The cluster is back online";
 
 /// What the node knows. Earnings and validators are empty until it has learnt them.
 pub(super) struct Sources<'a> {
@@ -106,7 +106,7 @@ impl Concern {
 impl<'a> Situation<'a> {
     /// That of a node which does not run yet, and has not connected to its peers.
     pub(super) fn starting(has_beacon_node: bool) -> Situation<'a> {
-        let waits = (!has_beacon_node).then(|| own_node(&sentence(Readiness::BeaconNodeDown.text())));
+        let waits = (!has_beacon_node).then(|| own_node(&in_general(Readiness::BeaconNodeDown).sentences()));
         Situation { concerns: waits.into_iter().collect(), ..Situation::default() }
     }
 
@@ -138,6 +138,14 @@ impl<'a> Situation<'a> {
             facts.blocks[..seen(&facts.blocks)].iter().filter_map(|block| seen_block(block, &sources)),
         );
         news.extend(sources.fees.iter().filter_map(lost_fee));
+
+        let names: Vec<String> = facts.nodes.iter().map(|node| node.operator.clone()).collect();
+        let of_concerns =
+            concerns.iter_mut().flat_map(|it| [&mut it.alert.title, &mut it.alert.remedy, &mut it.ending]);
+        for text in of_concerns.chain(news.iter_mut().map(|(_, alert)| &mut alert.remedy)) {
+            *text = nicknames_first(text, &names);
+        }
+
         Situation {
             concerns,
             knows_earnings: sources.earnings.is_some(),
@@ -180,7 +188,13 @@ fn make_inert(facts: &mut Facts) {
 }
 
 fn own_node(remedy: &str) -> Concern {
-    Concern::new(OWN_NODE, Level::Wrong, "This node cannot do its duties", remedy, "This node works again")
+    Concern::new(
+        OWN_NODE,
+        Level::Wrong,
+        "This node cannot perform its duties",
+        remedy,
+        "This node is working again",
+    )
 }
 
 fn epoch_s(spec: &Spec) -> u64 {
@@ -200,7 +214,7 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
         && facts.readiness != Readiness::Brake
     {
         let (key, title) =
-            (String::from(Subject::Standstill), "The cluster still waits for nodes that are starting");
+            (String::from(Subject::Standstill), "The cluster is still waiting for nodes to start");
         let remedy = "Ask their operators to run `phalanx status`.";
         concerns.push(Concern::new(&key, Level::Wrong, title, remedy, ENOUGH_NODES).after(patience_s));
     }
@@ -230,12 +244,10 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     let key = String::from(trouble.key);
     let operator = |position: usize| capitalized(&facts.nodes[position].operator);
     Some(match (trouble.key, facts.readiness) {
-        (Subject::Brake, _) => with(&key, "The brake of this node is released").after(0),
+        (Subject::Brake, _) => with(&key, "The slashing brake has been released on this node").after(0),
         (Subject::Slashed, _) => with(&format!("{key}/{}", facts.slashed), "").after(0),
-        (Subject::OwnLock, _) => {
-            with(&key, "This node's cluster lock no longer differs from that of its peers")
-        }
-        (Subject::SharesEnd, _) => with(&key, "No stop lies ahead of this node any more"),
+        (Subject::OwnLock, _) => with(&key, "This node's cluster lock matches its peers' again"),
+        (Subject::SharesEnd, _) => with(&key, "This node's key shares are no longer about to expire"),
         (Subject::Standstill, _) => with(&key, ENOUGH_NODES),
         // These waits belong to a start, and may still end by themselves.
         (Subject::NotReady, Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck) => {
@@ -252,15 +264,16 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             let is_offline =
                 matches!(verdict.nodes[position].state, NodeState::Disconnected | NodeState::Silent);
 
-            let concern = with(&key, &format!("{} is back", operator(position))).after(PATIENCE_S + grace_s);
+            let concern =
+                with(&key, &format!("{} is back online", operator(position))).after(PATIENCE_S + grace_s);
             Concern { is_of_running_peer: !is_offline, ..concern }
         }
         // A peer that has just started may have been taken for a settled one: its clock or its program may hide its start.
         (Subject::PeerSigning(position), _) => {
-            with(&key, &format!("{} signs again", operator(position))).after(2 * epoch_s)
+            with(&key, &format!("{} is signing again", operator(position))).after(2 * epoch_s)
         }
         (Subject::Relayed | Subject::Relaying, _) => {
-            with(&key, "The nodes have a second way to each other").after(2 * epoch_s)
+            with(&key, "The nodes have redundant connections again").after(2 * epoch_s)
         }
         // A missed block and a lost fee are told as news. The whole network may get its blocks late, so only their cost is told.
         (Subject::Duties | Subject::Loss(DutyKind::Proposer) | Subject::Fees | Subject::LateHeads, _) => {
@@ -281,23 +294,23 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             | Subject::Unsigned(_)
             | Subject::Bids,
             _,
-        ) => with(&key, &format!("Settled: {}", trouble.title)),
+        ) => with(&key, &format!("Resolved: {}", trouble.title)),
         // The trouble of the only beacon node is the node's, and is told once.
         (Subject::BeaconNode(_), _) if facts.beacon_nodes.len() == 1 => {
-            with(OWN_NODE, "This node works again")
+            with(OWN_NODE, "This node is working again")
         }
         (Subject::BeaconNode(position), _) => {
             let mut concern =
-                with(&key, &format!("The beacon node {} is healthy again", facts.beacon_nodes[position].0));
+                with(&key, &format!("Beacon node {} is healthy again", facts.beacon_nodes[position].0));
             // The peer count may arrive after the first alert, and changes the advice.
             if facts.isolation.positions.contains(&position) {
                 concern.causes.insert("no_peers".to_owned());
             }
             concern
         }
-        (Subject::Lapse(Lapse::Events(_)), _) => with(&key, "The beacon node's events arrive again"),
+        (Subject::Lapse(Lapse::Events(_)), _) => with(&key, "Receiving beacon node events again"),
         (Subject::Lapse(Lapse::FeeRecipients(_)), _) => {
-            with(&key, "The beacon node takes the fee recipients again")
+            with(&key, "The beacon node is accepting the fee recipients again")
         }
         (Subject::Lapse(Lapse::Liveness), _) => {
             // Peers that attest end the check within an epoch.
@@ -305,16 +318,16 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             with(&key, "Rejected liveness requests no longer block this node").after(patience_s)
         }
         (Subject::Lapse(Lapse::Registrations), _) => {
-            with(&key, "The builder registrations are accepted again")
+            with(&key, "Builder registrations are being accepted again")
         }
         (Subject::BuilderSetting, _) => {
-            with(&key, "This node no longer needs a builder setting").after(epoch_s)
+            with(&key, "The builder setting is no longer a problem on this node").after(epoch_s)
         }
-        (Subject::Disk, _) => with(&key, "The disk has room again"),
-        (Subject::Stall, _) => with(&key, "The beacon nodes get blocks again"),
-        (Subject::Finality, _) => with(&key, "The chain finalizes again"),
+        (Subject::Disk, _) => with(&key, "Disk space is sufficient again"),
+        (Subject::Stall, _) => with(&key, "The beacon nodes are receiving blocks again"),
+        (Subject::Finality, _) => with(&key, "The chain is finalizing again"),
         (Subject::TwoClientRule, _) => {
-            with(&key, "The two-client rule stops no node any more").after(epoch_s)
+            with(&key, "The two-client rule is no longer blocking any node").after(epoch_s)
         }
         // The accounts show the end of a stop up to three epochs late.
         (Subject::Rewards, _) => with(&key, "").after(4 * epoch_s),
@@ -335,14 +348,14 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         ) => return None,
         // Nothing can show that this is over, so its expiry is no news.
         (Subject::Risk(Risk::ForeignBlock), _) => with(&key, ""),
-        (Subject::Risk(_), _) => with(&key, &format!("No longer seen: {}", trouble.title)),
+        (Subject::Risk(_), _) => with(&key, &format!("Resolved: {}", trouble.title)),
         // Only `phalanx check` has these.
         (Subject::Probe | Subject::Untested | Subject::Starting | Subject::Stopped, _) => return None,
         // `gloas` and `approval` make the alerts of these.
         (Subject::Gloas | Subject::Approval, _) => return None,
-        (Subject::Fork, _) => with(&key, "This release knows all scheduled forks"),
-        (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree about the forks again"),
-        (Subject::LidoFees, _) => with(&key, "No Lido validator has a wrong fee recipient any more"),
+        (Subject::Fork, _) => with(&key, "This release supports all scheduled forks"),
+        (Subject::ForkSchedule, _) => with(&key, "The beacon nodes agree on the fork schedule again"),
+        (Subject::LidoFees, _) => with(&key, "All Lido validators have the correct fee recipient again"),
     })
 }
 
@@ -370,7 +383,7 @@ fn remedy_of_block(slot: Slot, facts: &Facts) -> Option<String> {
 
 fn lasting_loss(loss: Loss) -> Concern {
     let Finding { key, level, title, remedy, .. } = of_loss(&loss);
-    Concern::new(key.name(), level, &title, &remedy, &format!("{} succeed again", loss.rule.what))
+    Concern::new(key.name(), level, &title, &remedy, &format!("{} are succeeding again", loss.rule.what))
 }
 
 /// One alert names all causes, and is sent again for a new one.
@@ -384,43 +397,43 @@ fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
         *level,
         title,
         &remedies.join(" "),
-        "The node finds nothing more to do for Gloas",
+        "No remaining problems found for the Gloas fork",
     );
     Some(Concern { causes: gap_names(facts), ..concern })
 }
 
 /// Mostly the operator's own answer ends it, so its end is no news.
 fn approval((change, task): (&Change, &Finding)) -> Concern {
-    let remedy = format!("It comes from {}. {}", change.author, task.step);
+    let remedy = format!("Suggested by {}. {}", change.author, task.step);
     Concern::new(&format!("change/{}", change.id), task.level, &task.title, &remedy, "").after(0)
 }
 
 /// The beacon node's rewards and this node's own view give the same key for a block, so it is told by whichever comes first.
 fn block(slot: u64, is_missed: bool, details: String) -> Alert {
     let (outcome, level) = if is_missed { ("missed", Level::Poor) } else { ("proposed", Level::Good) };
-    let title = format!("The block of slot {slot} was {outcome}");
+    let title = format!("Block {outcome} in slot {slot}");
     Alert { key: format!("block/{slot}/{outcome}"), state: State::News, level, title, remedy: details }
 }
 
 fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
     let (level, what) = match fee.outcome {
         FeeOutcome::Paid | FeeOutcome::Unknown => return None,
-        FeeOutcome::Underpaid => (Level::Poor, "has paid too little"),
-        FeeOutcome::Missing => (Level::Poor, "has paid no fees"),
-        FeeOutcome::Diverted => (Level::Wrong, "has not paid the fee recipient"),
+        FeeOutcome::Underpaid => (Level::Poor, "paid less than expected"),
+        FeeOutcome::Missing => (Level::Poor, "paid no fees"),
+        FeeOutcome::Diverted => (Level::Wrong, "did not pay the fee recipient"),
     };
     let text = Fee { leader: fee.leader.as_deref().map(inert), ..fee.clone() }.text();
     let mut alert = Alert {
         key: format!("fee/{}", fee.slot),
         state: State::News,
         level,
-        title: format!("The block of slot {} {what}", fee.slot),
+        title: format!("The block in slot {} {what}", fee.slot),
         remedy: format!("{text} {}", fee.remedy()),
     };
     if fee.is_promise_broken()
         && let Some(builder) = &fee.builder
     {
-        alert.title = format!("The builder {builder} has not paid what it promised for slot {}", fee.slot);
+        alert.title = format!("Builder {builder} did not pay what it promised for slot {}", fee.slot);
         // An honest builder withholds its payload if the block is late, so a missing payload proves no bad faith.
         if fee.is_trust_broken() && fee.outcome == FeeOutcome::Underpaid {
             alert.level = Level::Wrong;
@@ -446,11 +459,12 @@ fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
         details.extend(
             proposal
                 .consensus_gwei
-                .map(|gwei| format!("Validator {} has earned {} ETH.", proposal.validator, eth(gwei))),
+                .map(|gwei| format!("Validator {} earned {} ETH.", proposal.validator, eth(gwei))),
         );
         let about = if proposal.is_execution_estimated { "an estimated " } else { "" };
         let fees = proposal.execution_gwei.filter(|_| !proposal.is_missed);
-        details.extend(fees.map(|gwei| format!("The fee recipient should get {about}{} ETH.", eth(gwei))));
+        details
+            .extend(fees.map(|gwei| format!("The fee recipient should receive {about}{} ETH.", eth(gwei))));
         (proposal.time, block(proposal.slot, proposal.is_missed, details.join(" ")))
     };
     summary.proposals.iter().map(alert).collect()
@@ -466,12 +480,12 @@ fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Opt
         true => {
             let cause = cause(tally, DutyKind::Proposer)?;
             format!(
-                "{} `phalanx replay --missed` shows each step.",
+                "{} Run `phalanx replay --missed` to see each step.",
                 remedy_of_block(tally.slot, facts).unwrap_or(cause)
             )
         }
         false if spec.epoch_of(*slot).0 < spec.epoch_of(tally.slot).0 + 2 => return None,
-        false => "The beacon node has not told its reward.".to_owned(),
+        false => "The beacon node did not report the reward.".to_owned(),
     };
     let time = spec.genesis.genesis_time + tally.slot.0 * spec.slot_duration_ms / 1_000;
     Some((time, block(tally.slot.0, is_missed, details)))
@@ -503,8 +517,8 @@ pub(super) fn new_stage(validators: &[&ValidatorSummary]) -> Option<Alert> {
         key: format!("stage/{stage}/{}", first.key),
         state: State::News,
         level: if is_unpaid { Level::Poor } else { Level::Good },
-        title: format!("{subject} {stage} now"),
-        remedy: "`phalanx validators` shows what comes next, and when.".to_owned(),
+        title: format!("{subject} now {}", first.stage.label()),
+        remedy: "Run `phalanx validators` to see what happens next, and when.".to_owned(),
     })
 }
 
@@ -523,7 +537,7 @@ mod tests {
         assert!(lost_fee(&paid).is_none());
         let (_, alert) = lost_fee(&Fee { outcome: FeeOutcome::Diverted, ..paid }).expect("an alert");
         assert_eq!((&*alert.key, alert.level), ("fee/7", Level::Wrong));
-        assert!(alert.remedy.contains("It was chosen by operator 2."), "{}", alert.remedy);
+        assert!(alert.remedy.contains("The block was chosen by operator 2."), "{}", alert.remedy);
     }
 
     #[test]
@@ -544,8 +558,12 @@ mod tests {
             };
             let (_, alert) = lost_fee(&fee).expect("an alert");
             assert_eq!((&*alert.key, alert.level), ("fee/7", level));
-            assert_eq!(alert.title, "The builder relay.example has not paid what it promised for slot 7");
-            assert!(alert.remedy.contains("`phalanx suggest builders` with less trust"), "{}", alert.remedy);
+            assert_eq!(alert.title, "Builder relay.example did not pay what it promised for slot 7");
+            assert!(
+                alert.remedy.contains("`phalanx suggest builders` to lower your trust"),
+                "{}",
+                alert.remedy
+            );
         }
     }
 }

@@ -13,7 +13,7 @@ fn of_beacon_nodes(nodes: &Value) -> Vec<Finding> {
 }
 
 fn of_verdict(verdict: Value) -> Vec<Finding> {
-    node(json!({ "verdict": verdict })).verdict_findings()
+    node(json!({ "verdict": verdict })).verdict_findings(&[])
 }
 
 #[test]
@@ -31,6 +31,7 @@ fn the_operators_who_keep_the_cluster_from_the_fast_protocol_are_named() {
 
 #[test]
 fn a_split_is_wrong_and_exposure_is_at_worst_poor() {
+    let as_in_json = |it: Finding| Finding::probed(it.title, it.level, it.remedy);
     let mut nodes = json!({
         "own": [{ "name": "one", "line": "healthy" }, { "name": "two", "line": "down", "remedy": "Start it." }],
         "operators": [{ "name": "a", "clients": ["Teku + Besu", "Prysm + Geth"] }, { "name": "b", "clients": [] }],
@@ -38,7 +39,7 @@ fn a_split_is_wrong_and_exposure_is_at_worst_poor() {
         "exposure": { "harm": "wrong_fork", "unknown": [], "lacks_second_client": false, "lines": ["A bug."] },
     });
     assert_eq!(
-        of_beacon_nodes(&nodes),
+        of_beacon_nodes(&nodes).into_iter().map(as_in_json).collect::<Vec<_>>(),
         [
             Finding::probed("condition of one", Level::Good, "healthy"),
             Finding::probed("condition of two", Level::Poor, "down"),
@@ -51,7 +52,10 @@ fn a_split_is_wrong_and_exposure_is_at_worst_poor() {
     nodes["exposure"]["harm"] = "nothing".into();
     assert_eq!(of_beacon_nodes(&nodes)[3].level, Level::Good);
     nodes["exposure"]["unknown"] = json!(["a"]);
-    assert_eq!(of_beacon_nodes(&nodes)[2], Finding::probed("exposure", Level::Poor, "A bug."));
+    assert_eq!(
+        as_in_json(of_beacon_nodes(&nodes).remove(2)),
+        Finding::probed("exposure", Level::Poor, "A bug.")
+    );
     assert!(of_beacon_nodes(&json!({})).is_empty(), "an earlier release has no such field");
 }
 

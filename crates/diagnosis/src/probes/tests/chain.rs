@@ -10,10 +10,10 @@ fn a_beacon_node_is_graded_by_its_health_and_a_broken_one_is_not_asked_for_propo
     let health = Health::default;
     for (health, level, part) in [
         (Health { sync_distance: 32, peers: Some(1), latency: ms(250), ..health() }, GOOD, "1 peer"),
-        (Health { sync_distance: 33, ..health() }, WRONG, "it is syncing"),
-        (Health { sync_distance: 900, ..health() }, WRONG, "it is syncing"),
+        (Health { sync_distance: 33, ..health() }, WRONG, "still syncing"),
+        (Health { sync_distance: 900, ..health() }, WRONG, "still syncing"),
         (Health { peers: Some(0), ..health() }, WRONG, "it has no peers"),
-        (Health { latency: ms(251), ..health() }, POOR, "it is slow"),
+        (Health { latency: ms(251), ..health() }, POOR, "responding slowly"),
     ] {
         let found = after(|probes| probes.answers().health = Ok(health));
         found.assert("beacon node a", level, part);
@@ -54,11 +54,11 @@ fn heads_are_compared_up_to_their_limits() {
 fn a_builder_that_fails_is_a_warning() {
     let of = |asked: AskedBuilder| after(|probes| probes.builders.asked = vec![asked]);
 
-    of(asked_builder()).assert("builder b", GOOD, "answers in 999 ms; its promises do not count");
+    of(asked_builder()).assert("builder b", GOOD, "latency 999 ms; promised payments are not trusted");
     of(AskedBuilder { answer: Ok(ms(1_000)), ..asked_builder() }).assert(
         "builder b",
         POOR,
-        "too late for a bid",
+        "too slow for a bid",
     );
     of(AskedBuilder { answer: Err("refused".to_owned()), ..asked_builder() }).assert(
         "builder b",
@@ -68,7 +68,7 @@ fn a_builder_that_fails_is_a_warning() {
     of(AskedBuilder { is_named_by_host: false, ..asked_builder() }).assert(
         "builder b for b",
         GOOD,
-        "answers",
+        "latency",
     );
 }
 
@@ -84,17 +84,24 @@ fn a_trusted_builder_is_shown_with_its_limit_its_unverified_keys_and_a_broken_pr
         })
     };
 
-    assert_eq!(trusted(|_| ()).text("builder b"), "answers in 999 ms; its promises count up to 0.5 ETH");
-    trusted(|probes| probes.builders.is_before_keys = true).assert("builder b", GOOD, "only from Gloas on");
+    assert_eq!(
+        trusted(|_| ()).text("builder b"),
+        "latency 999 ms; promised payments are trusted up to 0.5 ETH"
+    );
+    trusted(|probes| probes.builders.is_before_keys = true).assert(
+        "builder b",
+        GOOD,
+        "only be verified after",
+    );
     trusted(|probes| probes.node().status.promise_broken_by = Some("b".to_owned())).assert(
         "builder b",
         POOR,
-        "has broken one",
+        "has failed to pay",
     );
     trusted(|probes| probes.node().status.promise_broken_by = Some("c".to_owned())).assert(
         "builder b",
         GOOD,
-        "answers",
+        "latency",
     );
 }
 
@@ -123,13 +130,13 @@ fn a_blocks_time_and_size_follow_the_protocol_and_the_fork() {
     blocks(&[], &[], EPOCH_10 - 1).assert(
         "blocks",
         GOOD,
-        "under the fast protocol a block takes about 175 of 2499 ms",
+        "with the fast protocol, a block takes about 175 of the available 2499 ms",
     );
     blocks(&[], &["bob"], EPOCH_10 - 1).assert("blocks", GOOD, "a full block of 2048 KiB");
     blocks(&[], &["bob"], EPOCH_10).assert(
         "blocks",
         GOOD,
-        "a full block of 256 KiB takes about 223 of 1500 ms",
+        "a full block of 256 KiB takes about 223 of the available 1500 ms",
     );
-    blocks(&["bob"], &["bob"], EPOCH_10).assert("blocks", GOOD, "under Charon's protocol");
+    blocks(&["bob"], &["bob"], EPOCH_10).assert("blocks", GOOD, "with Charon's protocol");
 }

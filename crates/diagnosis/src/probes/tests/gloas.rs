@@ -18,9 +18,9 @@ fn run_ready_node(probes: &mut Probes) {
 
 #[test]
 fn each_party_counts_for_the_readiness() {
-    scheduled(|_| ()).assert(READINESS, GOOD, ": ready");
-    after(|probes| probes.member().signers.all.clear()).assert(READINESS, GOOD, "no date");
-    after(|probes| probes.beacon_nodes.spec = None).assert(READINESS, POOR, "no beacon node tells");
+    scheduled(|_| ()).assert(READINESS, GOOD, "checks passed");
+    after(|probes| probes.member().signers.all.clear()).assert(READINESS, GOOD, "not scheduled");
+    after(|probes| probes.beacon_nodes.spec = None).assert(READINESS, POOR, "no beacon node reported");
 
     let untested: [fn(&mut Probes); 6] = [
         |probes| probes.beacon_nodes.endpoints[0].answers = Err("down".to_owned()),
@@ -33,7 +33,7 @@ fn each_party_counts_for_the_readiness() {
         |probes| probes.node().status.verdict.gloas = ForkReadiness::Untested,
     ];
     for change in untested {
-        scheduled(change).assert(READINESS, POOR, "untested in part");
+        scheduled(change).assert(READINESS, POOR, "not fully verified");
     }
 
     let unmet: [fn(&mut Probes); 3] = [
@@ -114,6 +114,6 @@ fn a_signer_with_a_gap_is_not_good() {
         };
         probes.member().signers.all = vec![Signer::Remote(Ok(signer))];
     });
-    found.assert("remote signer", POOR, &format!("answers in 3 ms. {}", gap.text()));
+    found.assert("remote signer", POOR, &format!("latency 3 ms. {}", gap.text()));
     found.assert(READINESS, POOR, "not ready");
 }

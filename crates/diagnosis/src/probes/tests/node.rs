@@ -19,7 +19,7 @@ fn the_machine_is_described_in_the_units_of_people() {
     let found =
         after(|probes| probes.machine.proxy = Some(Proxy { is_used: false, text: "unused".to_owned() }));
     found.assert("disk space", GOOD, "50.0 GB free");
-    assert_eq!(found.text("disk sync"), "2.0 ms, at most 5.0 ms");
+    assert_eq!(found.text("disk sync"), "median 2.0 ms, max 5.0 ms");
     found.assert("proxy", POOR, "unused");
 }
 
@@ -35,19 +35,18 @@ fn the_running_node_overrules_the_probes_of_the_clock_and_the_ledger() {
 
 #[test]
 fn the_ledgers_network_is_confirmed_only_by_a_beacon_node() {
-    after(|_| ()).assert("slashing ledger", GOOD, "of this cluster and network");
+    after(|_| ()).assert("slashing ledger", GOOD, "matches this cluster and network");
     after(|probes| probes.beacon_nodes.spec = None).assert(
         "slashing ledger",
         GOOD,
-        "when a beacon node answers",
+        "until a beacon node responds",
     );
 }
 
 #[test]
 fn a_single_beacon_node_is_pointed_out() {
     let found = after(|_| ());
-    found.assert("spares", GOOD, "counts as failed");
-    found.assert("spares", GOOD, "no second one");
+    found.assert("spares", GOOD, "only one beacon node");
 
     let second = Endpoint { name: "b".to_owned(), answers: Err("down".to_owned()) };
     after(|probes| probes.beacon_nodes.endpoints.push(second)).assert("spares", GOOD, "This node has 2");
@@ -65,7 +64,7 @@ fn signers_are_graded_by_the_validators_that_they_cover_together() {
         after(|probes| probes.member().signers.all = all)
     };
 
-    of(&[]).assert("keystores", GOOD, "a validator client has to sign");
+    of(&[]).assert("keystores", GOOD, "validator client must sign");
     of(&[&[]]).assert("keystores", WRONG, "0 of 2 key shares");
     of(&[&[1], &[1]]).assert("keystores", POOR, "1 of 2 key shares");
     of(&[&[1], &[2]]).assert("keystores", GOOD, "1 of 2 key shares");
@@ -86,8 +85,8 @@ fn only_peers_prove_that_the_port_is_open() {
         after(|probes| probes.node().metrics.pings = answers.iter().enumerate().map(ping).collect())
     };
 
-    with_pings(&[true, true]).assert("port", GOOD, "all are connected");
-    with_pings(&[true, false]).assert("port", POOR, "whether the missing peers run");
+    with_pings(&[true, true]).assert("port", GOOD, "all peers are connected");
+    with_pings(&[true, false]).assert("port", POOR, "whether the missing peers are running");
     for answers in [&[][..], &[false]] {
         with_pings(answers).assert("port", POOR, "from outside. Open the port");
     }
@@ -112,10 +111,10 @@ fn a_peer_counts_only_if_the_running_node_is_connected_to_it() {
     };
 
     let answers = || Reach::Answers("host".to_owned(), ms(80));
-    of(answers(), false).assert("bob", GOOD, "host answers, round trip 80 ms");
+    of(answers(), false).assert("bob", GOOD, "host is reachable, ping 80 ms");
     of(answers(), false).assert("blocks", GOOD, "a round trip of 80 ms");
     of(answers(), true).assert("bob", POOR, "not connected");
-    of(answers(), true).assert("blocks", POOR, "no round trip is known");
+    of(answers(), true).assert("blocks", POOR, "cannot estimate");
     assert_eq!(
         [399, 400, 401].map(|trip| of(Reach::Connected(ms(trip)), true).level("bob")),
         [GOOD, GOOD, POOR]
@@ -134,7 +133,7 @@ fn a_round_trip_counts_only_while_the_peer_answers() {
 #[test]
 fn the_port_and_peers_of_a_waiting_node_are_not_checked() {
     let waiting = with_readiness(Readiness::BeaconNodeDown);
-    waiting.assert("verdict", WRONG, "still waits for a beacon node");
+    waiting.assert("verdict", WRONG, "still waiting for a beacon node");
     assert_eq!(waiting.level("port"), None);
 
     let has_started = after(|probes| {

@@ -93,8 +93,8 @@ pub(super) fn refusals(all: &[Member]) -> BTreeMap<String, Refusal> {
     let mut by_key: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for member in all {
         if member.is_missing() {
-            let why = "Its directory is gone. Put it back, or run `phalanx fleet restore`. If you have given the cluster up, run \
-                       `phalanx fleet remove NAME`";
+            let why = "The cluster's directory is missing. Put it back, or run `phalanx fleet restore`. If you have left the cluster, run \
+                 `phalanx fleet remove NAME`";
             refusals.insert(member.name.clone(), Refusal { title: "Missing", why: why.to_owned() });
         }
         if let Some(identity) = member.identity() {
@@ -198,12 +198,12 @@ fn in_json(rows: &[(String, Row)], shared: &[Shared<'_>]) -> Value {
 
 fn page(rows: &[(String, Row)], shared: &[Shared<'_>]) -> String {
     if rows.is_empty() {
-        return "The fleet has no cluster yet. Join one with `phalanx up --data-dir NAME` in its directory."
+        return "The fleet has no clusters yet. Join one by running `phalanx up --data-dir NAME` in the fleet directory."
             .to_owned();
     }
     let number = |level| rows.iter().filter(|(_, row)| row.level == level).count();
     let [wrong, poor, good] = [Level::Wrong, Level::Poor, Level::Good].map(number);
-    let head = format!("{}: {wrong} wrong, {poor} poor, {good} good", count(rows.len(), "cluster"));
+    let head = format!("{}: {wrong} FAIL, {poor} WARN, {good} OK", count(rows.len(), "cluster"));
     let mut causes = Vec::new();
     for (mark, Shared { first, clusters, are_texts_equal }) in (1..).zip(shared) {
         let example = if *are_texts_equal { String::new() } else { format!(", such as {}", clusters[0]) };
@@ -223,9 +223,9 @@ fn page(rows: &[(String, Row)], shared: &[Shared<'_>]) -> String {
 /// A cluster's line, and one more for each further cause that it has alone.
 fn lines_of(name: &str, row: &Row, shared: &[Shared<'_>], width: usize) -> Vec<String> {
     let level = match row.level {
-        Level::Wrong => "WRONG",
-        Level::Poor => "poor ",
-        Level::Good => "good ",
+        Level::Wrong => "FAIL",
+        Level::Poor => "WARN",
+        Level::Good => "OK  ",
     };
     let mut line = format!("{level}  {:<width$}  {}", terminal::one_line(name), row.text);
     for (mark, one) in (1..).zip(shared) {
@@ -266,7 +266,7 @@ mod tests {
             row.causes.push(Cause { meaning: without_counts(&text), text });
             if number == 7 {
                 row.causes
-                    .extend(["A backup is due", "It waits for ben"].map(|text| Cause::from(text.to_owned())));
+                    .extend(["Backup needed", "It waits for ben"].map(|text| Cause::from(text.to_owned())));
             }
             (format!("pool-{number:02}"), row)
         };
@@ -278,7 +278,7 @@ mod tests {
         );
         assert!(
             page.contains(
-                "pool-07  One node is missing [1]. A backup is due\n                It waits for ben\n"
+                "pool-07  One node is missing [1]. Backup needed\n               It waits for ben\n"
             ),
             "{page}"
         );

@@ -72,7 +72,7 @@ fn heading(clusters: &[&str], all: &[&str]) -> String {
     if others.is_empty() {
         String::new()
     } else if others.len() < clusters.len() {
-        format!("In all but {}:\n", listed(&others))
+        format!("In all clusters except {}:\n", listed(&others))
     } else {
         format!("Only in {}:\n", listed(clusters))
     }
@@ -99,8 +99,8 @@ mod tests {
         };
         let all: Vec<(&str, Summary)> = names.iter().map(|name| (name.as_str(), summary(name))).collect();
         let expected = format!(
-            "In 20 clusters: change the fee recipient\n  {}\n\nsuggested by anna\n\nIn all but p7:\n38 validators: the fee recipient becomes \
-             0xa\n\nOnly in p7:\n2 validators: the fee recipient becomes 0xbad",
+            "In 20 clusters: change the fee recipient\n  {}\n\nsuggested by anna\n\nIn all clusters except p7:\n38 validators: the fee recipient \
+             becomes 0xa\n\nOnly in p7:\n2 validators: the fee recipient becomes 0xbad",
             names.join(", ")
         );
         assert_eq!(page(&all), expected);

@@ -67,13 +67,13 @@ impl Node {
         if member.directory.join(".charon").exists() {
             return Err(Row::failed(
                 "No node",
-                "Its files are in the directory .charon. Stop the node, and move them one level up",
+                "The node's files are in the .charon subdirectory. Stop the node and move them up one level",
             ));
         }
         if matches!(path.try_exists(), Ok(false)) && !member.directory.join(names::LEDGER).exists() {
             return Err(Row::failed(
                 "Not set up",
-                "Go on with `phalanx up --data-dir NAME` or `phalanx fleet join`, or run `phalanx fleet remove NAME`",
+                "Finish the setup with `phalanx up --data-dir NAME` or `phalanx fleet join`, or run `phalanx fleet remove NAME`",
             ));
         }
         let json = match cluster_files::read("cluster lock", &path, "Restore the node's backup", LOCK_BYTES) {
@@ -81,20 +81,21 @@ impl Node {
             Err(store::Error::Read { cause, .. }) if cause.kind() == ErrorKind::PermissionDenied => {
                 return Err(Row::failed(
                     "No access",
-                    "This user cannot read its files. Run the command as the fleet's user",
+                    "This user cannot read the node's files. Run the command as the fleet's user",
                 ));
             }
             Err(error) => return Err(Row::failed("Damaged", error.to_string())),
         };
         let lock: LockHead = cluster::text::from_json(&json).map_err(|_| {
-            Row::failed("Damaged", "Its cluster lock is damaged. Get another operator's copy")
+            Row::failed("Damaged", "The cluster lock is corrupt. Get a copy from another operator")
         })?;
         if DataDirectory::at(&member.directory).node_state().has_left(lock.lock_hash) {
-            let remedy = "You have left this cluster. End its membership with `phalanx fleet remove NAME`";
+            let remedy =
+                "You have left this cluster. Remove it from the fleet with `phalanx fleet remove NAME`";
             return Err(Row::new(Level::Poor, "Left", vec![remedy.to_owned()]));
         }
         let address = address
-            .ok_or_else(|| Row::failed("No ports", "Run `phalanx fleet add NAME`, and start the node"))?;
+            .ok_or_else(|| Row::failed("No ports", "Run `phalanx fleet add NAME` and start the node"))?;
         Ok(Node { address, lock })
     }
 
@@ -108,17 +109,17 @@ impl Node {
                         Some(title) => Row::new(Level::Wrong, title, Vec::new()),
                         None => Row::failed(
                             "Not ready",
-                            "The node waits for a beacon node. Check the beacon nodes",
+                            "The node is waiting for a beacon node. Check the beacon nodes",
                         ),
                     })
                 }
-                Err(_) => Err(Row::failed("Not running", "The node does not run. Start it, or read its log")),
+                Err(_) => Err(Row::failed("Not running", "Start the node, or check its log")),
             }
         };
         let hangs = |_| {
             Row::failed(
-                "No answer",
-                "The node does not answer in time. Check the machine's load, and read its log",
+                "Not responding",
+                "The request timed out. Check the machine's load and the node's log",
             )
         };
         let json = tokio::time::timeout(PATIENCE, asked).await.map_err(hangs)??;
@@ -127,8 +128,8 @@ impl Node {
             Ok((status, json))
         } else {
             Err(Row::failed(
-                "Another node",
-                format!("The program at {} does not run this directory's cluster lock", self.address),
+                "Wrong node",
+                format!("The node at {} is not running this directory's cluster lock", self.address),
             ))
         }
     }
@@ -187,7 +188,7 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
     let open = status.changes.iter().filter(|change| !change.is_closed);
     causes.extend(open.map(|change| of_change(change, status, &nicknames)));
     if status.backup_due.is_some() {
-        causes.push("A backup is due. Run `phalanx fleet backup`.".to_owned().into());
+        causes.push("Backup needed. Run `phalanx fleet backup`.".to_owned().into());
     }
     let level = match verdict.level {
         _ if !status.is_working() => Level::Wrong,
@@ -214,14 +215,14 @@ fn of_change(change: &Change, status: &NodeStatus, nicknames: &Nicknames) -> Cau
     let title = nicknames.apply(&change.title);
     let is_own = status.node.operator.as_ref() == Some(&change.author);
     let progress = if change.waits_for_me {
-        " waits for you. Run `phalanx fleet approve`".to_owned()
+        " needs your approval. Run `phalanx fleet approve`".to_owned()
     } else if is_own && stage_of(change) == ChangeStage::Collection {
-        " is approved. Repeat `phalanx fleet suggest exit-files` to collect the files".to_owned()
+        " has been approved. Run `phalanx fleet suggest exit-files` again to collect the files".to_owned()
     } else if stage_of(change) == ChangeStage::Approvals {
         let mut missing: Vec<String> =
             change.missing.iter().map(|operator| nicknames.apply(operator)).collect();
         missing.sort();
-        format!(" is {}, and waits for {}", change.state, missing.join(", "))
+        format!(" is {}, waiting for {}", change.state, missing.join(", "))
     } else {
         format!(" is {}", nicknames.apply(&change.state))
     };
@@ -254,10 +255,10 @@ mod tests {
             "peers": (0..4).map(|at| json!({ "operator": label(at) })).collect::<Vec<_>>(),
             "verdict": { "troubles": [{
                 "key": format!("node/{position}"),
-                "title": format!("{} is not connected", label(position)),
+                "title": format!("{} is offline", label(position)),
                 "remedy": format!("Ask operator {position} to check its node."),
             }] },
-            "changes": [{ "title": format!("exit {validators}"), "state": "approved by 2 of the 3 needed",
+            "changes": [{ "title": format!("exit {validators}"), "state": "approved by 2 of 3 required",
                 "stage": "approvals", "missing": [label(position)] }],
         });
         row(&NodeStatus::deserialize(&json).expect("it is a status"), json).causes
@@ -266,10 +267,10 @@ mod tests {
     #[test]
     fn one_operator_is_one_cause_at_any_position_and_a_change_says_for_whom_it_waits() {
         let (one, other) = (without_dara(1, "1 validator"), without_dara(3, "20 validators"));
-        assert_eq!(one[0].text, "dara is not connected. Ask dara to check its node.");
+        assert_eq!(one[0].text, "dara is offline. Ask dara to check its node.");
         assert_eq!(
             one[1].text,
-            "A suggestion to exit 1 validator is approved by 2 of the 3 needed, and waits for dara."
+            "A suggestion to exit 1 validator is approved by 2 of 3 required, waiting for dara."
         );
         assert!(one.iter().zip(&other).all(|(one, other)| one.meaning == other.meaning));
     }

@@ -101,15 +101,18 @@ fn a_dead_peer_is_told_once_with_the_margin_and_once_more_when_it_is_back() {
     let mut node = Node::new();
     node.facts.nodes[2].operator = "operator 2 (@all)".to_owned();
     node.connect(&[2], false);
-    assert_eq!(node.run(24), ["Operator 2 (＠all) is not connected"]);
+    assert_eq!(node.run(24), ["Operator 2 (＠all) is offline"]);
     assert_eq!(
         node.last_text(),
-        "3 of 4 nodes: one more failure stops the cluster.\nAsk operator 2 (＠all) to check that its node runs and has a network.\nFrom me."
+        "3 of 4 nodes online, one more failure will stop the cluster.\nAsk operator 2 (＠all) to check that their node is running and \
+         online.\nFrom me."
     );
     assert_eq!(node.run(7_200), NOTHING);
     node.connect(&[2], true);
-    assert_eq!(node.run(13), ["Operator 2 (＠all) is back"]);
-    assert!(node.last_text().starts_with("4 of 4 nodes: the cluster survives 1 failure.\nIt lasted 2 hours"));
+    assert_eq!(node.run(13), ["Operator 2 (＠all) is back online"]);
+    assert!(
+        node.last_text().starts_with("4 of 4 nodes online, tolerates 1 failure.\nResolved after 2 hours")
+    );
     assert_eq!(node.run(7_200), NOTHING);
 }
 
@@ -127,7 +130,7 @@ fn a_clean_restart_of_under_ten_slots_alerts_only_if_the_cluster_needs_that_peer
 fn a_peer_that_could_not_sign_is_not_back_just_because_either_node_has_restarted() {
     let mut node = Node::new();
     node.facts.nodes[1].says_unable = true;
-    assert_eq!(node.run(60), ["Operator 1 cannot do its duties"]);
+    assert_eq!(node.run(60), ["Operator 1 is online but unable to sign"]);
     assert!(
         serde_json::to_string(node.scheduler.memory())
             .expect("JSON")
@@ -140,20 +143,20 @@ fn a_peer_that_could_not_sign_is_not_back_just_because_either_node_has_restarted
     assert_eq!(node.run(200), NOTHING);
 
     node.facts.nodes = healthy(4).nodes;
-    assert_eq!(node.run(15), ["Operator 1 is back"]);
+    assert_eq!(node.run(15), ["Operator 1 is back online"]);
 }
 
 #[test]
 fn the_brake_is_told_at_once_ends_no_other_trouble_and_hides_no_dead_peer() {
     let mut node = Node::new();
     node.facts.nodes[1].says_unable = true;
-    assert_eq!(node.run(60), ["Operator 1 cannot do its duties"]);
+    assert_eq!(node.run(60), ["Operator 1 is online but unable to sign"]);
     node.facts.readiness = Readiness::Brake;
     node.facts.nodes.iter_mut().for_each(|node| node.says_unable = true);
-    assert_eq!(node.run(10), ["A slashing has stopped this node's attestations and blocks"]);
+    assert_eq!(node.run(10), ["Slashing detected: this node has stopped attesting and proposing"]);
     assert_eq!(node.run(600), NOTHING);
     node.connect(&[2], false);
-    assert_eq!(node.run(600), ["Operator 2 is not connected"]);
+    assert_eq!(node.run(600), ["Operator 2 is offline"]);
 }
 
 #[test]
@@ -164,7 +167,7 @@ fn what_happens_together_is_one_message_with_the_worst_first() {
     node.connect(&[3], false);
     assert_eq!(
         node.run(60),
-        ["The cluster stands still + Operator 2 is not connected + Operator 3 is not connected"]
+        ["Cluster down: 2 of 4 nodes online, 3 needed + Operator 2 is offline + Operator 3 is offline"]
     );
 }
 
@@ -178,25 +181,27 @@ fn a_standstill_is_one_short_message_and_ends_only_when_the_restarted_nodes_sign
     node.run(30);
     assert_eq!(
         node.last_text(),
-        "2 of 4 nodes can work, and the cluster needs 3.\n\
-         Call the operators of the failed nodes now. Never start a second copy of a node.\n\
-         Operator 2 is not connected.\nOperator 3 is not connected.\nFrom me."
+        "Contact the operators of the failed nodes now. Never start a second copy of a node.\n\
+         Operator 2 is offline.\nOperator 3 is offline.\nFrom me."
     );
     assert_eq!(with_stages(&mut node, &[Stage::Active]), "");
     node.facts.blocks = vec![lost(1_006)];
-    assert_eq!(node.run(60), ["The block of slot 1006 was missed"]);
-    assert!(node.last_text().ends_with("\nToo few nodes were connected.\nFrom me."));
+    assert_eq!(node.run(60), ["Block missed in slot 1006"]);
+    assert!(node.last_text().ends_with("\nToo few nodes were online.\nFrom me."));
     restart(&mut node.facts, &[2, 3]);
-    assert_eq!(node.run(2 * 96), ["Validator 0 is active now", "Operator 2 is back + Operator 3 is back"]);
+    assert_eq!(
+        node.run(2 * 96),
+        ["Validator 0 is now active", "Operator 2 is back online + Operator 3 is back online"]
+    );
     node.facts.nodes = healthy(4).nodes;
-    assert_eq!(node.run(600), ["The cluster has enough nodes again"]);
+    assert_eq!(node.run(600), ["The cluster is back online"]);
 }
 
 #[test]
 fn a_start_is_told_only_if_it_does_not_end() {
     for (nodes, title) in [
-        (&[0][..], "This node cannot do its duties"),
-        (&[2, 3], "The cluster still waits for nodes that are starting"),
+        (&[0][..], "This node cannot perform its duties"),
+        (&[2, 3], "The cluster is still waiting for nodes to start"),
     ] {
         let mut node = Node::new();
         restart(&mut node.facts, nodes);
@@ -231,7 +236,7 @@ fn a_restart_repeats_nothing_and_still_tells_the_end() {
     let mut node = Node::new();
     node.facts.is_split = true;
     node.earnings.proposals = vec![Proposal { slot: 1_001, time: START + 12, ..Proposal::default() }];
-    assert_eq!(node.run(60), ["The block of slot 1001 was proposed", "The beacon nodes have split"]);
+    assert_eq!(node.run(60), ["Block proposed in slot 1001", "Chain split detected"]);
     node.restart();
     // A node needs some slots to see a split.
     node.facts.is_split = false;
@@ -248,12 +253,12 @@ fn a_peer_that_did_not_sign_has_to_sign_before_that_trouble_is_over() {
     let mut node = Node::new();
     node.facts.nodes[1].signed = vec![(Slot(9), false), (Slot(1), false)];
     assert_eq!(node.run(2 * 96), NOTHING, "it may have just started");
-    assert_eq!(node.run(9), ["Operator 1 does not sign"]);
+    assert_eq!(node.run(9), ["Operator 1 is not signing"]);
     node.restart();
     node.facts.nodes[1].signed.clear();
     assert_eq!(node.run(600), NOTHING);
     node.facts.nodes[1].signed.push((Slot(99), true));
-    assert_eq!(node.run(20), ["Operator 1 signs again"]);
+    assert_eq!(node.run(20), ["Operator 1 is signing again"]);
 }
 
 #[test]
@@ -280,7 +285,7 @@ fn flapping_at_any_pace_causes_few_messages() {
         }
         node.run(3_700);
         assert!((2..=8).contains(&node.messages.len()), "{down} and {up}: {}", node.messages.len());
-        assert_eq!(node.messages.last().map(Message::title), Some("Operator 1 is back"));
+        assert_eq!(node.messages.last().map(Message::title), Some("Operator 1 is back online"));
     }
 }
 
@@ -295,7 +300,7 @@ fn a_storm_of_news_stays_within_the_daily_limit_loses_nothing_and_delays_no_stan
     assert!(node.messages.len() as u64 <= BURST + 300 * 30 / REFILL_S);
     const { assert!(BURST + 86_400 / REFILL_S <= 250) };
     node.connect(&[1, 2], false);
-    assert!(node.run(24).concat().contains("The cluster stands still"));
+    assert!(node.run(24).concat().contains("Cluster down"));
     let told = node.messages.iter().flat_map(Message::alerts).filter(|alert| alert.state == State::News);
     assert_eq!(told.count(), 300);
 }
@@ -308,13 +313,16 @@ fn a_node_that_waits_for_its_only_beacon_node_says_so_once() {
         waited.map(|message| format!("{}\n{}", message.title(), message.text("me"))).collect();
     assert_eq!(
         texts,
-        ["This node cannot do its duties\nNo beacon node answers: check --beacon-node-endpoints.\nFrom me."]
+        [
+            "This node cannot perform its duties\nNo beacon node is responding. Check that the beacon node is running and \
+             that --beacon-node-endpoints is correct.\nFrom me."
+        ]
     );
     node.now += 60;
     node.facts.beacon_nodes[0].1 = Condition::Behind;
     assert_eq!(node.run(600), NOTHING);
     node.facts.beacon_nodes[0].1 = Condition::Healthy;
-    assert_eq!(node.run(20), ["This node works again"]);
+    assert_eq!(node.run(20), ["This node is working again"]);
 }
 
 #[test]
@@ -324,9 +332,9 @@ fn one_lost_vote_is_no_alert_and_two_are() {
     assert_eq!(node.run(600), NOTHING);
     node.facts.attestations.insert(0, Tally { is_left_out: true, ..tally(11, 0) });
     assert_eq!(node.run(600), ["Attestations are being missed"]);
-    assert!(node.last_text().contains("the chain does not include it"));
+    assert!(node.last_text().contains("not included on chain"));
     node.facts.attestations.insert(0, tally(12, 1));
-    assert_eq!(node.run(20), ["Attestations succeed again"]);
+    assert_eq!(node.run(20), ["Attestations are succeeding again"]);
 }
 
 fn missed_block() -> Tally {
@@ -341,17 +349,17 @@ fn a_node_whose_beacon_node_lags_does_not_call_the_duties_of_its_peers_missed() 
     node.facts.attestations = vec![tally(1_003, 0), tally(1_002, 0)];
     node.facts.nodes[0].beacon_node = Some(Condition::Behind);
     (node.facts.beacon_nodes[0].1, node.facts.readiness) = (Condition::Behind, Readiness::BeaconNodeSyncing);
-    assert_eq!(node.run(60), ["This node cannot do its duties"]);
-    assert!(node.last_text().contains("Check its execution client and its peers"));
+    assert_eq!(node.run(60), ["This node cannot perform its duties"]);
+    assert!(node.last_text().contains("Check its execution client and peer count"));
     node.facts = Facts { blocks: node.facts.blocks, attestations: node.facts.attestations, ..healthy(4) };
-    assert_eq!(node.run(600), ["This node works again"]);
+    assert_eq!(node.run(600), ["This node is working again"]);
 }
 
 #[test]
 fn a_block_is_told_once_with_its_reason_or_its_reward() {
     let mut node = Node::new();
     node.facts.blocks = vec![tally(1_001, 1), missed_block()];
-    assert_eq!(node.run(100), ["The block of slot 1000 was missed"]);
+    assert_eq!(node.run(100), ["Block missed in slot 1000"]);
     assert!(node.last_text().contains(Reason::PartialsMissing.text()));
     let proposal = |slot| Proposal { slot, time: 12 * slot, validator: 7, ..Proposal::default() };
     node.earnings.proposals = vec![
@@ -359,10 +367,10 @@ fn a_block_is_told_once_with_its_reason_or_its_reward() {
         Proposal { is_missed: true, ..proposal(1_000) },
         proposal(999),
     ];
-    assert_eq!(node.run(9_000), ["The block of slot 1001 was proposed"]);
+    assert_eq!(node.run(9_000), ["Block proposed in slot 1001"]);
     assert!(
         node.last_text()
-            .contains("Validator 7 has earned 0.0450 ETH. The fee recipient should get 0.0123 ETH.")
+            .contains("Validator 7 earned 0.0450 ETH. The fee recipient should receive 0.0123 ETH.")
     );
 }
 
@@ -376,11 +384,11 @@ fn a_filling_disk_is_told_again_when_it_is_nearly_full() {
     assert_eq!(
         [2_000, 1_000, 100, 1_000, 3_000].map(&mut with),
         [
-            "The disk is filling up: 2000 MB are free",
+            "Low disk space: 2000 MB free",
             "",
-            "The disk is filling up: 100 MB are free",
+            "Low disk space: 100 MB free",
             "",
-            "The disk has room again"
+            "Disk space is sufficient again"
         ]
     );
 }
@@ -401,11 +409,11 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
         approved: Vec::new(),
         ..Change::default()
     });
-    assert_eq!(node.run(600), ["A change waits for your approval: exit ＠here"]);
+    assert_eq!(node.run(600), ["Approval needed: exit ＠here"]);
     assert!(node.last_text().contains("`phalanx approve "));
     node.facts.changes[0].waits_for_me = false;
     node.facts.backup_need = Some(diagnosis::facts::BackupNeed::NoBackup);
-    assert_eq!(node.run(4_000), ["A backup is due"]);
+    assert_eq!(node.run(4_000), ["Backup needed"]);
     node.facts.backup_need = None;
     assert_eq!(node.run(600), NOTHING);
     assert!(node.scheduler.memory().troubles.is_empty());
@@ -437,7 +445,7 @@ fn new_stages_are_told_together_also_across_a_restart_and_a_gap() {
     assert_eq!(with(&mut node, &[]) + &with(&mut node, &[Stage::Unknown, Stage::Queued, Stage::Active]), "");
     assert_eq!(
         with(&mut node, &[Stage::Active, Stage::Active, Stage::Exiting, Stage::Unpaid]),
-        "2 validators are active now + Validator 2 is exiting now"
+        "2 validators are now active + Validator 2 is now exiting"
     );
 }
 
@@ -458,12 +466,12 @@ fn a_payment_and_the_operators_own_exit_are_no_news_and_no_title_has_a_whole_key
         summary.map(|stage| with_stages(&mut node, &[stage])),
         [
             "",
-            "Validator 0x0000000000… is underpaid now",
+            "Validator 0x0000000000… is now partially deposited",
             "",
             "",
-            "Validator 0 is active now",
+            "Validator 0 is now active",
             "",
-            "Validator 0 is exited now"
+            "Validator 0 is now exited"
         ]
     );
 }
@@ -493,5 +501,5 @@ fn the_alert_for_gloas_comes_once_for_each_party_and_ends_with_the_last_gap() {
     let causes = serde_json::json!(["builder", "own builder", "own remote signer", "remote signer"]);
     assert_eq!(stored["troubles"]["gloas"]["causes"], causes);
     node.facts.gloas_gaps.clear();
-    assert_eq!(node.run(60), ["The node finds nothing more to do for Gloas"]);
+    assert_eq!(node.run(60), ["No remaining problems found for the Gloas fork"]);
 }

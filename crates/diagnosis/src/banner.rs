@@ -1,0 +1,193 @@
+//! The top of `phalanx status` and of the dashboard: one headline, and each problem once.
+//!
+//! The banner is derived from `/status.json` alone, so a command can also build it for a node of an earlier release.
+
+#[cfg(test)]
+mod tests;
+
+use cluster::utc_time;
+use cluster::words::count;
+use serde::Serialize;
+
+use crate::nicknames::nicknames_first;
+use crate::readiness::Readiness;
+use crate::status::{ClusterState, Finding, Level, NodeStatus, Subject, Verdict};
+use crate::words::sentence;
+
+/// Whether the validators are earning, and what is wrong.
+#[derive(Clone, Debug, Serialize)]
+pub struct Banner {
+    /// The state of the cluster in one line.
+    pub headline: String,
+    /// The worst comes first.
+    pub problems: Vec<Problem>,
+}
+
+/// One entry under the headline.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Problem {
+    /// What it is about.
+    pub key: Subject,
+    /// How urgent it is.
+    pub severity: Severity,
+    /// What is wrong, as a sentence. Empty if the headline already says so.
+    pub cause: String,
+    /// What it costs, as a sentence. May be empty.
+    pub consequence: String,
+    /// When it began, in Unix seconds.
+    pub since_s: Option<u64>,
+    /// The next step. Empty if there is none, or if an earlier problem has the same.
+    pub help: String,
+}
+
+/// How urgent a [`Problem`] is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Duties are being missed, or the stake is at risk.
+    Fail,
+    /// Something needs fixing soon.
+    #[default]
+    Warn,
+    /// The node is starting, and needs no help.
+    Wait,
+    /// Nothing is broken, but the operator has something to do.
+    Todo,
+}
+
+impl Banner {
+    /// The banner of a node of any release.
+    pub fn of(status: &NodeStatus) -> Banner {
+        let mut banner = match status.verdict.tasks {
+            Some(_) => Banner::of_findings(status),
+            None => Banner::of_release_without_findings(status),
+        };
+
+        let names = status.operators();
+        banner.headline = nicknames_first(&banner.headline, &names);
+        for Problem { cause, consequence, help, .. } in &mut banner.problems {
+            for text in [cause, consequence, help] {
+                *text = nicknames_first(text, &names);
+            }
+        }
+        banner
+    }
+
+    fn of_findings(status: &NodeStatus) -> Banner {
+        let verdict = &status.verdict;
+        let headline = headline(status);
+
+        let mut problems = Vec::new();
+        for trouble in &verdict.troubles {
+            let mut problem = Problem::of(trouble);
+            if trouble.is_symptom {
+                if !is_part_of_outage(trouble, verdict) {
+                    continue;
+                }
+                problem.consequence.clear();
+                problem.help.clear();
+            }
+
+            // The cause of an outage lists the failed nodes, which get entries of their own.
+            if trouble.key == Subject::Standstill || trouble.cause == sentence(&headline) {
+                problem.cause.clear();
+            }
+            // The headline says what it means that this node is not ready.
+            if trouble.key == Subject::NotReady {
+                problem.consequence.clear();
+            }
+            problems.push(problem);
+        }
+
+        if let Some(wait) = &verdict.wait {
+            problems.push(Problem { severity: Severity::Wait, cause: sentence(wait), ..Problem::default() });
+        }
+        for task in verdict.tasks.iter().flatten().filter(|task| !task.is_symptom) {
+            problems.push(Problem { severity: Severity::Todo, ..Problem::of(task) });
+        }
+        Banner { headline, problems }
+    }
+
+    /// Releases up to 0.5.0 report no causes and no tasks, and the first one reports only whether it is ready.
+    fn of_release_without_findings(status: &NodeStatus) -> Banner {
+        let NodeStatus { verdict, ready, .. } = status;
+        let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };
+
+        let mut problems = Vec::new();
+        for trouble in &verdict.troubles {
+            let (cause, help) = (sentence(&trouble.title), trouble.remedy.clone());
+            problems.push(Problem { cause, help, ..Problem::of(trouble) });
+        }
+        if problems.is_empty() && !ready.is_ready && !ready.text.is_empty() {
+            let severity =
+                if verdict.state == ClusterState::Starting { Severity::Wait } else { Severity::Fail };
+            problems.push(entry(severity, &sentence(&ready.text)));
+        }
+        for change in status.changes.iter().filter(|change| change.waits_for_me) {
+            let help = format!("Run `phalanx approve {}` by {}.", change.id, utc_time(change.expires_s));
+            let cause = format!("Approval needed: {}.", change.title);
+            problems.push(Problem { help, ..entry(Severity::Todo, &cause) });
+        }
+        problems.extend(status.backup_due.iter().map(|advice| entry(Severity::Todo, advice)));
+
+        let headline = match verdict.title.as_str() {
+            "" if ready.is_ready => "Ready",
+            "" => "Not ready",
+            title => title,
+        };
+        Banner { headline: headline.to_owned(), problems }
+    }
+}
+
+impl Problem {
+    fn of(finding: &Finding) -> Problem {
+        Problem {
+            key: finding.key,
+            severity: if finding.level == Level::Wrong { Severity::Fail } else { Severity::Warn },
+            cause: finding.cause.clone(),
+            consequence: finding.consequence.clone(),
+            since_s: finding.since_s,
+            help: finding.step.clone(),
+        }
+    }
+}
+
+/// Whether the finding names one of the failures that have brought the cluster down.
+fn is_part_of_outage(trouble: &Finding, verdict: &Verdict) -> bool {
+    verdict.has(Subject::Standstill)
+        && match trouble.key {
+            Subject::BeaconNode(_) | Subject::Risk(_) | Subject::Lapse(_) => !verdict.has(Subject::NotReady),
+            Subject::Peer(_) | Subject::PeerSigning(_) | Subject::NotReady | Subject::TwoClientRule => true,
+            _ => false,
+        }
+}
+
+fn headline(status: &NodeStatus) -> String {
+    let verdict = &status.verdict;
+    let margin = &verdict.margin;
+    let earning = if verdict.is_earning == Some(true) { " The validators are still earning." } else { "" };
+
+    match verdict.troubles.first() {
+        Some(worst) if worst.key == Subject::NotReady => own_failure(status),
+        Some(worst) if worst.level == Level::Wrong => worst.title.clone(),
+        _ if verdict.state == ClusterState::Starting => verdict.title.clone(),
+        _ if margin.able < margin.nodes => format!("Degraded: {}.{earning}", verdict.node_count()),
+        Some(_) => format!("Needs attention: {}.{earning}", verdict.node_count()),
+        None => format!("{}: {}", verdict.title, margin.text),
+    }
+}
+
+fn own_failure(NodeStatus { verdict, ready, .. }: &NodeStatus) -> String {
+    // In these states a node may still sign some of its duties.
+    let partial =
+        [Readiness::KeysMissing, Readiness::DutiesUnknown, Readiness::ClockWrong, Readiness::BeaconNodeAlone];
+    let is_partial = partial.iter().any(|readiness| *readiness as i64 == ready.code);
+    let own = if is_partial { "Your node is not ready" } else { "Your node is not signing" };
+
+    let others = verdict.margin.able;
+    if verdict.is_earning == Some(true) && others >= verdict.margin.needed {
+        format!("{own}. The other {} are keeping the validators online.", count(others, "node"))
+    } else {
+        own.to_owned()
+    }
+}

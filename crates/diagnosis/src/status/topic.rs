@@ -1,0 +1,67 @@
+//! The subjects under which `phalanx check` groups its probes.
+
+use super::subject::Subject;
+use crate::risk::Risk::{Keymanager, RemoteSigner};
+
+/// One row of `phalanx check`, in the order of the screen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "the labels say what they are")]
+pub enum Topic {
+    #[default]
+    Node,
+    Cluster,
+    Backup,
+    Keys,
+    SlashingDb,
+    BeaconNodes,
+    Diversity,
+    Peers,
+    Builders,
+    Fees,
+    ExitFiles,
+    Machine,
+    Gloas,
+}
+
+impl Topic {
+    /// The row's label.
+    pub fn label(self) -> &'static str {
+        match self {
+            Topic::Node => "Node",
+            Topic::Cluster => "Cluster",
+            Topic::Backup => "Backup",
+            Topic::Keys => "Keys",
+            Topic::SlashingDb => "Slashing DB",
+            Topic::BeaconNodes => "Beacon nodes",
+            Topic::Diversity => "Diversity",
+            Topic::Peers => "Peers",
+            Topic::Builders => "Builders",
+            Topic::Fees => "Fees",
+            Topic::ExitFiles => "Exit files",
+            Topic::Machine => "Machine",
+            Topic::Gloas => "Gloas fork",
+        }
+    }
+
+    /// The row for a finding of the running node.
+    pub fn of(subject: Subject) -> Topic {
+        use Subject::*;
+
+        match subject {
+            Backup => Topic::Backup,
+            Permissions | SharesEnd | Risk(RemoteSigner(_) | Keymanager) => Topic::Keys,
+            BeaconNode(_) | Building(_) | Publishing(_) | Lapse(_) | LateHeads | Split | Stall | Finality
+            | ForkSchedule => Topic::BeaconNodes,
+            TwoClientRule => Topic::Diversity,
+            Peer(_) | PeerSigning(_) | Relayed | Relaying => Topic::Peers,
+            Bids | BuilderSetting => Topic::Builders,
+            Fees | LidoFees | ProposerConfig => Topic::Fees,
+            Disk => Topic::Machine,
+            Gloas => Topic::Gloas,
+            Standstill | Slashed | Duties | Loss(_) | Rewards | Exit | Approval | Deposit | SyncCommittee => {
+                Topic::Cluster
+            }
+            _ => Topic::Node,
+        }
+    }
+}

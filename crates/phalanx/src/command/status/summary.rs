@@ -1,0 +1,343 @@
+//! The default screen of `phalanx status`: the headline, the problems, a few key figures and the operators.
+
+use std::collections::BTreeMap;
+
+use cluster::words::{count, duration, eth_cut};
+use diagnosis::banner::{Banner, Problem, Severity};
+use diagnosis::status::{ClusterState, NodeState, NodeStatus, Outcome, Peer, Restart};
+use diagnosis::validator_status::{NextStage, Stage};
+use diagnosis::words::utc_minute;
+use earnings::LastDay;
+use eth::Slot;
+use serde::Deserialize;
+
+use crate::screen::{Grade, columns};
+use crate::terminal::one_line;
+
+/// The parts of `/status.json` that the node adds for its dashboard. Early releases have none of them.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Figures {
+    stake: Option<Stake>,
+    earnings: Option<Earnings>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Stake {
+    validators: usize,
+    stages: BTreeMap<Stage, usize>,
+    next: Option<NextStage>,
+    balance_gwei: i64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Earnings {
+    until: Option<u64>,
+    last_day: LastDay,
+}
+
+/// The screen's paragraphs. Text that came from the node stays on its own line.
+pub(super) fn paragraphs(status: &NodeStatus, figures: &Figures, dashboard: &str) -> Vec<String> {
+    let Banner { headline, problems } = Banner::of(status);
+    let problems: Vec<String> = problems.iter().map(|it| problem(it, now(status))).collect();
+    let split = status.beacon_nodes.iter().flat_map(|nodes| &nodes.split).map(|line| one_line(line));
+
+    let mut rows = key_figures(status, figures);
+    rows.push(("Dashboard", dashboard.to_owned()));
+    let rows = rows.iter().map(|(label, text)| format!("{label:<14}{}", one_line(text)));
+
+    let mut paragraphs = vec![
+        one_line(&headline),
+        problems.join("\n"),
+        split.collect::<Vec<_>>().join("\n"),
+        rows.collect::<Vec<_>>().join("\n"),
+        operators(status),
+    ];
+    paragraphs.retain(|paragraph| !paragraph.is_empty());
+    paragraphs
+}
+
+/// The node's own time, to the slot. This machine's clock may differ.
+fn now(status: &NodeStatus) -> u64 {
+    status.genesis_time.saturating_add(status.slot.0.saturating_mul(status.slot_ms) / 1_000)
+}
+
+fn problem(Problem { severity, cause, consequence, since_s, help, .. }: &Problem, now: u64) -> String {
+    let mut sentences: Vec<String> =
+        [cause, consequence].into_iter().filter(|it| !it.is_empty()).cloned().collect();
+    if let (Some(first), Some(since)) = (sentences.first_mut(), since_s) {
+        *first = format!("{} ({}).", first.trim_end_matches('.'), since_text(*since, now));
+    }
+
+    let grade = match severity {
+        Severity::Fail => Grade::Fail,
+        Severity::Warn => Grade::Warn,
+        Severity::Wait => Grade::Wait,
+        Severity::Todo => Grade::Todo,
+    };
+    let mut text = format!("{grade}  {}", one_line(&sentences.join(" ")));
+    if !help.is_empty() {
+        text.push_str(&format!("\n      help: {}", one_line(help)));
+    }
+    text
+}
+
+/// As in `since 12:24 UTC, 12 minutes ago`.
+fn since_text(since: u64, now: u64) -> String {
+    match now.saturating_sub(since) {
+        ..60 => format!("since {}", time_text(since, now)),
+        age => format!("since {}, {} ago", time_text(since, now), duration(age - age % 60)),
+    }
+}
+
+/// The date is left out for the last 24 hours.
+fn time_text(time: u64, now: u64) -> String {
+    let text = utc_minute(time);
+    match text.split_once(' ') {
+        Some((_, of_day)) if now.saturating_sub(time) < 86_400 => of_day.to_owned(),
+        _ => text,
+    }
+}
+
+fn key_figures(status: &NodeStatus, figures: &Figures) -> Vec<(&'static str, String)> {
+    let verdict = &status.verdict;
+    let validators = figures.stake.as_ref().map_or(verdict.detail.clone(), |stake| validators(stake, status));
+    let mut rows = vec![("Validators", validators)];
+
+    // The day's figures lag by two epochs, so they would hide an outage that has just begun.
+    let last_day = figures.earnings.as_ref().and_then(|earnings| last_day(earnings, status));
+    let (done, due) = recent_attestations(status);
+    if due > 0 && (last_day.is_none() || done < due) {
+        rows.push(("Last epochs", format!("{done} of {}", count(due, "attestation"))));
+    }
+    rows.extend(last_day.map(|text| ("Last 24 h", text)));
+
+    if verdict.state != ClusterState::Idle || status.next.attestation.is_some() {
+        rows.push(("Next duty", next_duties(status)));
+    }
+    rows.extend(restart(status).map(|text| ("Restart", text)));
+
+    let open = status.changes.iter().filter(|change| !change.is_closed).count();
+    if open > 0 {
+        rows.push(("Changes", format!("{open} pending, see `phalanx changes`")));
+    }
+    rows.push(("Gloas fork", verdict.gloas_text.clone().unwrap_or_else(|| verdict.gloas.text().to_owned())));
+
+    rows.retain(|(_, text)| !text.is_empty());
+    rows
+}
+
+fn validators(stake: &Stake, status: &NodeStatus) -> String {
+    if stake.stages.is_empty() {
+        return format!("{}, waiting for a beacon node to report their state", stake.validators);
+    }
+
+    let mut stages = Vec::from_iter(&stake.stages);
+    stages.sort_by_key(|(stage, _)| **stage != Stage::Active);
+    let mut parts: Vec<String> =
+        stages.iter().map(|(stage, number)| format!("{number} {}", stage.label())).collect();
+    if stake.balance_gwei > 0 {
+        let unit = if ["gnosis", "chiado"].contains(&status.node.network.as_str()) { "mGNO" } else { "ETH" };
+        parts.push(format!("{} {unit}", eth_cut(stake.balance_gwei, 4)));
+    }
+
+    let next = stake.next.map(|next| format!(" (next: {})", next.text(now(status))));
+    parts.join(", ") + &next.unwrap_or_default()
+}
+
+fn last_day(Earnings { until, last_day: day }: &Earnings, status: &NodeStatus) -> Option<String> {
+    let sum =
+        |column: usize| day.attestations.iter().flatten().map(|it| it[column]).fold(0, i64::saturating_add);
+    let (due, included) = (sum(0), sum(1));
+    if due == 0 {
+        return None;
+    }
+
+    let mut text = format!("{included} of {}", count(due, "attestation"));
+    if day.possible_gwei > 0 {
+        text += &format!(", reward efficiency {}", percent(day.earned_gwei.into(), day.possible_gwei.into()));
+    }
+    match day.attestations.iter().filter(|epoch| epoch.is_none()).count() {
+        0 => {}
+        unknown => text += &format!(", no data for {}", count(unknown, "epoch")),
+    }
+    if let Some(until) = until.filter(|_| status.verdict.state == ClusterState::Stopped) {
+        text += &format!(" (as of {})", time_text(until, now(status)));
+    }
+    Some(text)
+}
+
+/// Rounded down, so that only a perfect result reads as `100%`.
+fn percent(part: i128, all: i128) -> String {
+    format!("{}%", (part * 1_000).div_euclid(all.max(1)) as f64 / 10.0)
+}
+
+/// How many attestations of the last epochs succeeded, and of how many the outcome is known.
+fn recent_attestations(status: &NodeStatus) -> (usize, usize) {
+    let (mut done, mut due) = (0_usize, 0_usize);
+    for duty in status.duties.iter().filter(|duty| duty.kind == "attester") {
+        if matches!(duty.outcome, Outcome::Done | Outcome::Part | Outcome::Missed) {
+            let succeeded = duty.done.min(duty.expected).saturating_sub(duty.left_out.unwrap_or(0));
+            (done, due) = (done.saturating_add(succeeded), due.saturating_add(duty.expected));
+        }
+    }
+    (done, due)
+}
+
+fn next_duties(status: &NodeStatus) -> String {
+    let next = &status.next;
+    let until = |slot: Slot| slots_text(slot.0.saturating_sub(status.slot.0), status);
+
+    let mut parts = Vec::from_iter(next.attestation.map(|slot| format!("attestation in {}", until(slot))));
+    parts.push(match next.proposals[..] {
+        [] => "no upcoming proposals".to_owned(),
+        [(slot, _)] => format!("proposal in {} (slot {slot})", until(slot)),
+        [(slot, _), ..] => {
+            format!("{} proposals, the first in {} (slot {slot})", next.proposals.len(), until(slot))
+        }
+    });
+    if next.sync_members > 0 {
+        parts.push(format!("{} in the sync committee", count(next.sync_members, "validator")));
+    }
+    parts.join(", ")
+}
+
+fn slots_text(slots: u64, status: &NodeStatus) -> String {
+    duration(slots.saturating_mul(status.slot_ms) / 1_000)
+}
+
+fn restart(status: &NodeStatus) -> Option<String> {
+    let next = &status.next;
+    let Some(restart) = next.restart else {
+        // Up to release 0.7.0, a working node has this advice only as the last of its sentences.
+        return next.lines.last().filter(|_| status.is_working() && next.lines.len() > 1).cloned();
+    };
+
+    let quiet = slots_text(next.quiet_slots, status);
+    Some(match (restart, next.quiet_slots) {
+        (Restart::Stops, _) => "do not restart: the cluster would stop".to_owned(),
+        (Restart::AlwaysStops, 0) => "stops the cluster, and may miss a duty right now".to_owned(),
+        (Restart::AlwaysStops, _) => format!("stops the cluster, but no duty is due for {quiet}"),
+        (Restart::Survived, 0) => "may miss a duty right now".to_owned(),
+        (Restart::Survived, _) => format!("safe for the next {quiet}"),
+    })
+}
+
+fn operators(status: &NodeStatus) -> String {
+    if status.peers.is_empty() {
+        return String::new();
+    }
+
+    let mut rows =
+        vec![["#", "OPERATOR", "STATUS", "SIGNED", "PING", "CLIENTS", "VERSION"].map(String::from)];
+    for (position, peer) in status.peers.iter().enumerate() {
+        let name = peer.operator.as_deref().and_then(diagnosis::short_name).unwrap_or(&peer.name);
+        let state = status.verdict.nodes.get(position).map(|node| node.state);
+        let clients =
+            status.beacon_nodes.as_ref().and_then(|nodes| nodes.operators.get(position)?.clients.first());
+        let has_signed = peer.expected > 0 && (peer.is_me || peer.is_connected);
+
+        rows.push([
+            position.to_string(),
+            if peer.is_me { format!("{name} (you)") } else { name.to_owned() },
+            state_text(peer, state).to_owned(),
+            if has_signed { percent(peer.signed as i128, peer.expected as i128) } else { "-".to_owned() },
+            peer.ping_ms.map_or("-".to_owned(), |ms| format!("{ms} ms")),
+            // The status column has the beacon node's condition, which follows in parentheses.
+            clients.and_then(|it| it.split(" (").next()).unwrap_or("-").to_owned(),
+            peer.program.as_deref().map_or("-", version).to_owned(),
+        ]);
+    }
+    columns(&rows, &[3, 4])
+}
+
+/// `state` is `None` for an early release, which has no verdict on each node.
+fn state_text(peer: &Peer, state: Option<NodeState>) -> &'static str {
+    match state {
+        Some(NodeState::Starting) => "starting",
+        Some(NodeState::OtherLock) => "WRONG LOCK",
+        _ if !peer.is_me && !peer.is_connected => "OFFLINE",
+        Some(NodeState::Silent) => "NOT RESPONDING",
+        Some(NodeState::Unable | NodeState::NotSigning) => "NOT SIGNING",
+        Some(NodeState::BeaconNodeFailing) => "BEACON NODE FAILING",
+        _ if peer.trouble.is_some() && peer.late > peer.signed / 4 => "online, slow",
+        _ => "online",
+    }
+}
+
+/// `Phalanx 0.8.0 (0123abc)` becomes `0.8.0`. Other programs keep their name.
+fn version(program: &str) -> &str {
+    let without_commit = program.split(" (").next().unwrap_or(program);
+    without_commit.strip_prefix("Phalanx ").unwrap_or(without_commit)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn screen(status: serde_json::Value) -> String {
+        let figures = Figures::deserialize(&status).expect("figures");
+        paragraphs(&serde_json::from_value(status).expect("a status"), &figures, "URL").join("\n\n")
+    }
+
+    #[test]
+    fn the_first_release_has_a_headline_too_and_its_text_stays_on_its_line() {
+        let status =
+            json!({ "ready": { "text": "it\nwaits" }, "peers": [{ "name": "a\nb", "is_me": true }] });
+        assert_eq!(
+            screen(status),
+            "Not ready
+
+FAIL  It\\nwaits.
+
+Next duty     no upcoming proposals
+Gloas fork    readiness not fully verified
+Dashboard     URL
+
+#  OPERATOR    STATUS  SIGNED  PING  CLIENTS  VERSION
+0  a\\nb (you)  online       -     -  -        -"
+        );
+    }
+
+    #[test]
+    fn a_release_without_findings_keeps_its_troubles_approvals_and_backup() {
+        let screen = screen(json!({
+            "verdict": { "title": "Not ready", "troubles": [{ "title": "A is silent", "remedy": "Ask." }] },
+            "changes": [{ "id": "7f3a", "title": "exit 1 validator", "waits_for_me": true, "expires_s": 86_400 }],
+            "backup_due": "Make one.",
+        }));
+        let head = "Not ready
+
+WARN  A is silent.
+      help: Ask.
+TODO  Approval needed: exit 1 validator.
+      help: Run `phalanx approve 7f3a` by 1970-01-02 00:00:00 UTC.
+TODO  Make one.
+";
+        assert!(screen.starts_with(head), "{screen}");
+    }
+
+    #[test]
+    fn a_start_time_gets_its_age_after_a_minute_and_its_date_after_a_day() {
+        assert_eq!(
+            [0, 3_659, 3_660, 3_719, 4_330, 90_000].map(|now| since_text(3_600, now)),
+            [
+                "since 01:00 UTC",
+                "since 01:00 UTC",
+                "since 01:00 UTC, 1 minute ago",
+                "since 01:00 UTC, 1 minute ago",
+                "since 01:00 UTC, 12 minutes ago",
+                "since 1970-01-01 01:00 UTC, 1 day ago"
+            ]
+        );
+    }
+
+    #[test]
+    fn only_a_perfect_result_is_a_hundred_percent() {
+        assert_eq!([9_999, 10_000, -500].map(|part| percent(part, 10_000)), ["99.9%", "100%", "-5%"]);
+    }
+}
