@@ -59,12 +59,13 @@ WITH_MARKUP = """
 return Promise.all([import("./dashboard.js"), import("./dashboard/parts.js")]).then(([{ show }, { status }]) => {
   const markup = "<u>`<u>`</u>", told = structuredClone(status);
   told.node = { ...told.node, operator: markup, network: "mainnet" };
-  told.verdict = { ...told.verdict, title: markup, facts: [markup], advice: [markup] };
+  told.verdict = { ...told.verdict, gloas_text: markup };
+  told.banner = { headline: markup, problems: [{ severity: "warn", cause: markup, help: markup }] };
   told.peers.forEach((peer) => Object.assign(peer, { operator: markup, program: markup }));
   told.duties.forEach((duty) => { duty.reasons = { markup }; });
   told.beacon_nodes.own[0].clients = told.beacon_nodes.exposure.lines[0] = markup;
   told.earnings = { proposals: [{ slot: 7, time: 0, validator: 3, is_missed: true }], operators: [], note: markup,
-    causes: [{ time: 0, what: "", why: "", validator: null, lost_gwei: 1, missing: [markup] }] };
+    causes: [{ time: 0, what: "", why: "", reason: "", validator: null, lost_gwei: 1, missing: [markup] }] };
   told.changes = [{ title: markup, author: markup, state: markup, waits_for_me: true, approved: [markup], missing: [],
     expires_s: 0 }];
   show(told);
@@ -93,7 +94,7 @@ class Devnet:
     def read(self) -> None:
         for line in self.process.stdout or []:
             print(line, end="", flush=True)
-            if found := re.search(r"shows itself at (\S+)", line):
+            if found := re.search(r"Dashboard of node 0: (\S+)", line):
                 self.url = found[1]
             if found := re.match(r"slot +(\d+) ", line):
                 self.lines.append((int(found[1]), line))
@@ -177,9 +178,10 @@ class Examination:
             self.wrong.append(f"the page took {times} ms")
 
     def use_the_keyboard(self) -> None:
+        self.browser.run("document.getElementById('timing').open = true")
         before = self.browser.text("#duty h3")
         self.browser.press("#grid [tabindex='0']", LEFT)
-        kind = before.partition(" of slot")[0]
+        kind = before.partition(" in slot")[0]
         self.expect("#duty h3", f"^(?!{re.escape(before)}){kind}")
         if self.validators <= 10:
             return
@@ -198,38 +200,44 @@ class Examination:
 
     def healthy(self) -> None:
         self.load()
-        self.expect("#state.good", "Safe and earning.* 4 of 4 nodes")
-        self.expect("#peers", r"node3 .*Phalanx \d.* Nimbus \+ Erigon working")
-        self.expect("#next", "A restart now")
+        self.expect("#state.good", "^Healthy: 4 of 4 nodes online")
+        self.expect("#peers", r"node3 .*Phalanx \d.* Nimbus \+ Erigon online")
+        self.expect("#tiles", "Next duty .* Restart .* Gloas fork")
         if not self.devnet.is_brief:
-            self.expect("#earned", r"^[\d.]*[1-9][\d.]* ETH [\d.]+ % of the possible.* \d\d:\d\d")
+            self.expect("#earned", r"^[\d.,]*[1-9][\d.,]* (ETH|Gwei) Reward efficiency [\d.]+%.* \d\d:\d\d")
+            self.require("the strip is empty", "document.querySelector('.strip .included')")
+            self.require("the timing charts are not collapsed", "!document.getElementById('timing').open")
+            self.browser.press("#timing summary", ENTER)
             self.expect("#duty", "included in slot")
             self.wrong += settled(self.cells)
+            self.expect("#steps-chart", "consensus")
+            self.browser.screen(*SCREENS["light"])
             self.require("a chart is missing", "[...document.images].every((it) => it.naturalWidth > 0)")
         self.require(
             "the first screen ends before the operators do",
-            "document.getElementById('operators').getBoundingClientRect().bottom <= innerHeight",
+            "document.getElementById('operators').getBoundingClientRect().bottom + scrollY <= innerHeight",
         )
         self.look("healthy")
         self.use_the_keyboard()
         self.wrong += self.browser.complaints()
 
     def one_dead(self) -> None:
-        self.expect("#state.poor", "3 of 4 nodes: one more failure stops the cluster")
-        self.expect("#peers tbody tr:last-child", r"^[^%]* not connected [^%]*–( [\d.]+ % in 30 days)?$")
+        self.expect("#state.poor", r"^Degraded: 3 of 4 nodes online.* is offline.* Since \d\d:\d\d")
+        self.expect("#peers tbody tr:last-child", r"^[^%]* offline [^%]*–( [\d.]+% in 30 days)?$")
         if self.manual:
             self.manual.write_bytes(self.browser.picture("#validators"))
         self.look("one-dead")
 
     def two_dead(self) -> None:
-        self.expect("#state.wrong", "^The cluster stands still .*2 of 4 nodes can work.* Call the operators")
-        self.expect("#missed", "Too few nodes were connected")
-        self.expect("#next", "^(?!.*restart)")
+        self.expect("#state.wrong", "^Cluster down: 2 of 4 nodes online, 3 needed.* Contact the operators")
+        self.expect("#missed", "Too few nodes were online")
+        self.expect("#tiles", "^(?!.*Restart)")
+        self.expect("#validators", "active, not attesting")
         self.look("two-dead")
 
     def ended(self) -> None:
-        self.expect(".stale #state.wrong", "^The node does not answer")
-        self.require("the page of a lost node advises on a restart", "document.getElementById('next').innerText === ''")
+        self.expect(".stale #state.wrong", "^Node not responding")
+        self.require("the page of a lost node advises on a restart", "document.getElementById('tiles').innerText === ''")
         self.look("ended")
         self.browser.run(WITH_MARKUP)
         self.require("markup does not stay text", "!document.querySelector('u')")

@@ -19,6 +19,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use diagnosis::banner::Banner;
 use diagnosis::{NodeStatus, diagnose};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
@@ -37,13 +38,14 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript";
 
 /// The path, the type and the text of each file of the page.
-const FILES: [(&str, &str, &str); 9] = [
+const FILES: [(&str, &str, &str); 10] = [
     ("/", "text/html; charset=utf-8", include_str!("dashboard/page/page.html")),
     ("/dashboard.css", "text/css", include_str!("dashboard/page/page.css")),
     ("/dashboard.js", SCRIPT, include_str!("dashboard/page/page.js")),
     ("/dashboard/cluster.js", SCRIPT, include_str!("dashboard/page/cluster.js")),
     ("/dashboard/duties.js", SCRIPT, include_str!("dashboard/page/duties.js")),
     ("/dashboard/earnings.js", SCRIPT, include_str!("dashboard/page/earnings.js")),
+    ("/dashboard/overview.js", SCRIPT, include_str!("dashboard/page/overview.js")),
     ("/dashboard/parts.js", SCRIPT, include_str!("dashboard/page/parts.js")),
     ("/dashboard/validators.js", SCRIPT, include_str!("dashboard/page/validators.js")),
     ("/dashboard/icon.svg", "image/svg+xml", include_str!("dashboard/page/icon.svg")),
@@ -82,6 +84,7 @@ struct Extent {
 struct PageData {
     #[serde(flatten)]
     status: NodeStatus,
+    banner: Banner,
     stake: validators::Stake,
     /// `None` until the node has read its history.
     earnings: Option<earnings::Earnings>,
@@ -100,6 +103,7 @@ async fn status(State(monitor): State<Monitor>, Query(extent): Query<Extent>) ->
         status.list_validators(&on_chain);
     }
     json(&PageData {
+        banner: Banner::of(&status),
         status,
         stake: validators::Stake::of(identity.validators, &summaries),
         earnings: monitor.node.earnings.summary().as_deref().map(earnings::Earnings::of),
@@ -126,14 +130,17 @@ async fn chart(State(monitor): State<Monitor>, Query(wanted): Query<chart::Wante
     match wanted.draw(&lines, &monitor.spec) {
         Some(svg) => ([(header::CONTENT_TYPE, "image/svg+xml"), (header::CACHE_CONTROL, "no-store")], svg)
             .into_response(),
-        None => (StatusCode::INTERNAL_SERVER_ERROR, "the chart cannot be drawn").into_response(),
+        None => (StatusCode::INTERNAL_SERVER_ERROR, "failed to draw the chart").into_response(),
     }
 }
 
 /// Sends an event when something has changed. The slot counts too, so a page that hears nothing knows that the node is gone.
 async fn events(State(monitor): State<Monitor>) -> Response {
     let Ok(follower) = FOLLOWERS.try_acquire() else {
-        return (StatusCode::SERVICE_UNAVAILABLE, "too many pages follow this node: close one")
+        return (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "too many dashboard tabs are open for this node: close one",
+        )
             .into_response();
     };
     let events = futures::stream::unfold((monitor, None, follower), |(monitor, told, follower)| async move {
@@ -176,11 +183,11 @@ fn allow(headers: &HeaderMap) -> Result<(), &'static str> {
     let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
     let host = text(header::HOST).unwrap_or_default();
     if !is_known_host(host) {
-        return Err("open this page by the machine's IP address, or as localhost");
+        return Err("open this page using the machine's IP address or localhost");
     }
     let is_own = |origin: &str| origin.split_once("://").is_some_and(|(_, origin)| origin == host);
     match text(header::ORIGIN) {
-        Some(origin) if !is_own(origin) => Err("this page is for no other website"),
+        Some(origin) if !is_own(origin) => Err("cross-origin requests are not allowed"),
         _ => Ok(()),
     }
 }

@@ -4,7 +4,7 @@
 use serde::Serialize;
 
 use earnings::{
-    Cause, Day, EpochEarnings, Loss, Participation, Period, Proposal, Summary, by_cause, reason_text,
+    Cause, Day, EpochEarnings, LastDay, Loss, Participation, Period, Proposal, Summary, by_cause, reason_text,
 };
 
 /// The days of the chart.
@@ -24,6 +24,7 @@ pub(super) struct Earnings {
     all: Period,
     days: Vec<Day>,
     epochs: Vec<EpochEarnings>,
+    last_day: LastDay,
     proposals: Vec<Proposal>,
     losses: Vec<ExplainedLoss>,
     /// The latest losses by their causes.
@@ -58,6 +59,7 @@ impl Earnings {
             all: summary.all,
             days: summary.days[summary.days.len().saturating_sub(DAYS)..].to_vec(),
             epochs: summary.epochs.clone(),
+            last_day: summary.last_day.clone(),
             proposals: summary.proposals.iter().take(LISTED).cloned().collect(),
             losses: summary.losses.iter().take(LISTED).map(explained).collect(),
             causes: by_cause(&summary.losses, &summary.operators).into_iter().take(LISTED).collect(),

@@ -21,6 +21,9 @@ pub(super) struct Stake {
     validators: usize,
     /// How many are in each stage, in the order of a validator's life.
     stages: BTreeMap<Stage, usize>,
+    /// The first activation or exit that is coming up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<NextStage>,
     balance_gwei: u64,
     queued_gwei: u64,
     withdrawal_addresses: Addresses,
@@ -39,6 +42,11 @@ impl Stake {
         Stake {
             validators: in_lock,
             stages: counted(validators.iter().map(|it| it.stage)),
+            next: validators
+                .iter()
+                .filter_map(|it| it.next)
+                .filter(|next| next.time.is_some() && next.stage != Stage::Withdrawn)
+                .min_by_key(|next| next.time),
             balance_gwei: validators.iter().map(|it| it.balance).fold(0, u64::saturating_add),
             queued_gwei: validators.iter().map(|it| it.queued).fold(0, u64::saturating_add),
             withdrawal_addresses: Addresses::of(validators.iter().map(|it| it.withdrawal_address)),
@@ -127,7 +135,7 @@ impl Wanted {
     ) -> Result<Page, &'static str> {
         let search = self.search.trim().to_ascii_lowercase();
         if search.chars().count() > SEARCH_MAX {
-            return Err("a search has at most 98 characters, as many as a public key");
+            return Err("a search can be at most 98 characters long, the length of a public key");
         }
         let month = |validator: &ValidatorSummary| {
             let index = validator.index?.0;

@@ -1,7 +1,7 @@
 // The duties of the last epochs: a cell for each, the time line of one, the missed ones, and two charts.
 
 import {
-  button, byId, faint, fill, icon, make, number, onButton, second, state, status, timeOf, withStyle,
+  button, byId, faint, fill, icon, make, number, onButton, operatorName, second, state, status, timeOf, withStyle,
 } from "./parts.js";
 
 const KINDS = {
@@ -15,17 +15,17 @@ const KINDS = {
   proposer_preferences: "Preferences",
 };
 const STEPS = {
-  fetched: "fetched from the beacon node",
-  decided: "agreed on",
+  fetched: "fetched from beacon node",
+  decided: "consensus reached",
   signed: "signed by this node",
-  complete: "signed by enough nodes",
+  complete: "threshold reached",
   published: "published",
 };
 const OUTCOMES = {
-  done: ["good", "done"],
-  part: ["poor", "partly"],
+  done: ["good", "succeeded"],
+  part: ["poor", "partial"],
   missed: ["wrong", "missed"],
-  open: ["open", "not over"],
+  open: ["open", "in progress"],
   unknown: ["none", "unknown"],
 };
 // Kinds that the node looks for in blocks.
@@ -39,14 +39,18 @@ const REASONS_MAX = 4;
 let chosen = null;
 
 const keyOf = (duty) => `${duty.slot}/${duty.kind}`;
-const nameOf = (duty) => `${KINDS[duty.kind]} of slot ${duty.slot}`;
+const nameOf = (duty) => `${KINDS[duty.kind]} in slot ${duty.slot}`;
 
 fill("legend", Object.values(OUTCOMES).map(([level, text]) => state(level, text)));
 
 onButton("grid", (key) => {
   chosen = key;
+  byId("timing").open = true;
   showGrid();
 });
+
+// The charts need their width, which they only have once they are visible.
+byId("timing").addEventListener("toggle", () => document.body.className === "" && showDuties());
 
 // The grid is one stop of the Tab key, and the arrow keys move in it.
 byId("grid").addEventListener("keydown", (event) => {
@@ -63,30 +67,30 @@ byId("grid").addEventListener("keydown", (event) => {
 function reasonsOf(duty) {
   if (duty.cause) return [duty.cause];
   const reasons = Object.entries(duty.reasons ?? {}).map(([code, text]) => `${text} (${code})`);
-  if (duty.failed_operator) reasons.push(`The round was led by ${duty.failed_operator}.`);
+  if (duty.failed_operator) reasons.push(`The consensus round was led by ${operatorName(duty.failed_operator)}.`);
   if (duty.left_out_remedy) reasons.push(duty.left_out_remedy);
   const isMissed = duty.outcome === "missed" || duty.outcome === "part";
-  return isMissed && reasons.length === 0 ? ["Not published in time. The reason follows when the duty expires."] : reasons;
+  return isMissed && reasons.length === 0 ? ["Not published in time. The reason will be known once the duty expires."] : reasons;
 }
 
 function showDuty(duty) {
-  if (!duty) return fill("duty", make("h3", "Time line"), faint("It shows the steps of a duty, once there is one."));
+  if (!duty) return fill("duty", faint("No duties yet."));
   const steps = Object.keys(STEPS).filter((step) => duty[step] !== undefined).sort((a, b) => duty[a] - duty[b]);
   const times = [Math.min(0, duty[steps[0]]), ...steps.map((step) => duty[step])];
   const share = (ms) => `${(100 * ms) / Math.max(times.at(-1) - times[0], 1)}%`;
   const line = (step, position) => make("li", make("span", STEPS[step]),
     make("span.track", withStyle(make("i"), { left: share(times[position] - times[0]), width: share(duty[step] - times[position]) })),
     make("span.figure", `${(duty[step] / 1000).toFixed(2)} s`));
-  const absent = status.peers.filter((_, position) => !duty.signers.includes(position)).map((peer) => peer.operator);
+  const absent = status.peers.filter((_, position) => !duty.signers.includes(position)).map((peer) => operatorName(peer.operator));
   fill("duty",
     make("h3", `${nameOf(duty)}, at ${second(timeOf(duty.slot))}: ${duty.done} of ${duty.expected}`),
     make("ol.steps", steps.map(line)),
     duty.included > 0
       ? make("p", state(duty.included < duty.done ? "open" : "good", `${duty.included} of ${duty.done} included in slot ${duty.included_in}`))
-      : duty.done > 0 && INCLUDED.includes(duty.kind) && make("p", state("open", "not seen in a block so far")),
+      : duty.done > 0 && INCLUDED.includes(duty.kind) && make("p", state("open", "not included in a block yet")),
     duty.outcome === "unknown"
-      && make("p", state("none", `${duty.complete === undefined ? "The peers may have signed it" : "Signed by the cluster"}. This node could not check the chain.`)),
-    absent.length > 0 && faint(absent.length === status.peers.length ? "No node has signed." : `No signature from ${absent.join(", ")}`),
+      && make("p", state("none", `${duty.complete === undefined ? "Peers may have signed this duty" : "Signed by the cluster"}. This node could not check the chain.`)),
+    absent.length > 0 && faint(absent.length === status.peers.length ? "No node signed." : `No signature from ${absent.join(", ")}`),
     reasonsOf(duty).map((reason) => faint(reason)));
 }
 
@@ -97,7 +101,7 @@ export function showGrid() {
   const byKey = new Map(duties.map((duty) => [keyOf(duty), duty]));
   const detailed = byKey.get(chosen) ?? duties.find((duty) => duty.kind === "attester" && duty.included > 0) ?? duties[0];
   showDuty(detailed);
-  if (!detailed) return fill("grid", faint("No duty has been due since the node started."));
+  if (!detailed) return fill("grid", faint("No duties since the node started."));
   const epochOf = (slot) => Math.floor(slot / status.slots_per_epoch);
   const column = (position, ...children) =>
     make(position > 0 && epochOf(slots[position]) !== epochOf(slots[position - 1]) ? "div.slot.first" : "div.slot", ...children);
@@ -131,13 +135,13 @@ function showMissed() {
   }
   const entry = ([reason, [latest, ...others]]) => make("div.note",
     state(latest.outcome === "part" ? "poor" : "wrong", nameOf(latest), others.length > 0 && `, and ${number(others.length)} more`), faint(reason));
-  fill("missed", byReason.size > 0 ? [...byReason].slice(0, REASONS_MAX).map(entry) : state("good", "None in the last epochs"));
+  fill("missed", byReason.size > 0 ? [...byReason].slice(0, REASONS_MAX).map(entry) : status.duties.length > 0 && make("p.note", state("good", "No missed duties")));
 }
 
 // `legend` has the name and the colour of each line.
 function showChart(subject, legend) {
   const figure = byId(`${subject}-chart`);
-  figure.hidden = status.duties.filter((duty) => duty.kind === "attester" && duty.signers.length > 0).length < 2;
+  figure.hidden = !byId("timing").open || status.duties.filter((duty) => duty.kind === "attester" && duty.signers.length > 0).length < 2;
   if (figure.hidden) return;
   const query = { of: subject, width: figure.clientWidth, utc_offset_minutes: -new Date().getTimezoneOffset(), slot: status.slot };
   const [picture, source] = [figure.querySelector("img"), `chart.svg?${new URLSearchParams(query)}`];
@@ -150,6 +154,6 @@ export function showDuties() {
   showGrid();
   showMissed();
   const shade = (opacity) => [...status.colours[0], opacity];
-  showChart("steps", [["until fetched", shade(1)], ["until agreed on", shade(0.6)], ["until published", shade(0.3)]]);
-  showChart("peers", status.peers.map((peer, position) => [peer.operator, status.colours[position % status.colours.length]]));
+  showChart("steps", [["fetch", shade(1)], ["consensus", shade(0.6)], ["sign and publish", shade(0.3)]]);
+  showChart("peers", status.peers.map((peer, position) => [operatorName(peer.operator), status.colours[position % status.colours.length]]));
 }

@@ -1,12 +1,11 @@
 // What the validators earn: sums and a chart, the latest blocks, and the latest losses.
 
 import {
-  amount, button, capital, coins, count, explored, fact, faint, fill, make, minute, moment, number, onButton, percent, sentence, state,
-  status, table, unit, utcDay, withAttributes, withStyle,
+  amount, button, capital, count, denominated, explored, fact, faint, fill, make, minute, moment, number, onButton, operatorName, percent,
+  sentence, state, status, table, utcDay, withAttributes, withStyle,
 } from "./parts.js";
 
 const PERIODS = { today: "Today", week: "7 days", month: "30 days", all: "All" };
-const DAY_S = 86400;
 // A chart has room for at least this many bars, so that a few do not become walls.
 const BARS_MIN = 7;
 
@@ -36,52 +35,43 @@ function chart({ days, epochs }) {
     bottom < 0 && block("zero", 0, 0),
     isGap(bar) && make("b", "?"),
     position % every === Math.floor((every - 1) / 2) % bars.length && make("span", label(bar.time)),
-  ), { title: `${label(bar.time)}: ${amount(bar.earned_gwei)} of ${amount(bar.possible_gwei)}${isGap(bar) ? ", not all is known" : ""}` });
+  ), { title: `${label(bar.time)}: ${amount(bar.earned_gwei)} of ${amount(bar.possible_gwei)}${isGap(bar) ? ", incomplete data" : ""}` });
   const plot = withStyle(make("div.plot", bars.map(column)), { gridTemplateColumns: `repeat(${Math.max(bars.length, BARS_MIN)}, 1fr)` });
-  const caption = `${unit()} by ${isByEpoch ? "epoch" : "day (UTC)"}`;
+  const caption = `${denominated(top)[1]} per ${isByEpoch ? "epoch" : "day (UTC)"}`;
   return make("div.chart",
-    make("div.scale", [top, bottom].map((gwei) => make("span", coins(gwei).replace(/\.0+$|(\.\d*[1-9])0+$/, "$1")))),
-    withAttributes(plot, { role: "img", "aria-label": `${caption}. phalanx report has the figures.` }),
-    make("p.legend", make("span", caption), make("span", make("i.paid"), "earned"), make("span", make("i.lost"), "lost"),
-      bars.some(isGap) && make("span", "? not all is known")));
-}
-
-// Each validator has one attestation an epoch, so their number weighs the stake over the period, however many came or went.
-function yearlyRate(period) {
-  const { stages, balance_gwei: balance } = status.stake;
-  const epochS = (status.slots_per_epoch * status.slot_ms) / 1000;
-  const earning = (stages.active ?? 0) + (stages.exiting ?? 0);
-  const hasIdleStake = ["underpaid", "activating", "slashed", "exited"].some((stage) => stages[stage] > 0);
-  if (period.known_epochs * epochS < DAY_S || earning === 0 || hasIdleStake || period.attestations === 0) return null;
-  return ` · about ${percent((period.earned_gwei * 365 * DAY_S) / epochS, (period.attestations * balance) / earning)} a year`;
+    make("div.scale", [top, bottom].map((gwei) => make("span", denominated(gwei, 0, top)[0].replace(/\.0+$|(\.\d*[1-9])0+$/, "$1")))),
+    withAttributes(plot, { role: "img", "aria-label": `${caption}. Run phalanx report for the figures.` }),
+    make("p.legend", make("span", caption), make("span", make("i.paid"), "earned"), make("span", make("i.lost"), "missed"),
+      bars.some(isGap) && make("span", "? incomplete data")));
 }
 
 function sums(earnings) {
   const period = earnings[chosen];
   const fees = period.execution_reported_gwei + period.execution_estimated_gwei;
   const areFeesUnknown = period.blocks > 0 && fees === 0 && period.lost_fees_gwei === 0;
-  const span = chosen === "today" ? " Days are those of UTC." : "";
+  const span = chosen === "today" ? " Days start at midnight UTC." : "";
   // The chain tells of a duty two epochs later, so the figures of a cluster that has stopped still look healthy.
   const isOutdated = status.verdict.state === "stopped";
+  const [earned, earnedUnit] = denominated(period.earned_gwei);
   return [
-    isOutdated && state("poor", `These figures end at ${minute(earnings.until)}, and lack what has been missed since.`),
-    make("div.total", make("p", coins(period.earned_gwei), " ", make("small", unit())),
-      period.possible_gwei > 0 && make("span", make("strong", percent(period.earned_gwei, period.possible_gwei)), " of the possible", yearlyRate(period))),
+    isOutdated && state("poor", `Figures are as of ${minute(earnings.until)} and do not include anything missed since.`),
+    make("div.total", make("p", earned, " ", make("small", earnedUnit)),
+      period.possible_gwei > 0 && make("span", "Reward efficiency ", make("strong", percent(period.earned_gwei, period.possible_gwei)))),
     chart(earnings),
     !isOutdated && make("dl.facts",
       fact("Attestations included", percent(period.included, period.attestations)),
-      fact("Correct heads", percent(period.correct_heads, period.heads_due)),
+      fact("Correct head votes", percent(period.correct_heads, period.heads_due)),
       fact("Blocks", period.missed_blocks > 0 ? `${number(period.blocks)} of ${number(period.blocks + period.missed_blocks)}` : number(period.blocks)),
-      fact(fees > period.verified_fees_gwei ? "Fees on top, not all verified" : "Fees on top", areFeesUnknown ? "unknown" : amount(fees, 1))),
-    period.lost_fees_gwei > 0 && state("poor", `Blocks have paid the fee recipient ${amount(period.lost_fees_gwei, 1)} too little.`),
-    faint(`The history runs from ${moment(earnings.since)} to ${moment(earnings.until)}.${span}`,
-      period.gap_epochs > 0 && ` The sums lack ${count(period.gap_epochs, "epoch")}.`, earnings.note && [" ", sentence(earnings.note)]),
+      fact(fees > period.verified_fees_gwei ? "Execution rewards (partly unverified)" : "Execution rewards", areFeesUnknown ? "unknown" : amount(fees, 1))),
+    period.lost_fees_gwei > 0 && state("poor", `The fee recipient was underpaid by ${amount(period.lost_fees_gwei, 1)}.`),
+    faint(`Data from ${moment(earnings.since)} to ${moment(earnings.until)}.${span}`,
+      period.gap_epochs > 0 && ` No data for ${count(period.gap_epochs, "epoch")}.`, earnings.note && [" ", sentence(earnings.note)]),
   ];
 }
 
 /** The steps that a missed block has reached, and the first one that it has not. */
 function blockSteps(steps) {
-  const all = [["requested", steps.requested_ms], ["built", steps.built_ms], ["agreed on", steps.decided_ms],
+  const all = [["requested", steps.requested_ms], ["built", steps.built_ms], ["agreed", steps.decided_ms],
     ["signed", steps.complete_ms], ["published", steps.published_ms]];
   const shown = all.slice(0, all.findLastIndex(([, ms]) => ms !== null) + 2);
   return shown.map(([step, ms]) => (ms === null ? `not ${step}` : `${step} at ${(ms / 1000).toFixed(2)} s`)).join(", ");
@@ -100,7 +90,7 @@ function proposalRow(it) {
 const lossRow = (it) => [
   [
     make("p", `${it.since < it.time ? `${moment(it.since)} to ` : ""}${moment(it.time)}: ${it.what}`, it.validator !== null && [" of validator ", explored("validator", it.validator)]),
-    faint(capital(it.why).replace(/\.?$/, "."), it.missing.length > 0 && ` Missing: ${it.missing.join(", ")}.`),
+    faint(capital(it.why).replace(/\.?$/, "."), it.missing.length > 0 && ` Did not sign: ${operatorName(it.missing.join(", "))}.`),
   ],
   make("td.figure", it.lost_gwei === 0 ? "–" : amount(it.lost_gwei, it.reason.startsWith("fees_") ? 1 : 0)),
 ];
@@ -110,11 +100,9 @@ export function showEarnings() {
   const isKnown = Number.isInteger(earnings?.since);
   const choice = ([period, name]) => button(`period-${period}`, period, { "aria-pressed": period === chosen }, name);
   fill("periods", isKnown && Object.entries(PERIODS).map(choice));
-  fill("earned", isKnown ? sums(earnings) : make("div.empty", make("strong", "No earnings are known yet"),
-    faint(sentence(earnings?.note ?? "The chain tells what a validator has earned about two epochs after its duty."))));
-  const list = (head, rows, none) => (rows?.length > 0 ? make("table", table(head, rows))
-    : make("div.empty", faint(isKnown ? none : "They appear with the first earnings.")));
+  fill("earned", isKnown ? sums(earnings) : faint(sentence(earnings?.note ?? "No earnings yet. Rewards appear about two epochs after each duty.")));
+  const list = (head, rows, none) => (rows?.length > 0 ? make("table", table(head, rows)) : faint(isKnown ? none : "No data yet."));
   fill("proposals", list(["Time", "Outcome", make("th.figure", "Reward")], earnings?.proposals.map(proposalRow),
-    "No block is recorded yet. The chain draws its proposers by lot, so a validator may wait for months."));
-  fill("losses", list(["What and why", make("th.figure", "Lost")], earnings?.causes.map(lossRow), "No loss is recorded."));
+    "No proposals yet. Proposers are chosen at random, so this can take months."));
+  fill("losses", list(["Duty and cause", make("th.figure", "Lost")], earnings?.causes.map(lossRow), "No missed rewards."));
 }

@@ -1,9 +1,10 @@
 // Follows the node, and hands its state to the sections.
 
-import { showClients, showNext, showOperators, showVerdict, showWaiting } from "./dashboard/cluster.js";
+import { showClients, showOperators, showWaiting } from "./dashboard/cluster.js";
 import { showDuties, showGrid } from "./dashboard/duties.js";
 import { showEarnings } from "./dashboard/earnings.js";
-import { fill, moment, second, setStatus, status, timeOf } from "./dashboard/parts.js";
+import { showBanner, showOverview } from "./dashboard/overview.js";
+import { fill, moment, operatorName, second, setStatus, status, timeOf } from "./dashboard/parts.js";
 import { showValidators } from "./dashboard/validators.js";
 
 // How long an answer may take, and an event beyond its slot.
@@ -13,19 +14,18 @@ export function show(told) {
   setStatus(told);
   const { operator, cluster, network, version, commit } = status.node;
   document.body.className = "";
-  fill("name", [cluster, operator].filter(Boolean).join(" · ") || "Phalanx");
+  fill("name", [cluster, operatorName(operator)].filter(Boolean).join(" · ") || "Phalanx");
   fill("about", `${network.startsWith("0x") ? `test network ${network}` : network} · epoch ${status.epoch} · slot ${status.slot}`
     + ` · ${second(timeOf(status.slot))}`);
-  fill("foot", `Phalanx ${version}, commit ${commit}. This page only reads. Times are in the time zone ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`);
-  showVerdict(status.verdict);
-  for (const section of [showValidators, showWaiting, showEarnings, showOperators, showNext, showClients, showDuties]) section();
+  fill("foot", `Phalanx ${version}, commit ${commit}. Read-only dashboard. Time zone: ${Intl.DateTimeFormat().resolvedOptions().timeZone}.`);
+  for (const section of [showOverview, showValidators, showWaiting, showEarnings, showOperators, showClients, showDuties]) section();
 }
 
-function showStale(title, facts, advice) {
+function showStale(headline, cause, help) {
   document.body.className = status ? "stale" : "loading";
-  const age = status ? [`Below is what it told on ${moment(timeOf(status.slot))}`] : [];
-  showVerdict({ level: "wrong", title, facts: [...facts, ...age], advice });
-  fill("next");
+  const consequence = status && `Last updated ${moment(timeOf(status.slot))}.`;
+  showBanner("wrong", { headline, problems: [{ severity: "fail", cause, consequence, help }] });
+  fill("tiles");
   fill("beacon", "Beacon nodes");
 }
 
@@ -48,10 +48,10 @@ async function load() {
     const answer = await get("status.json?brief=true");
     // A node that waits for its beacon node serves only its readiness.
     if (answer.ok) show(await answer.json());
-    else showStale("Not ready", [`The node says: ${await (await get("readyz")).text()}`], []);
+    else showStale("Not ready", `Reason: ${await (await get("readyz")).text()}.`);
   } catch (error) {
     console.warn(error);
-    showStale("The node does not answer", [], ["Check that it runs and can be reached."]);
+    showStale("Node not responding", "", "Check that the node is running and reachable.");
   }
   isLoading = false;
   // A machine that loses power closes no connection, but a node that lives sends an event in every slot.

@@ -101,17 +101,31 @@ export const number = (value) => value.toLocaleString("en");
 export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 export const unit = (layer = 0) => UNITS[status.node.network]?.[layer] ?? "ETH";
 
-// Gwei in whole coins. Small amounts get more decimals, so that they do not read as nothing.
-export function coins(gwei) {
-  const size = Math.abs(gwei);
-  const [, decimals] = [[1e12, 2], [1e9, 4], [1e7, 5], [1e5, 6], [1e3, 7], [1, 9], [0, 0]].find(([least]) => size >= least);
-  return (gwei / 1e9).toLocaleString("en", { minimumFractionDigits: decimals, maximumFractionDigits: decimals }).replace("-", "−");
+// An amount as its figure and its unit. Small amounts stay in Gwei, where ETH would need a row of zeros. `scale` decides that for a
+// group of amounts.
+export function denominated(gwei, layer = 0, scale = gwei) {
+  const size = Math.abs(scale);
+  if (size > 0 && size < 1e5) return [number(Math.round(gwei)).replace("-", "−"), "Gwei"];
+  const [, decimals] = [[1e12, 2], [1e9, 4], [1e7, 5], [1e5, 6], [0, 0]].find(([least]) => size >= least);
+  return [(gwei / 1e9).toLocaleString("en", { minimumFractionDigits: decimals, maximumFractionDigits: decimals }).replace("-", "−"), unit(layer)];
 }
 
-export const amount = (gwei, layer) => `${coins(gwei)}\u00a0${unit(layer)}`;
+export const amount = (gwei, layer) => denominated(gwei, layer).join("\u00a0");
 
-// Rounded down, so that only all is 100 %.
-export const percent = (part, all) => (all > 0 ? `${Math.floor((1000 * part) / all) / 10}\u00a0%`.replace("-", "−") : "–");
+// Rounded down, so that only a perfect result reads as 100%.
+export const percent = (part, all, decimals = 1) =>
+  (all > 0 ? `${Math.floor((10 ** (decimals + 2) * part) / all) / 10 ** decimals}%`.replace("-", "−") : "–");
+
+// In the largest unit of which there are two, up to `largest`, and rounded down.
+export function duration(seconds, largest = "day") {
+  const units = [[86400, "day"], [3600, "hour"], [60, "minute"]];
+  const [size, name] = units.slice(units.findIndex(([, it]) => it === largest)).find(([it]) => seconds >= 2 * it) ?? [1, "second"];
+  return count(Math.floor(seconds / size), name);
+}
+
+// "operator 2 (anna, iron-horse)" becomes "anna (operator 2)". The number stays, because anyone can pick any nickname.
+export const operatorName = (text) =>
+  text.replace(/[oO]perator (\d+) \(([^,()]+), [^,()]+\)/g, (full, position, name) => (/operator/i.test(name) ? full : `${name} (operator ${position})`));
 
 // Times are Unix seconds, and shown in the reader's time zone.
 const format = (options) => {

@@ -6,10 +6,11 @@ import {
 } from "./parts.js";
 
 const LEVELS = { active: "good", slashed: "wrong", unpaid: "poor", underpaid: "poor", exited: "none", withdrawn: "none" };
+const STAGES = { unpaid: "awaiting deposit", underpaid: "partially deposited", queued: "in the deposit queue", activating: "pending activation" };
 const CREDENTIALS = {
-  bls: "0x00: nothing is paid out until an address is set",
-  execution: "0x01: rewards are paid out",
-  compounding: "0x02: rewards are added to the stake",
+  bls: "0x00: no withdrawals until an address is set",
+  execution: "0x01: rewards are withdrawn automatically",
+  compounding: "0x02: rewards compound",
 };
 const PATIENCE_MS = 6000;
 
@@ -48,23 +49,28 @@ async function load() {
   loadedFor = "";
   fill("list");
   fill("pages");
-  fill("found", "The node has not sent the list. The page asks again when the node answers.");
+  fill("found", "Failed to load the validator list. Retrying…");
 }
 
 const short = (hex) => `${hex.slice(0, 8)}…${hex.slice(-6)}`;
 const address = (hex, text = hex) => (hex ? make("span.hex", explored("address", hex, text)) : state("poor", "no address"));
-const stageOf = (stage) => state(LEVELS[stage] ?? "open", stage);
+const labelOf = (stage) => STAGES[stage] ?? stage;
+
+// An active validator must not look healthy while the cluster is down.
+const isMissingDuties = (stage) => stage === "active" && status.verdict.is_earning === false && status.verdict.state === "stopped";
+const levelOf = (stage) => (isMissingDuties(stage) ? "wrong" : LEVELS[stage] ?? "open");
+const stageOf = (stage) => state(levelOf(stage), isMissingDuties(stage) ? "active, not attesting" : labelOf(stage));
 
 function nextOf({ next }) {
   if (!next) return null;
-  return faint(`will be ${next.stage}`, next.time !== null && ` ${next.is_fixed ? "on" : "around"} ${moment(next.time)}`);
+  return faint(labelOf(next.stage), next.time !== null && ` ${next.is_fixed ? "on" : "around"} ${moment(next.time)}`);
 }
 
 function detailsOf(it) {
   return make("dl.facts.details",
     fact("Public key", make("span.hex", explored("validator", it.public_key))),
     fact("Withdrawal address", address(it.withdrawal_address), faint(CREDENTIALS[it.credentials]),
-      it.consolidates_into !== null && faint("Its stake goes to validator ", explored("validator", it.consolidates_into), ".")),
+      it.consolidates_into !== null && faint("Consolidating into validator ", explored("validator", it.consolidates_into), ".")),
     fact("Fee recipient", address(it.fee_recipient)),
     it.month && fact("Earned in 30 days", `${amount(it.month.earned_gwei)} of ${amount(it.month.possible_gwei)}`),
     it.month && fact("Duties in 30 days", `${number(it.month.included)} of ${count(it.month.attestations, "attestation")} included, `,
@@ -95,13 +101,13 @@ function showPage() {
     return withAttributes(make(name, button(`sort-${column}`, column, {}, text, icon("more"))), { "aria-sort": order });
   };
   fill("list", found > 0 && table([
-    heading("th", "index", "Index"), heading("th", "stage", "Stage"), heading("th.figure", "balance", "Balance"),
-    heading("th.figure.medium", "earned", "Earned in 30 days"), heading("th.figure.medium", "share", "Of possible"),
+    heading("th", "index", "Index"), heading("th", "stage", "Status"), heading("th.figure", "balance", "Balance"),
+    heading("th.figure.medium", "earned", "Earned in 30 days"), heading("th.figure.medium", "share", "Efficiency"),
     make("th.wide", "Withdrawal address"), make("th.wide", "Fee recipient"),
   ], validators.flatMap(rowsOf)));
   const isFiltered = wanted.search !== "" || wanted.stage !== "";
   const range = `${number(at * size + 1)}–${number(at * size + validators.length)} of ${number(found)}`;
-  fill("found", found > size ? range : isFiltered && (found > 0 ? `${count(found, "validator")} found` : "No validator matches."));
+  fill("found", found > size ? range : isFiltered && (found > 0 ? `${count(found, "validator")} found` : "No matching validators."));
   const last = Math.ceil(found / size) - 1;
   const step = ([name, to]) => button(`page-${name}`, to, { "aria-disabled": to === at || to < 0 || to > last }, name);
   fill("pages", last > 0 && [["First", 0], ["Previous", at - 1], ["Next", at + 1], ["Last", last]].map(step));
@@ -110,10 +116,10 @@ function showPage() {
 // One validator needs neither a table nor a summary.
 function showOnly(it) {
   fill("stake", make("dl.facts.large",
-    fact("Index", it.index === null ? "none yet" : explored("validator", it.index)),
-    fact("Stage", stageOf(it.stage), nextOf(it)),
+    fact("Index", it.index === null ? "not assigned yet" : explored("validator", it.index)),
+    fact("Status", stageOf(it.stage), nextOf(it)),
     fact("Balance", amount(it.balance_gwei), it.queued_gwei > 0 && faint(`${amount(it.queued_gwei)} queued`)),
-    fact("Of the possible rewards", it.month ? percent(it.month.earned_gwei, it.month.possible_gwei) : "–"),
+    fact("Reward efficiency", it.month ? percent(it.month.earned_gwei, it.month.possible_gwei) : "–"),
   ), detailsOf(it));
   ["list", "found", "pages"].forEach((id) => fill(id));
 }
@@ -125,7 +131,7 @@ function showStages() {
   const shown = Object.entries({ ...stages, ...(wanted.stage && { [wanted.stage]: stages[wanted.stage] ?? 0 }) });
   fill("stages", (shown.length > 1 || wanted.stage !== "") && [
     choice("", `All ${number(validators)}`),
-    shown.map(([stage, many]) => choice(stage, state(LEVELS[stage] ?? "open", `${number(many)} ${stage}`))),
+    shown.map(([stage, many]) => choice(stage, state(levelOf(stage), `${number(many)} ${labelOf(stage)}`))),
   ]);
 }
 
@@ -139,16 +145,16 @@ export function showValidators() {
   const isKnown = Object.keys(stake.stages).length > 0;
   byId("search").hidden = !isKnown || stake.validators === 1;
   if (!isKnown) {
-    fill("stake", faint(`The cluster has ${count(stake.validators, "validator")}. No beacon node has told of their state yet.`));
+    fill("stake", faint(`${count(stake.validators, "validator")}. Waiting for a beacon node to report their status.`));
   } else if (stake.validators > 1) {
     fill("stake", make("dl.facts.summary",
       fact("Active", make("span.big", `${number((stake.stages.active ?? 0) + (stake.stages.exiting ?? 0))} of ${number(stake.validators)}`)),
       fact("Balance", make("span.big", amount(stake.balance_gwei)), stake.queued_gwei > 0 && faint(`${amount(stake.queued_gwei)} queued`)),
-      fact("Stake is withdrawn to", addressesOf(stake.withdrawal_addresses)),
-      fact("Fees go to", addressesOf(stake.fee_recipients))));
+      fact("Withdrawal address", addressesOf(stake.withdrawal_addresses)),
+      fact("Fee recipient", addressesOf(stake.fee_recipients))));
   }
   showStages();
-  const now = JSON.stringify([stake, status.epoch, status.earnings?.until]);
+  const now = JSON.stringify([stake, status.epoch, status.earnings?.until, isMissingDuties("active")]);
   if (now === loadedFor) return;
   loadedFor = now;
   load();
