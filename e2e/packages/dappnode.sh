@@ -181,7 +181,7 @@ exit_one_validator() {
   local index
   index=$(dashboard 0 '.validators[0].index')
   run_command 0 "suggest exit --all"
-  log_has 0 'Name the validators' || fail "an exit of unnamed validators was accepted"
+  log_has 0 'Specify the validators' || fail "an exit of unnamed validators was accepted"
 
   agree_on 2 "suggest exit --validators $index"
   wait_until 40 dashboard 3 '(.validators[0].status | test("exit|withdrawal")) and .validators[1].status == "active_ongoing"'
@@ -199,7 +199,7 @@ restore_on_new_volumes() {
       restart $owner
       wait_until 20 dashboard $owner .peers
       sleep 30
-      ! log_has $owner 'Running: phalanx|You have approved|NOT COUNTED' || fail "the restore has replayed a field"
+      ! log_has $owner 'Running: phalanx|You have approved|NOT RECORDED' || fail "the restore has replayed a field"
     done
   done
 }

@@ -2,7 +2,7 @@ version: "2"
 fields:
   - id: beaconNode
     title: Network
-    description: The network of the cluster. Its beacon node has to run on this machine.
+    description: The cluster's network. A beacon node for that network must be running on this DAppNode.
     target:
       type: environment
       name: PHALANX_BEACON_NODE_ENDPOINTS
@@ -23,8 +23,8 @@ fields:
   - id: publicAddress
     title: Public address
     description: >-
-      Your public IP address or dynamic DNS name, such as your DAppNode's. Forward port 3610 to this machine. The creator of a cluster
-      needs this or a relay.
+      Your public IP address or dynamic DNS name, such as your DAppNode's. Forward port 3610 to this machine. To create a cluster,
+      you need either this or a relay.
     target:
       type: environment
       name: PHALANX_P2P_EXTERNAL_HOSTNAME
@@ -41,7 +41,7 @@ fields:
     required: false
   - id: invitation
     title: "Join a cluster: invitation"
-    description: A text file with the invitation that the cluster's creator sent you. Skip this to create a cluster.
+    description: A text file with the invitation that the cluster's creator sent you. Skip this if you are creating a cluster.
     target:
       type: fileUpload
       path: /var/lib/phalanx/invitation.txt
@@ -50,13 +50,13 @@ fields:
     title: "Create a cluster: withdrawal address"
     description: >-
       The address that receives the stake. It can never be changed. The package's log then shows an invitation for each other
-      operator. Leave this empty to join a cluster.
+      operator. Leave this empty if you are joining a cluster.
     target:
       type: environment
       name: NEW_WITHDRAWAL_ADDRESS
       service: node
     pattern: "^(0x[0-9a-fA-F]{40})?$"
-    patternErrorMessage: An address is 0x followed by 40 hex digits.
+    patternErrorMessage: Enter 0x followed by 40 hex digits.
     required: false
   - id: feeRecipient
     title: "Create a cluster: fee recipient"
@@ -67,12 +67,12 @@ fields:
       name: NEW_FEE_RECIPIENT
       service: node
     pattern: "^(0x[0-9a-fA-F]{40})?$"
-    patternErrorMessage: An address is 0x followed by 40 hex digits.
+    patternErrorMessage: Enter 0x followed by 40 hex digits.
     required: false
   - id: nodes
     title: "Create a cluster: number of nodes"
     description: >-
-      One for each operator. Four nodes tolerate one that is offline or malicious.
+      One node per operator. A cluster of four tolerates one offline or malicious node.
     target:
       type: environment
       name: NEW_NODES
@@ -83,7 +83,7 @@ fields:
   - id: validators
     title: "Create a cluster: number of validators"
     description: >-
-      Each needs a deposit of 32 ETH.
+      Each validator needs a deposit of 32 ETH.
     target:
       type: environment
       name: NEW_VALIDATORS
@@ -103,7 +103,7 @@ fields:
     required: false
   - id: notify
     title: Alerts
-    description: Where alerts go, such as https://ntfy.sh/ with a topic that nobody can guess. Leave it empty for none.
+    description: The URL to send alerts to, such as https://ntfy.sh/ followed by a topic that nobody can guess. Leave empty to disable alerts.
     target:
       type: environment
       name: PHALANX_NOTIFY
@@ -111,10 +111,11 @@ fields:
     secret: true
     required: false
   - id: suggestionAnswer
-    title: Answer to a suggestion
+    title: Approve or decline a change
     description: >-
-      The dashboard shows what a suggestion changes, and its hash. Compare the hash with its author, and write approve or decline and then
-      the hash. If a newcomer joins, add the code that all operators have compared. It is tried once, and the log shows the result.
+      The dashboard shows each suggested change and its hash. Verify the hash with the author, then enter approve or decline followed by
+      the hash. If a new operator is joining, add the verification code that all operators have compared. This runs once, and the log
+      shows the result.
     target:
       type: environment
       name: SUGGESTION_ANSWER
@@ -124,25 +125,25 @@ fields:
     title: Command
     description: >-
       A phalanx command, such as "deposit check", "suggest new-shares" or "suggest exit --validators 1234567". It runs once, without
-      asking again, and the log shows the result. To repeat it, add " # 2".
+      a confirmation prompt, and the log shows the result. To run it again, add " # 2".
     target:
       type: environment
       name: COMMAND
       service: node
     required: false
   - id: backupName
-    title: Name of a backup
+    title: Backup name
     description: >-
-      To make a backup, write a new name here, such as today's date, and then download it in the Backup tab at once. Repeat that after
-      each change of the cluster. To restore on a new machine, write any name here, and then upload the backup in that tab.
+      To make a backup, enter a new name here, such as today's date, then download it from the Backup tab right away. Do this again after
+      every cluster change. To restore on a new machine, enter any name here, then upload the backup in the Backup tab.
     target:
       type: environment
       name: BACKUP_NAME
       service: node
     required: false
   - id: backupPassphrase
-    title: Passphrase of the backup
-    description: Keep a copy apart from the backup. You can empty both fields when the backup is made or restored.
+    title: Backup passphrase
+    description: Store the passphrase separately from the backup. You can clear both fields once the backup has been made or restored.
     target:
       type: environment
       name: BACKUP_PASSPHRASE
@@ -152,7 +153,7 @@ fields:
   - id: extraOptions
     title: Extra flags
     description: >-
-      More flags for the node, such as --builder-api.
+      Additional flags for the node, such as --builder-api.
     target:
       type: environment
       name: EXTRA_OPTS

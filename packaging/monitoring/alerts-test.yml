@@ -23,7 +23,7 @@ tests:
         eval_time: 90m
         exp_samples: []
 
-  - name: a node that cannot do its duties alerts after five minutes
+  - name: a node that cannot perform its duties alerts after five minutes
     interval: 1m
     input_series:
       - series: 'app_monitoring_readyz{cluster_peer="calm-fox"}'
@@ -37,8 +37,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster_peer: calm-fox}
             exp_annotations:
-              summary: "calm-fox cannot do its duties (readiness code 2)"
-              description: "The node's address /readyz says why."
+              summary: "calm-fox cannot perform its duties (readiness code 2)"
+              description: "Run phalanx status, or check the node's /readyz endpoint for the reason."
 
   - name: a node that is gone alerts, another program does not
     interval: 1m
@@ -55,8 +55,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: node, instance: "a:3620"}
             exp_annotations:
-              summary: "The node at a:3620 does not answer"
-              description: "Its validators go on while fewer than a third of the cluster's nodes fail. Read its log."
+              summary: "The node at a:3620 is not responding"
+              description: "The validators keep working as long as fewer than a third of the nodes are down. Check the node's log."
 
   - name: the first missed duty of a kind alerts, although its counter begins with it
     interval: 1m
@@ -73,7 +73,7 @@ tests:
           - exp_labels: {severity: warning, cluster_peer: calm-fox, duty: proposer}
             exp_annotations:
               summary: "calm-fox missed a duty (proposer)"
-              description: "The node's log and its dashboard name the reason and the remedy."
+              description: "Check the node's log or dashboard for the reason and the fix."
       - eval_time: 120m
         alertname: PhalanxDutyMissed
         exp_alerts: []
@@ -95,22 +95,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster_peer: calm-fox}
             exp_annotations:
-              summary: "calm-fox sees a split among the cluster's beacon nodes"
-              description: "phalanx status says who is on which side. Read docs/operate/chain-trouble.md before you change anything."
+              summary: "calm-fox has detected a chain split"
+              description: "Run phalanx status to see who is on which side. Read docs/operate/chain-trouble.md before changing anything."
       - eval_time: 16m
         alertname: PhalanxWrongForkPossible
         exp_alerts:
           - exp_labels: {severity: warning, cluster_peer: calm-fox}
             exp_annotations:
-              summary: "A bug in one client can bind the cluster of calm-fox to a wrong fork"
-              description: "phalanx status names the client, and which operator should change what."
+              summary: "A single client bug could lock the cluster of calm-fox onto an invalid fork"
+              description: "Run phalanx check to see which client, and which operator should switch."
       - eval_time: 6m
         alertname: PhalanxSecondClientMissing
         exp_alerts:
           - exp_labels: {severity: critical, cluster_peer: calm-fox}
             exp_annotations:
-              summary: "The cluster of calm-fox lacks the clients that the two-client rule demands"
-              description: "Nodes with that rule vote for no attestation. phalanx status names them."
+              summary: "The cluster of calm-fox does not have the client diversity that the two-client rule requires"
+              description: "Nodes with that rule will not approve any attestation. Run phalanx status to see which."
 
   - name: a beacon node alerts after five minutes of any trouble, an idle spare does not
     interval: 1m
@@ -130,8 +130,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster_peer: calm-fox, position: "0", role: main}
             exp_annotations:
-              summary: "Beacon node 0 (main) of calm-fox is not healthy"
-              description: "phalanx status names it, its condition and the remedy."
+              summary: "Beacon node 0 (main) of calm-fox is unhealthy"
+              description: "Run phalanx status to see what is wrong and how to fix it."
 
   - name: a lasting loss and an orphaned block alert
     interval: 1m
@@ -147,7 +147,7 @@ tests:
           - exp_labels: {severity: warning, cluster_peer: calm-fox, what: sync_messages}
             exp_annotations:
               summary: "calm-fox is losing sync_messages"
-              description: "phalanx status names the cause and the remedy."
+              description: "Run phalanx status to see the cause and the fix."
       - eval_time: 13m
         alertname: PhalanxLosing
         exp_alerts: []
@@ -156,5 +156,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster_peer: calm-fox, duty: proposer}
             exp_annotations:
-              summary: "The chain has not kept a block of calm-fox"
-              description: "The dashboard's time line shows whether it was published late."
+              summary: "A block proposed by calm-fox was orphaned"
+              description: "The dashboard's timing details show whether it was published late."

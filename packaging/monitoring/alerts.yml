@@ -9,8 +9,8 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster_peer }} cannot do its duties (readiness code {{ $value }})"
-          description: "The node's address /readyz says why."
+          summary: "{{ $labels.cluster_peer }} cannot perform its duties (readiness code {{ $value }})"
+          description: "Run phalanx status, or check the node's /readyz endpoint for the reason."
 
       - alert: PhalanxNoBeaconNode
         # It comes before its consequences, which alertmanager.yml then holds back.
@@ -18,37 +18,37 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster_peer }} has no beacon node that works"
-          description: "phalanx status names the beacon nodes, their condition and the remedy."
+          summary: "{{ $labels.cluster_peer }} has no working beacon node"
+          description: "Run phalanx status to see what is wrong with the beacon nodes and how to fix it."
 
       - alert: PhalanxDown
         expr: up == 0 and on (job, instance) last_over_time(app_start_time_secs[1d])
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The node at {{ $labels.instance }} does not answer"
-          description: "Its validators go on while fewer than a third of the cluster's nodes fail. Read its log."
+          summary: "The node at {{ $labels.instance }} is not responding"
+          description: "The validators keep working as long as fewer than a third of the nodes are down. Check the node's log."
 
       - alert: PhalanxValidatorSlashed
         expr: phalanx_validators_slashed > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} validators of {{ $labels.cluster_peer }} are slashed on the chain"
-          description: "The node signs nothing for them any more."
+          summary: "{{ $value }} validators of {{ $labels.cluster_peer }} have been slashed"
+          description: "The node has stopped signing for them."
 
       - alert: PhalanxRunsTwice
         expr: phalanx_runs_twice != 0
         labels: {severity: critical}
         annotations:
-          summary: "A second node runs with the key of {{ $labels.cluster_peer }}"
+          summary: "A second node is running with the identity key of {{ $labels.cluster_peer }}"
           description: "Stop one of them."
 
       - alert: PhalanxPeerRunsTwice
         expr: phalanx_peer_runs_twice == 1
         labels: {severity: warning}
         annotations:
-          summary: "Two nodes run with the key of {{ $labels.peer }}"
-          description: "Tell its operator to stop one of them."
+          summary: "Two nodes are running with the identity key of {{ $labels.peer }}"
+          description: "Ask that operator to stop one of them."
 
       - alert: PhalanxSigningWithheld
         expr: phalanx_signing_withheld == 1
@@ -56,8 +56,8 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster_peer }} does not attest"
-          description: "The node's address /readyz says why."
+          summary: "{{ $labels.cluster_peer }} is not attesting"
+          description: "Run phalanx status, or check the node's /readyz endpoint for the reason."
 
       - alert: PhalanxLedgerBehind
         expr: >-
@@ -65,8 +65,8 @@ groups:
           or (phalanx_ledger_behind_total > 0 unless phalanx_ledger_behind_total offset 1h)
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster_peer }} was started with an old slashing ledger"
-          description: "Its peers had seen later signatures, which it now knows. Find out why the ledger was old."
+          summary: "{{ $labels.cluster_peer }} was started with an outdated slashing protection database"
+          description: "Its peers had seen newer signatures, which the node has now recorded. Find out why the database was outdated."
 
       - alert: PhalanxDutyMissed
         expr: >-
@@ -75,7 +75,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster_peer }} missed a duty ({{ $labels.duty }})"
-          description: "The node's log and its dashboard name the reason and the remedy."
+          description: "Check the node's log or dashboard for the reason and the fix."
 
       - alert: PhalanxLosing
         expr: phalanx_losing == 1
@@ -83,30 +83,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster_peer }} is losing {{ $labels.what }}"
-          description: "phalanx status names the cause and the remedy."
+          description: "Run phalanx status to see the cause and the fix."
 
       - alert: PhalanxBlockOrphaned
         expr: increase(core_tracker_inclusion_missed_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The chain has not kept a block of {{ $labels.cluster_peer }}"
-          description: "The dashboard's time line shows whether it was published late."
+          summary: "A block proposed by {{ $labels.cluster_peer }} was orphaned"
+          description: "The dashboard's timing details show whether it was published late."
 
       - alert: PhalanxPeerUnreachable
         expr: p2p_ping_success == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster_peer }} does not reach {{ $labels.peer }}"
-          description: "The cluster misses duties as soon as a third of its nodes fail. Ask that node's operator."
+          summary: "{{ $labels.cluster_peer }} cannot reach {{ $labels.peer }}"
+          description: "The cluster will miss duties once a third of its nodes are down. Contact that node's operator."
 
       - alert: PhalanxLedgerRefuses
         expr: increase(phalanx_ledger_refusals_total[30m]) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The slashing ledger of {{ $labels.cluster_peer }} keeps refusing signatures ({{ $labels.reason }})"
-          description: "After a restart or a late message that is harmless. If it goes on, read the log (topic=ledger)."
+          summary: "Slashing protection on {{ $labels.cluster_peer }} keeps blocking signatures ({{ $labels.reason }})"
+          description: "This is harmless after a restart or a late message. If it continues, check the log (topic=ledger)."
 
       - alert: PhalanxFalseTestimony
         expr: >-
@@ -122,24 +122,24 @@ groups:
         expr: phalanx_beacon_nodes_split == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster_peer }} sees a split among the cluster's beacon nodes"
-          description: "phalanx status says who is on which side. Read docs/operate/chain-trouble.md before you change anything."
+          summary: "{{ $labels.cluster_peer }} has detected a chain split"
+          description: "Run phalanx status to see who is on which side. Read docs/operate/chain-trouble.md before changing anything."
 
       - alert: PhalanxWrongForkPossible
         expr: phalanx_client_exposure == 2
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A bug in one client can bind the cluster of {{ $labels.cluster_peer }} to a wrong fork"
-          description: "phalanx status names the client, and which operator should change what."
+          summary: "A single client bug could lock the cluster of {{ $labels.cluster_peer }} onto an invalid fork"
+          description: "Run phalanx check to see which client, and which operator should switch."
 
       - alert: PhalanxSecondClientMissing
         expr: phalanx_second_client_missing == 1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The cluster of {{ $labels.cluster_peer }} lacks the clients that the two-client rule demands"
-          description: "Nodes with that rule vote for no attestation. phalanx status names them."
+          summary: "The cluster of {{ $labels.cluster_peer }} does not have the client diversity that the two-client rule requires"
+          description: "Nodes with that rule will not approve any attestation. Run phalanx status to see which."
 
       - alert: PhalanxBeaconNodeUnhealthy
         # The sum keeps the alert going when one trouble replaces another.
@@ -147,5 +147,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Beacon node {{ $labels.position }} ({{ $labels.role }}) of {{ $labels.cluster_peer }} is not healthy"
-          description: "phalanx status names it, its condition and the remedy."
+          summary: "Beacon node {{ $labels.position }} ({{ $labels.role }}) of {{ $labels.cluster_peer }} is unhealthy"
+          description: "Run phalanx status to see what is wrong and how to fix it."

@@ -1,4 +1,4 @@
-# docs/operate/kubernetes.md says how to use this chart.
+# docs/operate/kubernetes.md explains how to use this chart.
 
 image:
   # Required.
@@ -8,27 +8,27 @@ image:
   pullSecrets: []
 
 cluster:
-  # Required: the number of nodes in the cluster lock, also those that run elsewhere.
+  # Required: the number of nodes in the cluster lock, including those that run elsewhere.
   size: 0
   # The lock's threshold, if it is above the quorum.
   threshold: 0
   # The addresses of the nodes that run elsewhere, by operator number: {"3": "node3.example.org:3610"}
   peers: {}
-  # How many of those nodes the disruption budget takes to be down.
+  # How many of those nodes the disruption budget assumes to be down.
   downElsewhere: 0
 
 # Required: the nodes of this release, by operator number from 0.
 nodes: {}
 #  "0":
 #    secrets: [phalanx-0-keys]   # required: Secrets with the node's key and its keystores, mounted together at /secrets
-#    settings: {}                # goes before the settings below
+#    settings: {}                # overrides the settings below
 #    settingsSecret: ""          # a Secret with PHALANX_ variables, for addresses and headers that have access keys
-#    existingClaim: ""           # in place of the claim that the chart makes
+#    existingClaim: ""           # instead of the claim that the chart creates
 #    service: {type: ClusterIP, annotations: {}}
 #    nodeSelector: {}
 #    tolerations: []
 
-# The operator numbers whose pods run no node, and only wait for your commands.
+# The operator numbers whose pods stay idle, so that you can run commands in them.
 maintenance: []
 
 # The flags of `phalanx run` without their dashes, for all nodes. Each node needs beacon-node-endpoints.
@@ -38,16 +38,16 @@ settings:
   validator-keys-dir: /secrets
 
 storage:
-  # A block device or a local disk, never a network file system: the ledger relies on file locks and on syncs.
+  # A block device or a local disk, never a network file system: the slashing DB relies on file locks and fsync.
   className: ""
   size: 5Gi
   # ReadWriteOnce is for storage without a CSI driver.
   accessMode: ReadWriteOncePod
 
-# No two pods run where this label of the machines is the same. Empty allows it.
+# Pods are spread so that no two share a value of this node label. Leave empty to allow sharing.
 topologyKey: kubernetes.io/hostname
 
-# A limit on the processor would delay signatures. A limit on memory has to allow 256 MiB for each processor that decrypts keystores.
+# A CPU limit would delay signatures. A memory limit must allow 256 MiB for each CPU that decrypts keystores.
 resources:
   requests: {cpu: 500m, memory: 512Mi}
 

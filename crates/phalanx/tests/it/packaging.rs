@@ -322,7 +322,7 @@ fn the_dappnode_package_gives_exactly_the_written_answer_and_only_once() {
         format!("exit {hash}"),
         format!("approve {}", "0".repeat(64)),
     ] {
-        assert!(start(&wrong).contains("THE ANSWER HAS NOT COUNTED") && !has("approval"), "{wrong}");
+        assert!(start(&wrong).contains("YOUR RESPONSE WAS NOT RECORDED") && !has("approval"), "{wrong}");
     }
     assert!(start(&format!("approve {hash}")).contains("You have approved this change") && has("approval"));
     assert!(!start(&format!("approve {hash}")).contains("approved"));

@@ -34,11 +34,11 @@ app.kubernetes.io/component: operator-{{ .number }}
   "p2p-peers" $peers }}
 {{- range $flag, $value := $settings }}
   {{- if has $flag (list "after-charon" "trust-ledger" "no-verify") }}
-    {{- fail (printf "The setting %s confirms one start, and a pod would repeat it at every start. Remove it." $flag) }}
+    {{- fail (printf "The setting %s is meant for a single start, but a pod would use it at every start. Remove it." $flag) }}
   {{- else if and (eq $flag "doppelganger-epochs") (eq (toString $value) "0") }}
-    {{- fail "With doppelganger-epochs 0, a restored node would not make sure that its key shares have not expired. Remove it." }}
+    {{- fail "With doppelganger-epochs 0, a restored node would not check that its key shares have not expired. Remove it." }}
   {{- else if or (hasKey $fixed $flag) (has $flag (list "lock-file" "slashing-ledger-file")) }}
-    {{- fail (printf "The chart decides the setting %s. Remove it. Addresses of peers belong into cluster.peers." $flag) }}
+    {{- fail (printf "The chart manages the setting %s. Remove it. Peer addresses belong in cluster.peers." $flag) }}
   {{- end }}
 {{- end }}
 
@@ -60,12 +60,12 @@ app.kubernetes.io/component: operator-{{ .number }}
   {{- if ge (atoi .) (int $cluster.size) }}
     {{- fail (printf "A cluster of %v has no operator %s. They are numbered from 0." $cluster.size .) }}
   {{- else if and (hasKey $.Values.nodes .) (hasKey $cluster.peers .) }}
-    {{- fail (printf "Operator %s is in nodes and in cluster.peers. A node must run in one place only." .) }}
+    {{- fail (printf "Operator %s is listed in both nodes and cluster.peers. A node must run in one place only." .) }}
   {{- end }}
 {{- end }}
 {{- range .Values.maintenance }}
   {{- if not (hasKey $.Values.nodes (toString .)) }}
-    {{- fail (printf "maintenance names operator %v, which is not in nodes." .) }}
+    {{- fail (printf "maintenance lists operator %v, which is not in nodes." .) }}
   {{- end }}
 {{- end }}
 {{- if gt (int $cluster.threshold) (int $cluster.size) }}
@@ -80,7 +80,7 @@ app.kubernetes.io/component: operator-{{ .number }}
   {{- /* Only the first Secret is compared: the nodes may share others, such as one with certificates. */}}
   {{- range list (printf "Secret %s" (first $node.secrets)) (printf "claim %s" $claim) }}
     {{- if has . $taken }}
-      {{- fail (printf "Two nodes have the %s. Each needs its own key and its own ledger." .) }}
+      {{- fail (printf "Two nodes have the %s. Each needs its own key and its own slashing protection database." .) }}
     {{- end }}
     {{- $taken = append $taken . }}
   {{- end }}
