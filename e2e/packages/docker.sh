@@ -21,7 +21,7 @@ install_on() {
   type_line "$1" "$(manual install.md "docker tag")"
   ln -sfn "engine/volumes/${1}_data/_data/.charon" "$dir/$1/.charon"
 }
-start_service() { type_line "$1" "$(manual start.md "docker compose up")"; }
+start_service() { type_line "$1" "$(manual create-cluster.md "docker compose up")"; }
 set_notify() {
   echo "$2" >>"$dir/$1/.env"
   start_service "$1"

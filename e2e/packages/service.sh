@@ -5,7 +5,7 @@
 debian=systemd-container in_root="ca-certificates adduser systemd systemd-sysv dbus sudo"
 # shellcheck source=../lib/life/own_system.sh
 . "$(dirname "$(realpath "$0")")/../lib/life/own_system.sh"
-all_steps="alerts passphrase reboot validators upgrade restore exit purge" notify_page=watch.md protected=(1 3)
+all_steps="alerts passphrase reboot validators upgrade restore exit purge" notify_page=monitor.md protected=(1 3)
 # shellcheck source=../lib/life/package.sh
 . "$e2e/lib/life/package.sh"
 # shellcheck source=../lib/life/systemd.sh
@@ -19,9 +19,9 @@ command_line() {
   inside "$1" "$as_node env $variable phalanx $(printf '%q ' "${@:2}")"
 }
 line_before_node() { inside "$1" "$as_node $2"; }
-log_of() { ask_inside "$1" "$(manual start.md journalctl | sed 's/ -fu / --no-pager -u /')"; }
+log_of() { ask_inside "$1" "$(manual create-cluster.md journalctl | sed 's/ -fu / --no-pager -u /')"; }
 
-start_service() { type_inside "$1" "$(manual start.md "systemctl enable")"; }
+start_service() { type_inside "$1" "$(manual create-cluster.md "systemctl enable")"; }
 restart() { type_inside "$1" "$(manual upgrade.md "systemctl restart")"; }
 set_notify() {
   echo "$2" >>"$dir/$1/root/etc/phalanx/phalanx.toml"
@@ -56,7 +56,7 @@ lose() {
 }
 bring_backup() {
   cp "$dir/$1/backup.age" "$dir/$1/root/srv"
-  type_inside "$1" "$(manual machine-gone.md "sudo install" | sed 's/FILE/backup.age/')"
+  type_inside "$1" "$(manual backup.md "sudo install" | sed 's/FILE/backup.age/')"
 }
 
 reboot_machine() {

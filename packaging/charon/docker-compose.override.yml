@@ -1,5 +1,5 @@
 # Phalanx in place of Charon: put this beside the compose file that has the service `charon`. Its variables, ports and volumes
-# stay as they are. If `.env` sets COMPOSE_FILE, this file has to be named there too. docs/operate/charon.md has the steps.
+# stay as they are. If `.env` sets COMPOSE_FILE, this file has to be named there too. docs/operate/migrating-from-charon.md has the steps.
 services:
   charon:
     image: phalanx

@@ -96,7 +96,7 @@ tests:
           - exp_labels: {severity: critical, cluster_peer: calm-fox}
             exp_annotations:
               summary: "calm-fox has detected a chain split"
-              description: "Run phalanx status to see who is on which side. Read docs/operate/chain-trouble.md before changing anything."
+              description: "Run phalanx status to see who is on which side. Read docs/operate/chain-splits.md before changing anything."
       - eval_time: 16m
         alertname: PhalanxWrongForkPossible
         exp_alerts:

@@ -123,7 +123,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.cluster_peer }} has detected a chain split"
-          description: "Run phalanx status to see who is on which side. Read docs/operate/chain-trouble.md before changing anything."
+          description: "Run phalanx status to see who is on which side. Read docs/operate/chain-splits.md before changing anything."
 
       - alert: PhalanxWrongForkPossible
         expr: phalanx_client_exposure == 2

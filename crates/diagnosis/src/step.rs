@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::readiness::Readiness;
 
 /// What a split asks of an operator.
-pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-trouble.md before changing anything.";
+pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-splits.md before changing anything.";
 
 /// The kinds of suggestions that a finding can advise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,7 +135,7 @@ impl fmt::Display for Step {
             }
             // The valid side of a real split loses its peers too.
             Step::ReconnectBeaconNode { needs_second_main } => &format!(
-                "Check its P2P port, firewall and network. If its log shows invalid blocks, read docs/operate/chain-trouble.md before \
+                "Check its P2P port, firewall and network. If its log shows invalid blocks, read docs/operate/chain-splits.md before \
                  changing anything.{}",
                 if *needs_second_main {
                     " Otherwise, add a second main beacon node to --beacon-node-endpoints: a fallback does not take over while the \
@@ -197,7 +197,7 @@ impl fmt::Display for Step {
             }
             Step::AwaitFinality => {
                 "Keep all nodes running, and postpone restarts and cluster changes until the chain finalizes. See \
-                 docs/operate/chain-trouble.md."
+                 docs/operate/chain-splits.md."
             }
             Step::ReleaseBrake(validators) => &format!(
                 "work with the other operators to find what else is signing with these keys, and stop it. Only then should each \

@@ -23,14 +23,14 @@ with_our_chain() { sed "s|http://127.0.0.1:5052|$(beacon_nodes_of "$1")|"; }
 step_set-up() {
   local first invitations terminals=()
   for i in "${cluster[@]}"; do install_on "$i"; done
-  first=$(manual start.md "up --new" | sed "s/--network hoodi/${network[*]} --num-validators $validators/; s/0x…/$owner/" | with_our_chain 0)
+  first=$(manual create-cluster.md "up --new" | sed "s/--network hoodi/${network[*]} --num-validators $validators/; s/0x…/$owner/" | with_our_chain 0)
   at_terminal 0 log founds "$(line_before_node 0 "$first")"
   terminals+=($!)
   wait_for 120 "three invitations" eval '[ "$(grep -c ^PHALANX1 "$dir/0/log")" = 3 ]'
   mapfile -t invitations < <(grep -o '^PHALANX1[[:alnum:]]*' "$dir/0/log")
   for i in 1 2 3; do
     echo "${invitations[i - 1]}" >"$dir/$i/invitation"
-    at_terminal "$i" log joins "$(line_before_node "$i" "$(manual start.md "up --beacon-node" | with_our_chain "$i")")"
+    at_terminal "$i" log joins "$(line_before_node "$i" "$(manual create-cluster.md "up --beacon-node" | with_our_chain "$i")")"
     terminals+=($!)
   done
   wait_for 120 "the number" number_in "$dir/0/log" >"$dir/number"
@@ -87,7 +87,7 @@ make_backup() { # MACHINE
 restore() {
   install_on "$1"
   bring_backup "$1"
-  at_terminal "$1" asked opens_backup "$(line_before_node "$1" "$(manual machine-gone.md "phalanx restore" | sed 's/phalanx-operator.*/backup.age/')")"
+  at_terminal "$1" asked opens_backup "$(line_before_node "$1" "$(manual backup.md "phalanx restore" | sed 's/phalanx-operator.*/backup.age/')")"
   finish_terminal "$1" asked
   [ ! -e "$dir/alerts" ] || wait_for 90 "the alert about machine $1" grep -qi "operator $1" "$dir/alerts"
   start_service "$1"

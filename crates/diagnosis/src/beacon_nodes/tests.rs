@@ -88,7 +88,7 @@ fn a_split_names_who_is_on_which_side() {
              Geth), b (Lighthouse + Nethermind) and c (Lighthouse + Besu). Followed by: a, b and c.",
             "Side 2 has source epoch 8 (0x02020202) and target epoch 9 (0x02020202), reported by the beacon nodes of d (Teku + Reth). \
              Followed by: no operator.",
-            "Read docs/operate/chain-trouble.md before changing anything.",
+            "Read docs/operate/chain-splits.md before changing anything.",
         ]
     );
     assert!(split(&Overview::default(), name).is_empty());

@@ -189,7 +189,7 @@ mod tests {
         assert_eq!(
             said(98, &[(98, Some(1)), (98, Some(2))])[2],
             "Wrong checkpoints: the beacon nodes disagree: source epoch 0 (0x00000000) and target epoch 3 (0x01010101) from a; source epoch 0 \
-             (0x00000000) and target epoch 3 (0x02020202) from b. Read docs/operate/chain-trouble.md before changing anything"
+             (0x00000000) and target epoch 3 (0x02020202) from b. Read docs/operate/chain-splits.md before changing anything"
         );
         assert!(
             said(97, &[(97, Some(1)), (97, Some(2))])[2]

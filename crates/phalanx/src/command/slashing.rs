@@ -75,7 +75,7 @@ fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
                 trace.display()
             ))
             .help(
-                "If you lost the slashing protection database, see the recovery steps in docs/operate/slashing-ledger.md"
+                "If you lost the slashing protection database, see the recovery steps in docs/operate/slashing-protection.md"
             )
         );
     }

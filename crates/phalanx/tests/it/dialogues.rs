@@ -123,7 +123,7 @@ fn complaints() -> Vec<String> {
 
 #[test]
 fn the_page_of_symptoms_quotes_the_program() {
-    let (page, complaints) = (document("symptoms.md"), complaints());
+    let (page, complaints) = (document("troubleshooting.md"), complaints());
     let quotes: Vec<&str> = page.split('“').skip(1).filter_map(|rest| rest.split('”').next()).collect();
     assert!(quotes.len() > 15, "{quotes:?}");
     for quote in quotes {

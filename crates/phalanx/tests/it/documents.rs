@@ -115,7 +115,7 @@ fn commands_are_found_in_lists_and_containers() {
     let page = "phalanx is prose\n  ```sh\n  A=b phalanx up \\\n --new # first\nsudo -iu phalanx\n\
                 ./ethd cmd exec phalanx phalanx status > file\nkubectl exec pod -- phalanx approve\n```\nphalanx too";
     assert_eq!(commands(page), ["up --new", "status", "approve"]);
-    assert!(!commands(&document("start.md")).is_empty());
+    assert!(!commands(&document("create-cluster.md")).is_empty());
 }
 
 #[test]

@@ -57,7 +57,7 @@ fn status_has_a_headline_each_problem_once_the_key_figures_and_the_operators() {
 
     let healthy = asking(status("healthy"), &["status"]).stdout;
     assert!(healthy.lines().count() <= 16 && healthy.lines().all(|line| line.len() <= 100), "{healthy}");
-    crate::dialogues::assert_dialogue("watch.md", "phalanx status", &healthy);
+    crate::dialogues::assert_dialogue("monitor.md", "phalanx status", &healthy);
 }
 
 #[test]

@@ -247,7 +247,11 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
     machines.check(&mut []);
     let shown =
         terminals[1].shows("All 4 nodes are online and running the same cluster lock").replace('\r', "");
-    crate::dialogues::assert_dialogue("start.md", "phalanx up --beacon-node http://127.0.0.1:5052", &shown);
+    crate::dialogues::assert_dialogue(
+        "create-cluster.md",
+        "phalanx up --beacon-node http://127.0.0.1:5052",
+        &shown,
+    );
 
     // `phalanx check` finds keystores, port and peers in the directory, and asks the running node.
     let mut check = phalanx();

@@ -27,7 +27,7 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
                 ledger,
                 seen,
                 ?peers,
-                help = "this node will not sign anything at or below what its peers have seen. See docs/operate/slashing-ledger.md",
+                help = "this node will not sign anything at or below what its peers have seen. See docs/operate/slashing-protection.md",
                 "Slashing DB is missing signatures that peers have seen: it was restored, copied or lost"
             );
         }
@@ -73,7 +73,7 @@ pub(super) fn log_after_restore(notice: &Notice) {
         Notice::DoppelgangerFound { epoch, validators, .. } => tracing::warn!(
             topic = "backup", %epoch, validators = validators.len(),
             help = "this is normal just after a restore. If it persists, check the peer connections. If the cluster has reshared since \
-                    the backup, stop this node: see docs/operate/machine-gone.md",
+                    the backup, stop this node: see docs/operate/backup.md",
             "Restored node is waiting: the validators are active, but too few peers have been seen signing with the same key share set"
         ),
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {

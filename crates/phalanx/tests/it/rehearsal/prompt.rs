@@ -23,8 +23,8 @@ const CONTROL_C: &str = "\u{3}";
 
 /// The commands of the rehearsal whose dialogue another page shows.
 const DIALOGUES: [(&str, &str); 5] = [
-    ("machine-gone.md", "phalanx backup my.backup"),
-    ("machine-gone.md", "phalanx restore my.backup"),
+    ("backup.md", "phalanx backup my.backup"),
+    ("backup.md", "phalanx restore my.backup"),
     ("deposit.md", "phalanx deposit check"),
     ("changing-clusters.md", "phalanx suggest fee-recipient 0x2222222222222222222222222222222222222222"),
     ("exit.md", "phalanx suggest exit --all"),
