@@ -347,6 +347,46 @@ async fn wait_for_beacon_node(
 mod tests {
     use super::*;
 
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_log_names_the_cluster_at_once_but_the_dashboard_only_when_it_is_served() {
+        let (place, cluster) = (tempfile::tempdir().expect("a directory"), fixtures::cluster());
+        let silent = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}", silent.local_addr().expect("it is bound")).parse().expect("a URL");
+        let config = Config {
+            beacon_node_endpoints: vec![url],
+            beacon_node_timeout: Some(Duration::from_millis(20)),
+            is_after_charon: true,
+            version: "1.2.3".to_owned(),
+            ..crate::testing::config(place.path(), &cluster, &cluster.lock.to_json())
+        };
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let lines = tracing_subscriber::fmt().with_ansi(false).with_writer(file.reopen().expect("a file"));
+        let _logs = tracing::subscriber::set_default(lines.finish());
+        let logged = || std::fs::read_to_string(file.path()).expect("text").replace('"', "");
+
+        let stop = CancellationToken::new();
+        let keeper = crate::keeper::Keeper::new(config.clone(), stop.clone());
+        tokio::select! {
+            ended = start_and_run(config, keeper.link(), Some(UnconfinedReason::Setting), stop) => panic!("{ended:?}"),
+            () = async {
+                while !logged().contains("Waiting for a beacon node") {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            } => {}
+            () = tokio::time::sleep(Duration::from_secs(120)) => panic!("{}", logged()),
+        }
+
+        let text = logged();
+        let first = text.lines().next().expect("a line");
+        let network = settings::network_name(cluster.lock.definition.fork_version);
+        let of_cluster = format!("network={network} operator=1 validators={}", cluster.lock.validators.len());
+        assert!(
+            first.contains("Starting Phalanx topic=app version=1.2.3 ") && first.ends_with(&of_cluster),
+            "{text}"
+        );
+        assert!(text.contains("Sandbox disabled") && !text.contains("Dashboard available"), "{text}");
+    }
+
     #[test]
     fn the_dashboard_url_can_be_opened_on_this_machine() {
         for (address, url) in [

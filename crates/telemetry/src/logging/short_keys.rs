@@ -10,6 +10,7 @@ const LONG_DIGITS: usize = 64;
 
 const LEADING_DIGITS: usize = 8;
 const TRAILING_DIGITS: usize = 4;
+const PEER_ID_CHARACTERS: usize = 6;
 
 /// Wraps the destination of the text format.
 pub(super) struct ShortKeys<M>(pub(super) M);
@@ -18,23 +19,32 @@ pub(super) struct ShortKeys<M>(pub(super) M);
 pub(super) struct Line<W> {
     destination: W,
     shortens: bool,
+    /// Whether the line names a peer, so that the peer ID in its address adds nothing. A relay's address has to stay whole for pasting.
+    names_peer: bool,
 }
 
 impl<'a, M: MakeWriter<'a>> MakeWriter<'a> for ShortKeys<M> {
     type Writer = Line<M::Writer>;
 
     fn make_writer(&'a self) -> Self::Writer {
-        Line { destination: self.0.make_writer(), shortens: false }
+        Line { destination: self.0.make_writer(), shortens: false, names_peer: false }
     }
 
     fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> Self::Writer {
-        Line { destination: self.0.make_writer_for(metadata), shortens: *metadata.level() == Level::INFO }
+        Line {
+            destination: self.0.make_writer_for(metadata),
+            shortens: *metadata.level() == Level::INFO,
+            names_peer: metadata.fields().field("peer").is_some(),
+        }
     }
 }
 
 impl<W: Write> Write for Line<W> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         match std::str::from_utf8(line) {
+            Ok(text) if self.shortens && self.names_peer => {
+                self.destination.write_all(shorten_peer_ids(&shorten(text)).as_bytes())?
+            }
             Ok(text) if self.shortens => self.destination.write_all(shorten(text).as_bytes())?,
             _ => self.destination.write_all(line)?,
         }
@@ -64,6 +74,18 @@ fn shorten(line: &str) -> String {
     shortened
 }
 
+fn shorten_peer_ids(line: &str) -> String {
+    let mut parts = line.split("/p2p/");
+    let mut shortened = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        // All IDs begin alike, so only the end is kept.
+        let length = part.bytes().take_while(u8::is_ascii_alphanumeric).count();
+        let cut = length.saturating_sub(PEER_ID_CHARACTERS);
+        shortened.extend(["/p2p/", if cut > 0 { "…" } else { "" }, &part[cut..]]);
+    }
+    shortened
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -76,6 +98,21 @@ mod tests {
             shorten(&format!("key={key} block=\"{root}\" to={address} file=a/{key}.json 0x\n")),
             format!("key=0xabababab…cdef block=\"0xabababab…cdef\" to={address} file=a/{key}.json 0x\n")
         );
+    }
+
+    #[test]
+    fn a_peer_id_is_shortened_only_beside_the_peers_name() {
+        let address = "/ip4/192.0.2.1/tcp/3610/p2p/16Uiu2HAkvHWzhW8vAm1uZr6y42gLhDVfh95oxaGWeon7dMvkVXSJ";
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let lines = tracing_subscriber::fmt().with_writer(ShortKeys(file.reopen().expect("a file")));
+        tracing::subscriber::with_default(lines.finish(), || {
+            tracing::info!(peer = "ben", %address, "Peer connected");
+            tracing::info!(%address, "Listening");
+        });
+
+        let text = std::fs::read_to_string(file.path()).expect("text");
+        let lines = Vec::from_iter(text.lines());
+        assert!(lines[0].ends_with("/tcp/3610/p2p/…vkVXSJ") && lines[1].ends_with(address), "{text}");
     }
 
     #[test]
