@@ -36,7 +36,7 @@ impl Explain for ListenError {
         let error = Explanation::new(format!("cannot listen on {address} for {what}: {cause}"));
         match cause.kind() {
             io::ErrorKind::AddrNotAvailable => error.help(format!(
-                "This machine does not have that IP address: set {flag} to one of its addresses, or to 0.0.0.0 for all interfaces"
+                "This machine does not have that IP address: choose one of its addresses, or 0.0.0.0 for all, with {flag}"
             )),
             io::ErrorKind::PermissionDenied => {
                 error.help(format!("Ports below 1024 require elevated privileges: choose a higher port with {flag}"))

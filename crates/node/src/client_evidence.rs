@@ -193,7 +193,7 @@ mod tests {
         assert_gaps(&evidence, 31, &["fee recipient 0x0000"]);
         assert_gaps(&evidence, 32, &[]);
         evidence.note_settings(Source::Registration, None, Slot(1));
-        assert_gaps(&evidence, 1, &["fee recipient", "It is unknown"]);
+        assert_gaps(&evidence, 1, &["fee recipient", "Could not verify"]);
         evidence.note_settings(Source::Registration, Some(vec![sent(RIGHT)]), Slot(2));
         assert_gaps(&evidence, 2, &[]);
     }

@@ -152,7 +152,7 @@ mod tests {
 
         fs::write(data.path(names::ENDS), json.replace("1234567", "1234568")).expect("written");
         let said = known().expect_err("it is refused").to_string();
-        assert!(said.contains(names::ENDS) && said.contains("operator 0 lacks its signature"), "{said}");
+        assert!(said.contains(names::ENDS) && said.contains("operator 0 is missing its signature"), "{said}");
     }
 
     #[test]

@@ -296,6 +296,6 @@ mod tests {
         for kind in [io::ErrorKind::PermissionDenied, io::ErrorKind::IsADirectory, io::ErrorKind::Other] {
             assert!(!read(kind).contains("makes one"), "{kind}");
         }
-        assert!(read(io::ErrorKind::PermissionDenied).contains("no permission"));
+        assert!(read(io::ErrorKind::PermissionDenied).contains("does not have permission"));
     }
 }

@@ -364,14 +364,14 @@ mod tests {
             (&whole[..whole.len() - 9], "it looks like a fully signed exit, but it is truncated"),
             (&format!("[{whole},"), "but it is truncated"),
             (&format!("[{whole},null]"), "an entry that is not a JSON object"),
-            (&short, "but its signature is damaged: "),
+            (&short, "but its signature is invalid: "),
             (
                 &format!("[{whole},{short}]"),
-                "entry 2 of 2: it seems to be a complete exit, but its signature",
+                "entry 2 of 2: it looks like a fully signed exit, but its signature",
             ),
-            (&history(), "it seems to be a signing history (EIP-3076), and not a complete exit"),
-            ("<!DOCTYPE html><html>", "it seems to be a web page"),
-            ("{\"a\": 1}", "it is not a complete exit"),
+            (&history(), "it looks like a signing history (EIP-3076), not a fully signed exit"),
+            ("<!DOCTYPE html><html>", "it looks like a web page"),
+            ("{\"a\": 1}", "it is not a fully signed exit"),
         ] {
             let why = exits(text).expect_err(text);
             assert!(why.contains(words) && !why.contains("missing field"), "{why}");

@@ -419,8 +419,8 @@ mod tests {
         assert_eq!(
             logged(&mixed, &[Notice::Protocol(mixed.clone()), timeout]),
             [
-                "INFO Cluster is using Charon's protocol topic=qbft text=Charon or an earlier Phalanx runs at: node-3. Ask for an \
-                 upgrade there; the cluster then changes to the fast protocol by itself.",
+                "INFO Cluster is using Charon's protocol topic=qbft text=Running Charon or an older Phalanx: node-3. Once they upgrade, \
+                 the cluster will switch to the fast protocol automatically.",
                 "INFO Consensus round timed out topic=qbft duty=5/attester round=1 leader=node-2 missing=Prepares",
             ]
         );

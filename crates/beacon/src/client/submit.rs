@@ -214,7 +214,10 @@ mod tests {
     #[test]
     fn a_refused_list_is_shown_with_the_reason_of_its_first_item_that_is_no_duplicate() {
         let failure = endpoint(&[(0, "already seen"), (3, "wrong\nproposer")]);
-        assert_eq!(failure.problem.to_string(), r#"answered 400 (item 3: "wrong\nproposer"); see its log"#);
+        assert_eq!(
+            failure.problem.to_string(),
+            r#"returned HTTP 400 (item 3: "wrong\nproposer"); check its log"#
+        );
     }
 
     #[test]

@@ -52,7 +52,10 @@ async fn another_aggregate_is_refused_and_the_next_node_is_asked() {
     for (other, word) in [
         (aggregate(Slot(6), CommitteeIndex(3)), "slot 6"),
         (aggregate(Slot(5), CommitteeIndex(2)), "committee 3"),
-        (of(&[true], AttestationData { beacon_block_root: Root([9; 32]), ..vote() }), "another attestation"),
+        (
+            of(&[true], AttestationData { beacon_block_root: Root([9; 32]), ..vote() }),
+            "a different attestation",
+        ),
         (of(&[false, false], vote()), "without attestations"),
     ] {
         let (wrong, right) = (answering("fulu", &other).await, answering("fulu", &expected).await);
@@ -76,7 +79,7 @@ async fn an_answer_larger_than_any_aggregate_is_not_read() {
     let long = || async { " ".repeat((64 << 10) + 1) };
     let node = Node::start(Router::new().route(GET, get(long))).await;
     let text = ask(&client([node.url()])).await.expect_err("too large").to_string();
-    assert!(text.contains("more than 65536 bytes"), "{text}");
+    assert!(text.contains("larger than 65536 bytes"), "{text}");
 }
 
 #[tokio::test]

@@ -169,7 +169,7 @@ async fn builders_are_boosted_and_graffiti_set_as_the_caller_says() {
 #[tokio::test]
 async fn a_block_of_an_unsupported_fork_is_refused() {
     for (fork, word) in
-        [("deneb", "fork deneb is not built into this version"), ("heze", "unknown fork"), ("foo", "foo")]
+        [("deneb", "fork deneb is not supported by this version"), ("heze", "unknown fork"), ("foo", "foo")]
     {
         let data: Value = serde_json::from_slice(&proposal(Slot(9)).to_json()).expect("JSON");
         let json = json!({ "version": fork, "execution_payload_blinded": false, "data": data });
@@ -189,7 +189,7 @@ async fn a_block_of_an_unsupported_fork_is_refused() {
             let produced = client.produce_block(Preset::Minimal, Slot(9), SignatureBytes([1; 96]), None, 0);
             let text = produced.await.expect_err("not guessed").to_string();
             assert!(text.contains(fork) && text.contains(word), "{text}");
-            assert!(text.ends_with("; update this program"), "{text}");
+            assert!(text.ends_with("; upgrade Phalanx"), "{text}");
         }
     }
 }

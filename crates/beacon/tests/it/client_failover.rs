@@ -91,8 +91,11 @@ async fn when_all_fail_each_is_named_with_its_problem_and_a_remedy() {
     for endpoint in [dead, ill.url(), slow.url()] {
         assert!(text.contains(endpoint.as_str().trim_end_matches('/')), "{text}");
     }
-    assert!(text.contains("answered 503; see its log") && text.contains("check that it runs"), "{text}");
-    assert!(text.contains("gave no answer within 200ms"), "{text}");
+    assert!(
+        text.contains("returned HTTP 503; check its log") && text.contains("check that it is running"),
+        "{text}"
+    );
+    assert!(text.contains("did not respond within 200ms"), "{text}");
 }
 
 #[tokio::test]
@@ -119,7 +122,10 @@ async fn after_an_invalid_answer_the_next_endpoint_is_asked() {
 async fn the_error_for_an_html_page_names_its_content_type() {
     let page = Node::start(Router::new().route(VERSION, get(|| async { Html("<html>") }))).await;
     let text = client([page.url()]).version().await.expect_err("a web page").to_string();
-    assert!(text.contains("text/html") && text.contains("check that the URL is a beacon node's"), "{text}");
+    assert!(
+        text.contains("text/html") && text.contains("check that the URL points to a beacon node"),
+        "{text}"
+    );
 }
 
 /// A node that would vote for that head in that slot.

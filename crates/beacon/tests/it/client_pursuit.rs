@@ -63,7 +63,7 @@ async fn an_endpoint_that_answers_nothing_gets_two_requests_until_the_deadline()
     let hung = silent().await;
     let client = pursuing(config([hung.url()])).until(Instant::now() + Duration::from_millis(600));
     let error = client.version().await.expect_err("the deadline ends the request");
-    assert!(error.to_string().contains("gave no answer within"), "{error}");
+    assert!(error.to_string().contains("did not respond within"), "{error}");
     assert!(hung.asked().len() <= 2, "{:?}", hung.asked());
 }
 
@@ -73,7 +73,7 @@ async fn a_timeout_that_the_operator_has_set_cancels_the_request() {
     let client = client_with(ClientConfig { timeout: Duration::from_millis(20), ..config([hung.url()]) });
     let error =
         client.until(Instant::now() + Duration::from_secs(3_600)).version().await.expect_err("cancelled");
-    assert!(error.to_string().contains("gave no answer within 20ms"), "{error}");
+    assert!(error.to_string().contains("did not respond within 20ms"), "{error}");
 }
 
 #[tokio::test]

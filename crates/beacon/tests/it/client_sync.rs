@@ -62,8 +62,8 @@ async fn another_contribution_is_refused_and_the_next_node_is_asked() {
         SignatureBytes::INFINITY,
     );
     for (other, word) in [
-        (contribution(Slot(6), SubcommitteeIndex(3), BLOCK), "in 6"),
-        (contribution(Slot(5), SubcommitteeIndex(2), BLOCK), "answered 2"),
+        (contribution(Slot(6), SubcommitteeIndex(3), BLOCK), "for slot 6"),
+        (contribution(Slot(5), SubcommitteeIndex(2), BLOCK), "got subcommittee 2"),
         (contribution(Slot(5), SubcommitteeIndex(3), Root([0xb2; 32])), "0xb2b2"),
         (without_participants.expect("of the preset"), "without messages"),
     ] {

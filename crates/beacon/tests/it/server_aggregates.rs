@@ -117,7 +117,7 @@ async fn an_aggregate_of_an_unknown_fork_is_refused_at_once() {
     assert_eq!(asked(&api, 55, "*/*").await.status(), 200, "the last slot before");
     let (status, body) = refusal(asked(&api, 56, "*/*").await).await;
     assert_eq!(status, 400);
-    assert!(body.message.contains("heze") && body.message.contains("update"), "{}", body.message);
+    assert!(body.message.contains("heze") && body.message.contains("upgrade"), "{}", body.message);
     assert_eq!(api.backend.given.lock().expect("no panic").votes, [VOTE]);
 }
 

@@ -115,7 +115,7 @@ async fn an_invalid_item_does_not_affect_the_others() {
     assert_eq!(status, 400);
     let failures: Vec<_> = body.failures.iter().map(|item| (item.index, item.message.as_str())).collect();
     assert_eq!(failures.len(), 2, "{failures:?}");
-    assert!(failures[0].0 == 1 && failures[0].1.contains("not the JSON"), "{failures:?}");
+    assert!(failures[0].0 == 1 && failures[0].1.contains("invalid JSON"), "{failures:?}");
     assert_eq!(failures[1], (2, "validator 1 is odd"));
     let given = api.backend.given.lock().expect("no panic");
     assert_eq!(given.attestations.iter().map(|item| item.attester_index.0).collect::<Vec<_>>(), [0, 1, 2]);

@@ -134,7 +134,7 @@ async fn a_payload_is_fetched_and_handed_in_with_and_without_its_blobs() {
     let request = submission(&api, PAYLOADS, JSON).header(blinded, "true").body("{}");
     let (status, body) = refusal(request.send().await.expect("an answer")).await;
     assert_eq!(status, 400);
-    assert!(body.message.contains("take each block with its payload"), "{}", body.message);
+    assert!(body.message.contains("request each block with its payload"), "{}", body.message);
 }
 
 #[tokio::test]

@@ -209,7 +209,7 @@ fn errors_about_files_name_the_file_and_the_remedy() {
         assert!(words.iter().all(|word| message.contains(word)), "{words:?} not in {message}");
     };
     let missing = TlsFiles { certificate: files.path("no.pem"), ..files.tls() };
-    check(refused(missing), &["no.pem", "exists and that the node may read it"]);
+    check(refused(missing), &["no.pem", "exists and that the node can read it"]);
 
     files.write("empty.pem", "not PEM");
     let empty = TlsFiles { certificate: files.path("empty.pem"), ..files.tls() };
@@ -217,11 +217,11 @@ fn errors_about_files_name_the_file_and_the_remedy() {
     let empty = TlsFiles { key: files.path("empty.pem"), ..files.tls() };
     check(refused(empty), &["TLS key", "empty.pem", "BEGIN PRIVATE KEY"]);
     let empty = TlsFiles { client_authority: Some(files.path("empty.pem")), ..files.tls() };
-    check(refused(empty), &["client authority", "empty.pem", "BEGIN CERTIFICATE"]);
+    check(refused(empty), &["client CA", "empty.pem", "BEGIN CERTIFICATE"]);
 
     files.write("other.pem", &authority.signs().1);
     let foreign = TlsFiles { key: files.path("other.pem"), ..files.tls() };
-    check(refused(foreign), &["other.pem", "certificate.pem", "Use the key of the certificate"]);
+    check(refused(foreign), &["other.pem", "certificate.pem", "Use the key that matches the certificate"]);
 
     files.write(
         "locked.pem",

@@ -58,13 +58,13 @@ async fn a_trusted_authority_must_have_signed_other_certificates() {
     let (signed, key) = authority.signs_for("127.0.0.1");
     assert_eq!(ask(&signed, &key, &[&authority.certificate]).await, Ok(()));
     let refused = ask(&signed, &key, &[&Authority::new().certificate]).await.expect_err("a namesake's");
-    assert!(refused.starts_with("it is not signed by the authority"), "{refused}");
+    assert!(refused.starts_with("its signature does not match the trusted CA"), "{refused}");
     let stranger = own("192.0.2.1", &KeyPair::generate().expect("a key"), FAR);
     let mut named = CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("a name");
     named.distinguished_name.push(rcgen::DnType::CommonName, "of its own");
     let unknown = named.self_signed(&key).expect("a certificate");
     let refused = ask(&unknown, &key, &[&stranger]).await.expect_err("a stranger's");
-    assert_eq!(refused, "this machine does not trust the authority that signed it");
+    assert_eq!(refused, "this machine does not trust the CA that signed it");
 }
 
 #[tokio::test]

@@ -57,7 +57,7 @@ fn too_few_partials_are_not_checked() {
 #[test]
 fn an_error_says_whether_to_wait_or_to_check_the_lock() {
     let message = |usable| NotEnough { usable, needed: 3 }.to_string();
-    assert!(message(2).contains("wait for more"), "{}", message(2));
+    assert!(message(2).contains("valid partial signatures, 3 needed"), "{}", message(2));
     assert!(message(3).contains("check the cluster lock"), "{}", message(3));
     assert!(message(4).contains("check the cluster lock"), "{}", message(4));
 }

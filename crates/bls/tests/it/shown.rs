@@ -38,5 +38,5 @@ fn what_is_wrong_with_a_point_is_said() {
     assert!(of_key(nowhere).contains("is not on the curve"));
     assert!(of_key([0; 48]).contains("is not a canonical compressed point"));
     assert!(said(Error::Signature(Defect::Subgroup)).contains("is not in the prime order subgroup"));
-    assert!(Signature::from_bytes(&[0xff; 96]).is_err_and(|error| said(error).contains("its sender")));
+    assert!(Signature::from_bytes(&[0xff; 96]).is_err_and(|error| said(error).contains("the sender")));
 }

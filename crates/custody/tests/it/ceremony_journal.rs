@@ -58,8 +58,8 @@ fn another_ceremonys_and_another_nodes_journal_are_refused() {
     };
     assert!(refusal(1, CEREMONY).contains("another process"));
     drop(journal);
-    assert!(refusal(2, CEREMONY).contains("another node's key"));
-    assert!(refusal(1, Root([8; 32])).contains("of another DKG"));
+    assert!(refusal(2, CEREMONY).contains("a different passphrase or node key"));
+    assert!(refusal(1, Root([8; 32])).contains("a different key ceremony"));
 }
 
 #[test]

@@ -86,9 +86,9 @@ fn a_conversion_that_cannot_be_made_changes_nothing() {
     let (inside, before) =
         (Passphrase::read(&place.path().join("passphrase")).expect("text"), files(place.path()));
     for (old, new, part) in [
-        (&phrase("wrong"), &new, "the password is wrong"),
+        (&phrase("wrong"), &new, "wrong password"),
         (&old, &phrase("\n"), "is empty"),
-        (&old, &inside, "keep it in another place"),
+        (&old, &inside, "move it somewhere else"),
     ] {
         let refused =
             convert_directory(place.path(), Some(old), Some(new), |_, _| {}).expect_err(part).to_string();

@@ -66,7 +66,7 @@ fn the_examples_of_the_eip_decrypt() {
 fn a_wrong_password_is_told_from_a_wrong_file() {
     let json = light_keystore();
     assert_eq!(open(&json, "testpassword"), Err(KeystoreFault::WrongPassword));
-    for (place, fault) in [("/crypto/cipher/message", "damaged"), ("/pubkey", "public key")] {
+    for (place, fault) in [("/crypto/cipher/message", "corrupt"), ("/pubkey", "public key")] {
         let mut json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
         let field = json.pointer_mut(place).expect("there");
         let digits = field.as_str().expect("a string").to_owned();
@@ -157,7 +157,7 @@ fn a_file_and_its_salt_may_be_as_long_as_is_stated() {
     let file = |bytes: usize| format!("{json}{}", " ".repeat(bytes - json.len()));
     assert!(Keystore::from_json(file(64 * 1024).as_bytes()).is_ok());
     let refused = Keystore::from_json(file(64 * 1024 + 1).as_bytes()).expect_err("one byte too many");
-    assert!(refused.to_string().contains("more than 65536 bytes"), "{refused}");
+    assert!(refused.to_string().contains("larger than 65536 bytes"), "{refused}");
     let salted = |bytes: usize| pbkdf2_example().replace(SALT, &"00".repeat(bytes));
     assert!(Keystore::from_json(salted(1024).as_bytes()).is_ok());
     assert!(Keystore::from_json(salted(1025).as_bytes()).is_err());

@@ -107,7 +107,7 @@ fn the_file_at_fault_is_named() {
 
     fs::write(directory.path().join("keystore-7.json"), " ".repeat(1_000_000)).expect("writes");
     let refused = load_directory(directory.path()).expect_err("too long");
-    assert!(refused.to_string().contains("more than 65536 bytes"), "{refused}");
+    assert!(refused.to_string().contains("larger than 65536 bytes"), "{refused}");
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn a_password_is_read_as_it_was_saved_and_keeps_its_spaces() {
     fs::write(&file, password.trim()).expect("writes");
     load_directory(directory.path()).expect_err("its spaces belong to it");
     for (wrong, part) in
-        [(" password\n", "begins or ends with a space"), ("\r\n", "is empty"), ("", "is empty")]
+        [(" password\n", "starts or ends with a space"), ("\r\n", "is empty"), ("", "is empty")]
     {
         fs::write(&file, wrong).expect("writes");
         let refused = load_directory(directory.path()).expect_err("a wrong password").to_string();

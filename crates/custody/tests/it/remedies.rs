@@ -8,12 +8,12 @@ use rusqlite::ffi;
 #[test]
 fn each_reason_of_the_system_has_its_remedy() {
     for (kind, part) in [
-        (ErrorKind::PermissionDenied, "change the owner or the mode"),
-        (ErrorKind::IsADirectory, "name the file in it"),
-        (ErrorKind::NotADirectory, "correct the path"),
-        (ErrorKind::ReadOnlyFilesystem, "mount it writable"),
-        (ErrorKind::StorageFull, "Make room"),
-        (ErrorKind::QuotaExceeded, "Make room"),
+        (ErrorKind::PermissionDenied, "change the owner or mode"),
+        (ErrorKind::IsADirectory, "pass the path of the file inside it"),
+        (ErrorKind::NotADirectory, "check the path"),
+        (ErrorKind::ReadOnlyFilesystem, "remount it as writable"),
+        (ErrorKind::StorageFull, "Free up disk space"),
+        (ErrorKind::QuotaExceeded, "Free up disk space"),
     ] {
         let advice = remedy(&io::Error::from(kind)).unwrap_or_default();
         assert!(advice.contains(part), "{kind:?}: {advice}");
@@ -26,10 +26,10 @@ fn each_reason_of_the_system_has_its_remedy() {
 #[test]
 fn each_failure_of_sqlite_has_its_remedy() {
     for (code, part) in [
-        (ffi::SQLITE_FULL, "Make room on the disk"),
-        (ffi::SQLITE_CANTOPEN, "allowed to write the file and its directory"),
-        (ffi::SQLITE_READONLY, "allowed to write the file and its directory"),
-        (ffi::SQLITE_IOERR, "Check the disk's space, health and permissions"),
+        (ffi::SQLITE_FULL, "Free up disk space"),
+        (ffi::SQLITE_CANTOPEN, "The current user needs write access to the file and its directory"),
+        (ffi::SQLITE_READONLY, "The current user needs write access to the file and its directory"),
+        (ffi::SQLITE_IOERR, "Check the disk's free space, health and permissions"),
     ] {
         let cause = rusqlite::Error::SqliteFailure(ffi::Error::new(code), None);
         let error = Error::LedgerDisk { path: "here".into(), cause }.to_string();

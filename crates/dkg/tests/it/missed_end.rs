@@ -59,5 +59,5 @@ fn a_failure_names_what_was_announced_or_signed() {
     let announced = Cause::NotEndorsed(Topic::SignedUpTo).to_string();
     assert!(announced.contains("last signed epoch"), "{announced}");
     let signed = Cause::Signatures(SignedObject::LockHash).to_string();
-    assert!(signed.contains("signatures of the lock"), "{signed}");
+    assert!(signed.contains("signatures on the cluster lock"), "{signed}");
 }

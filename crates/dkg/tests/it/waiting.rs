@@ -184,5 +184,5 @@ fn stages_have_the_steps_of_the_wire() {
     let without_deposits = [0, 1, 4, 5, 6, 7, 8].map(|stage: usize| all[stage]);
     let changed = reshare().nodes[0].plan.clone();
     assert_eq!(without_deposits.map(|stage| changed.step(stage)), [0, 1, 2, 3, 4, 5, 6]);
-    assert_eq!(Stage::Keys.to_string(), "making keys");
+    assert_eq!(Stage::Keys.to_string(), "generating keys");
 }

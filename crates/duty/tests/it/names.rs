@@ -69,5 +69,5 @@ fn what_can_be_slashed_is_agreed_on_and_goes_through_the_ledger() {
 fn a_reason_is_shown_with_its_code_and_a_fault_with_what_was_done() {
     let reason = Reason::Undecided;
     assert_eq!(reason.to_string(), format!("{}: {}", reason.code(), reason.text()));
-    assert_eq!(DutyFault::WrongPartial.to_string(), "sent a wrong partial signature");
+    assert_eq!(DutyFault::WrongPartial.to_string(), "sent an invalid partial signature");
 }

@@ -259,11 +259,11 @@ fn a_builder_owes_its_whole_promise_whatever_the_cluster_trusts() {
     };
     let capped = judge(Some(listed(OWN)));
     assert!(capped.is_promise_broken() && !capped.is_trust_broken());
-    let told = "The builder relay.example has promised 0.08 ETH, of which the cluster trusts 0.04 ETH, but the payload pays at most 0.04";
+    let told = "The builder relay.example promised 0.08 ETH, of which the cluster trusted 0.04 ETH, but the payload paid at most 0.04";
     assert!(capped.text().starts_with(told), "{}", capped.text());
     assert!(judge(Some(listed(OWN + 1))).is_trust_broken());
     let unlisted = judge(None);
-    assert!(unlisted.text().starts_with("The builder 7 has promised 0.08 ETH, but"), "{}", unlisted.text());
+    assert!(unlisted.text().starts_with("The builder 7 promised 0.08 ETH, but"), "{}", unlisted.text());
     assert!(unlisted.remedy().starts_with("The cluster does not trust this builder"));
 }
 

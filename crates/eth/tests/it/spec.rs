@@ -41,7 +41,7 @@ fn an_unknown_fork_is_refused_from_its_first_epoch_on() {
     let refused = spec.check_known(Epoch(600_000)).expect_err("nothing of ours");
     assert_eq!(
         refused.to_string(),
-        "the chain forks to heze in epoch 600000, which this version of the program does not know: update it before"
+        "the chain forks to heze at epoch 600000, which this version of Phalanx does not support: upgrade before then"
     );
     assert!(spec.check_known(Epoch(700_000)).is_err());
     assert_eq!(Spec::from_api(&values(spec.to_api()), genesis()), Ok(spec));

@@ -249,7 +249,7 @@ async fn a_false_value_is_named_and_an_unknown_type_of_message_is_not() {
     peer.send(FAST, &[frame(&[99]), frame(&false_value), frame(&phalanx::encode_message(&skip()))].concat())
         .await;
     let fault = node.wait_for_fault(1).await;
-    assert_eq!(fault, "consensus: the value does not have the hash that was claimed for it");
+    assert_eq!(fault, "consensus: the value does not match its claimed hash");
     assert!(matches!(next_unsigned(&mut node).await, PeerMessage::Skip { .. }));
 }
 

@@ -73,11 +73,11 @@ async fn an_oversized_frame_is_refused_unread() {
 async fn garbage_is_reported_and_the_connection_stays_open() {
     let (mut node, peer) = host_and_raw_peer(Limits::default()).await;
     peer.send(Class::Consensus.id(), &frame(&[0xff; 40])).await;
-    assert!(node.wait_for_fault(1).await.starts_with("consensus: not the expected protobuf"));
+    assert!(node.wait_for_fault(1).await.starts_with("consensus: invalid protobuf"));
     peer.send(Class::Partials.id(), &frame(b"garbage")).await;
-    assert!(node.wait_for_fault(1).await.starts_with("parsigex: not the expected protobuf"));
+    assert!(node.wait_for_fault(1).await.starts_with("parsigex: invalid protobuf"));
     peer.send(Class::Partials.id(), &[9, 1, 2]).await;
-    assert_eq!(node.wait_for_fault(1).await, "parsigex: the stream ended before the frame did");
+    assert_eq!(node.wait_for_fault(1).await, "parsigex: the stream ended in the middle of a frame");
     peer.send(Class::Consensus.id(), &consensus_bytes(6)).await;
     expect_consensus(&mut node, 6).await;
     assert_eq!(node.metric("p2p_peer_faults_total", "consensus"), 1.0);
@@ -103,7 +103,7 @@ async fn a_shared_stream_outlives_bad_messages_but_not_a_large_one() {
     stream.write_all(&bytes).await.expect("the connection is open");
     stream.flush().await.expect("the connection is open");
     expect_consensus(&mut node, 5).await;
-    assert!(node.wait_for_fault(1).await.starts_with("consensus: not the expected protobuf"));
+    assert!(node.wait_for_fault(1).await.starts_with("consensus: invalid protobuf"));
     expect_consensus(&mut node, 6).await;
     // Announces 16 KiB and one byte.
     peer.send(SHARED, &[0x81, 0x80, 0x01]).await;

@@ -312,7 +312,7 @@ async fn contradictions_in_the_configuration_are_refused() {
         Err(error) => error.to_string(),
     };
     let foreign = with_host(config(0, 2), |host| host.key = key(9));
-    assert!(error(foreign).await.contains("not that of peer 0"));
+    assert!(error(foreign).await.contains("does not match peer 0"));
     let mut same_key = config(0, 3);
     same_key.host.peers[2].public_key = same_key.host.peers[1].public_key;
     assert!(error(same_key).await.contains("peers 1 and 2 have the same node key"));

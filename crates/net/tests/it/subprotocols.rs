@@ -205,7 +205,7 @@ async fn subprotocols_beyond_the_limits_are_refused() {
     let crowd: Vec<u8> = (0..35).collect();
     assert!(refusal(subprotocol("a", 0, &crowd, Some(&node))).await.contains("too many peers"));
     let mut subprotocols = vec![open(subprotocol("0", 0, &crowd[..34], Some(&node))).await];
-    assert!(refusal(of_peers("0")).await.contains("open already"));
+    assert!(refusal(of_peers("0")).await.contains("already open"));
     for number in 1..32 {
         subprotocols.push(open(of_peers(&number.to_string())).await);
     }

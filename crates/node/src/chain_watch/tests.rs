@@ -197,7 +197,7 @@ async fn a_second_beacon_node_that_changes_is_named_and_not_used_and_restarts_no
         scene.second.is_heard(&node.shutdown).await;
         let refused = node.client.version().await.expect_err("the only one that answers differs").to_string();
         let name = scene.second.url.as_str().trim_end_matches('/');
-        assert!(refused.contains(&format!("{name} is not used, because its ")), "{refused}");
+        assert!(refused.contains(&format!("{name} is not being used because its ")), "{refused}");
         assert!(!node.shutdown.is_cancelled(), "no restart");
 
         scene.second.tell(Some(truth()));
@@ -210,7 +210,7 @@ async fn the_first_start_takes_the_constants_from_a_main_beacon_node_only() {
     for lie in lies() {
         let scene = Scene::new(None, Some(lie), 1).await;
         let Err(NoChain::NotYet(why)) = scene.try_start().await else { panic!("it waits") };
-        assert!(why.contains("A fallback cannot stand in"), "{why}");
+        assert!(why.contains("Fallback beacon nodes cannot be used"), "{why}");
         assert_eq!(scene.stored(), None);
         scene.first.tell(Some(truth()));
         let node = scene.start().await;
@@ -385,8 +385,10 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
         scene.second.is_heard(&node.shutdown).await;
         let [first, second] =
             [&scene.first, &scene.second].map(|mock| mock.url.as_str().trim_end_matches('/'));
-        let sides =
-            format!("GLOAS_FORK_EPOCH is {} at {second}, and this node follows none, with {first}.", ahead());
+        let sides = format!(
+            "Beacon node {second} reports GLOAS_FORK_EPOCH = {}, but this node uses none, matching {first}.",
+            ahead()
+        );
         assert_eq!(node.status.read(|state| state.fork_dissent.as_ref().map(fork_dissent_text)), Some(sides));
 
         scene.first.tell(None);

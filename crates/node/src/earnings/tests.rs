@@ -247,7 +247,7 @@ async fn a_damaged_file_is_set_aside_and_one_that_cannot_be_written_only_leaves_
         }
         let note = scene.summary().note.clone().expect("a note");
         assert_eq!(
-            (note.contains("cannot be used"), path.with_extension("damaged").exists()),
+            (note.contains("is unusable"), path.with_extension("damaged").exists()),
             (!is_writable, is_writable)
         );
         assert!(!running.is_finished());
@@ -287,7 +287,7 @@ async fn finalized_epochs_stay_gaps_by_default_and_nothing_is_asked_if_the_opera
 
     let scene = Scene::with(OptionalRequests::Off).await;
     assert_eq!(scene.catch_up(&mut scene.started(20).await).await, 0);
-    assert!(scene.summary().note.as_ref().is_some_and(|note| note.contains("--optional-requests off")));
+    assert!(scene.summary().note.as_ref().is_some_and(|note| note.contains("--optional-requests is off")));
 }
 
 #[tokio::test]

@@ -182,7 +182,14 @@ mod tests {
         let wins =
             Wins { blocks: vec![&fee; blocks], started: 0, chosen: ["https://chosen".to_owned()].into() };
         let text = wins.gap(listed)?.text();
-        Some(text.trim_start_matches("No bid of ").split(" has won").take(1).collect())
+        Some(
+            text.split_once("used a bid from ")
+                .expect("the builders are named")
+                .1
+                .split(". ")
+                .take(1)
+                .collect(),
+        )
     }
 
     #[test]

@@ -93,10 +93,10 @@ fn keystores_that_cannot_sign_here_are_refused_by_name() {
     let refused = |secrets: &[SecretKey]| world.read(secrets).err().expect("refused").to_string();
     let whole = SecretKey::from_wide_be(&[1]).expect("the first validator's whole key");
     let whole = refused(&[world.own(1), whole]);
-    assert!(whole.contains("whole key") && whole.contains("keystore-insecure-1.json"), "{whole}");
+    assert!(whole.contains("full key") && whole.contains("keystore-insecure-1.json"), "{whole}");
     let foreign = refused(&[world.cluster.nodes[2].shares[1].clone()]);
     assert!(
-        foreign.contains("none of this node's") && foreign.contains("keystore-insecure-0.json"),
+        foreign.contains("does not belong to this node") && foreign.contains("keystore-insecure-0.json"),
         "{foreign}"
     );
     assert!(refused(&[]).contains("--validator-keys-dir"));

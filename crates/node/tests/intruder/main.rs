@@ -112,7 +112,7 @@ fn test() {
                 .collect();
             assert!(output.status.success(), "the keeper has died: {said:#?}");
             assert!(
-                matches!(said[..], ["tried everything", end] if end.contains("no request")),
+                matches!(said[..], ["tried everything", end] if end.contains("an invalid request")),
                 "round {round}: {said:#?}"
             );
             logs[node] += &log;

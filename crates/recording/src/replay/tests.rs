@@ -155,8 +155,8 @@ fn what_was_recorded_happens_again() {
     })
     .expect("a good recording");
     assert_eq!(shown.len(), 5);
-    assert_eq!(shown[1], (1_000, "peer 2 is connected".to_owned()));
-    assert!(shown[2].1.starts_with("the validator client asks (3): AttestationData"), "{shown:?}");
+    assert_eq!(shown[1], (1_000, "peer 2 connected".to_owned()));
+    assert!(shown[2].1.starts_with("validator client request (3): AttestationData"), "{shown:?}");
     assert_eq!(answers, 1, "the question ends in time, as it did");
 }
 
@@ -172,7 +172,7 @@ fn a_last_line_cut_off_is_no_error_and_a_damaged_one_is_named() {
     std::fs::write(&file, damaged).expect("written");
     let error = replay(&file, |_| {}).expect_err("damaged").to_string();
     assert!(error.starts_with(&format!("{} line ", file.display())), "{error}");
-    assert!(error.contains("damaged"), "{error}");
+    assert!(error.contains("corrupt"), "{error}");
     std::fs::write(&file, &whole).expect("written");
     let whole = unpacked(&file);
     std::fs::write(&file, whole.replacen("{\"at\":1000", "{\"at\":x", 1)).expect("written");
@@ -180,9 +180,11 @@ fn a_last_line_cut_off_is_no_error_and_a_damaged_one_is_named() {
     assert!(error.to_string().contains("line 3"), "{error}");
     std::fs::write(&file, whole.replacen("\"format\":3", "\"format\":1", 1)).expect("written");
     let error = replay(&file, |_| {}).expect_err("another format");
-    assert!(error.to_string().contains("format 1, this version reads 2 to 3"), "{error}");
+    assert!(error.to_string().contains("format 1, but this version reads formats 2 to 3"), "{error}");
     std::fs::write(&file, "{}\n").expect("written");
-    assert!(replay(&file, |_| {}).expect_err("something else").to_string().contains("no recording"));
+    assert!(
+        replay(&file, |_| {}).expect_err("something else").to_string().contains("not a Phalanx recording")
+    );
 }
 
 /// Recordings of format 2 have these lines, and they are written so still.

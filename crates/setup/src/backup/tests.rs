@@ -177,7 +177,7 @@ async fn before_the_first_start_the_declared_history_takes_the_place_of_the_ledg
     restore(&node.backup().await, &new).expect("restored");
     assert_eq!(node.open(&DataDirectory::at(&new)).validators().count(), 3);
     fs::remove_file(node.sources.data.lock().with_file_name(names::SIGNING_HISTORY)).expect("it was there");
-    assert!(refusal(collect(&node.sources).await).contains("no slashing ledger"));
+    assert!(refusal(collect(&node.sources).await).contains("no slashing protection database"));
 }
 
 #[tokio::test]
@@ -211,7 +211,7 @@ async fn a_keystore_that_its_password_does_not_open_is_refused() {
         let password = node.place.path().join(format!("node/validator_keys/{name}.txt"));
         fs::remove_file(&password).expect("it was there");
         fs::write(&password, "another").expect("written");
-        assert!(refusal(collect(&node.sources).await).contains(&format!("{name}.json does not open")));
+        assert!(refusal(collect(&node.sources).await).contains(&format!("{name}.json cannot be decrypted")));
     }
 }
 
@@ -220,7 +220,7 @@ async fn no_backup_is_made_until_a_ceremony_has_made_its_lock() {
     let node = Node::new(None);
     let lock_rotation = LockRotation::of(&node.sources.data);
     lock_rotation.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
-    assert!(refusal(collect(&node.sources).await).contains("is carrying out suggestion"));
+    assert!(refusal(collect(&node.sources).await).contains("is applying suggestion"));
 }
 
 #[tokio::test]
@@ -250,10 +250,10 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
     }
 
     backup.files.remove(".phalanx.next/node/validator_keys/keystore-1.json").expect("it is there");
-    assert!(refusal(restore(&backup, &node.place.path().join("other"))).contains("is damaged"));
+    assert!(refusal(restore(&backup, &node.place.path().join("other"))).contains("is corrupt"));
     fs::remove_file(lock_rotation.output().join("validator_keys/keystore-insecure-1.json"))
         .expect("it was there");
-    assert!(refusal(collect(&node.sources).await).contains("lacks 1 new keystore"));
+    assert!(refusal(collect(&node.sources).await).contains("is missing 1 new keystore"));
     fs::write(lock_rotation.directory().join("switching"), "").expect("written");
     assert!(refusal(collect(&node.sources).await).contains("is switching"));
 }
@@ -269,7 +269,7 @@ async fn no_damage_and_no_other_passphrase_passes() {
         changed[at] ^= 4;
         assert!(open(changed).is_err() && open(whole[..at].to_vec()).is_err(), "{at}");
     }
-    assert!(refusal(open([whole, b"\n"].concat())).contains("the passphrase is right"));
+    assert!(refusal(open([whole, b"\n"].concat())).contains("the passphrase is correct"));
     let header = String::from_utf8_lossy(&whole[..100]).into_owned();
     let at = header.find(" 2\n").expect("the work factor");
     assert!(refusal(open([&whole[..at], b" 40", &whole[at + 2..]].concat())).contains("work factor 40"));
@@ -313,7 +313,10 @@ fn only_the_files_of_a_node_come_out_of_an_archive() {
         &[("phalanx.toml", Link)],
         &[("phalanx.toml", Regular), ("./phalanx.toml", Regular)],
     ] {
-        assert!(refusal(unpack(&archive(1, entries))).contains("no file of a node"), "{entries:?}");
+        assert!(
+            refusal(unpack(&archive(1, entries))).contains("unexpected or duplicate entry"),
+            "{entries:?}"
+        );
     }
     assert!(
         refusal(unpack(&archive(super::content::FORMAT + 1, &[("new.json", Regular)])))

@@ -176,6 +176,9 @@ mod tests {
             [known]
         );
         let warning = handover.warnings().concat();
-        assert!(warning.contains("came from a, c. ") && warning.contains(names::FEE_OVERRIDES), "{warning}");
+        assert!(
+            warning.contains("changes from a, c. ") && warning.contains(names::FEE_OVERRIDES),
+            "{warning}"
+        );
     }
 }

@@ -196,7 +196,7 @@ async fn a_second_node_with_an_invitation_ends_the_set_up_for_all() {
     let mut one = Running::other(invited(&place, "one", &invitation), None);
     one.has_joined().await;
     let thief = Running::other(invited(&place, "thief", &invitation), None);
-    let why = ["two nodes used the invitation of operator 1"];
+    let why = ["two nodes used the invitation for operator 1"];
     tokio::join!(first.refused(&why), one.refused(&why), thief.refused(&why));
     // It stays so.
     let first = First::load(&place.path().join("first-86400")).expect("readable").expect("saved");
@@ -224,8 +224,12 @@ async fn terms_that_differ_at_one_operator_end_the_set_up_for_all() {
     one.has_joined().await;
     invitations[1].terms = Root([9; 32]);
     let two = Running::other(invited(&place, "two", &invitations[1]), None);
-    let why = ["differ at operator 2"];
-    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["other terms than the invitation"]));
+    let why = ["operator 2 sees a different cluster configuration or node list"];
+    tokio::join!(
+        first.refused(&why),
+        one.refused(&why),
+        two.refused(&["a different cluster configuration than the invitation"])
+    );
 }
 
 /// The node's saved state is changed, so that it remembers something else than the first node says.
@@ -233,9 +237,9 @@ async fn terms_that_differ_at_one_operator_end_the_set_up_for_all() {
 #[ignore = "takes over five seconds"]
 async fn nodes_that_differ_at_one_operator_end_the_set_up_for_all() {
     for (swapped, how) in [
-        (None, "another number of nodes"),
-        (Some((0, 1)), "other nodes than before"),
-        (Some((1, 2)), "another node in this one's place"),
+        (None, "a different number of nodes"),
+        (Some((0, 1)), "different nodes than before"),
+        (Some((1, 2)), "a different node in your place"),
     ] {
         let place = tempfile::tempdir().expect("a directory");
         let mut first = Running::first(begin(&place, DAY), None);
@@ -254,7 +258,7 @@ async fn nodes_that_differ_at_one_operator_end_the_set_up_for_all() {
         }
         std::fs::write(&file, saved.to_string()).expect("written");
         let two = Other::load(&place.path().join("two")).expect("readable").expect("saved");
-        let (why, how) = (["differ at operator 2"], [how]);
+        let (why, how) = (["operator 2 sees a different cluster configuration or node list"], [how]);
         tokio::join!(first.refused(&why), one.refused(&why), Running::other(two, None).refused(&how));
     }
 }
@@ -269,7 +273,7 @@ async fn after_confirming_an_invitation_can_only_bring_new_addresses() {
     Running::other(invited(&place, "one", &invitations[0]), Some(true)).end().await.expect("it confirms");
     let mut one = Other::load(&place.path().join("one")).expect("readable").expect("saved");
     let refusal = one.replace_invitation(invitations[1].clone()).expect_err("another seat");
-    assert!(refusal.to_string().contains("you have confirmed"), "{refusal}");
+    assert!(refusal.to_string().contains("you already confirmed"), "{refusal}");
     let moved = connection().listen[0].to_string();
     invitations[0].addresses = vec![moved.clone()];
     one.replace_invitation(invitations[0].clone()).expect("the same seat");
@@ -284,6 +288,6 @@ async fn an_operator_who_declines_ends_the_set_up_for_all() {
     let invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
     let one = Running::other(invited(&place, "one", &invitations[0]), None);
     let two = Running::other(invited(&place, "two", &invitations[1]), Some(false));
-    let why = ["operator 2 does not accept"];
-    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["you do not accept"]));
+    let why = ["operator 2 declined"];
+    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["you declined"]));
 }

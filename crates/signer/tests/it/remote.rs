@@ -69,21 +69,16 @@ async fn signatures_come_as_json_or_text() {
 #[tokio::test]
 async fn each_refusal_has_its_error_and_remedy() {
     let cases = [
-        (404, "", "signer_unknown_key", "load it there"),
-        (412, "", "signer_slashing_protection", "(no reason given): make sure that nothing else signs"),
+        (404, "", "signer_unknown_key", "import the key share into the signer"),
+        (412, "", "signer_slashing_protection", "(no reason given): make sure that nothing else is signing"),
         (412, "double\nvote", "signer_slashing_protection", "(double vote)"),
-        (400, "no slot", "signer_failed", "status 400 (no slot): see its log"),
-        (302, "", "signer_failed", "name that one"),
-        (401, "", "signer_failed", "check the user and the password"),
+        (400, "no slot", "signer_failed", "status 400 (no slot): check the signer's log"),
+        (302, "", "signer_failed", "use the address that it redirects to"),
+        (401, "", "signer_failed", "check the username and password"),
         (403, "", "signer_failed", "--http-host-allowlist"),
-        (
-            403,
-            r#"{"message":"Host not authorized."}"#,
-            "signer_failed",
-            "): add the host name of its address",
-        ),
+        (403, r#"{"message":"Host not authorized."}"#, "signer_failed", "): add the URL's host name"),
         (503, "", "signer_failed", "still starting"),
-        (200, "<html>", "signer_no_signature", "check that a signer is at this address"),
+        (200, "<html>", "signer_no_signature", "check that the URL points to a remote signer"),
         (200, "{}", "signer_no_signature", "missing field `signature`"),
         (200, "0x1234", "signer_no_signature", "192 hex digits"),
     ];
@@ -94,7 +89,7 @@ async fn each_refusal_has_its_error_and_remedy() {
     }
     let error = sign_one(|| Reply::Endless).await.expect_err("no end");
     assert!(
-        matches!(&error, SignerError::NoSignature { why, .. } if why == "it is longer than 4096 bytes"),
+        matches!(&error, SignerError::NoSignature { why, .. } if why == "the response is larger than 4096 bytes"),
         "{error}"
     );
     let error = sign_one(|| Reply::Close).await.expect_err("no answer");
@@ -109,7 +104,7 @@ async fn a_signer_that_refuses_the_types_of_a_scheduled_gloas_is_found_without_a
         ("BLOCK_V2", 400, lacks("blocks")),
         ("EXECUTION_PAYLOAD_ENVELOPE", 500, lacks("payloads")),
         ("PROPOSER_PREFERENCES", 400, lacks("proposer preferences")),
-        ("BUILDER_REQUEST_AUTH", 422, lacks("requests to builders")),
+        ("BUILDER_REQUEST_AUTH", 422, lacks("builder requests")),
         ("PAYLOAD_ATTESTATION_MESSAGE", 400, lacks("payload attestations")),
         ("AGGREGATE_AND_PROOF_V2", 400, lacks("aggregates")),
         ("type", 400, GloasSupport::Unknown { status: Some(400) }),
@@ -162,7 +157,7 @@ async fn a_refused_message_of_gloas_names_the_release_that_is_needed() {
     let order = SigningOrder::unslashable(preferences, &spec(), Instant::now() + PATIENCE).expect("harmless");
     let error = client(&server.url, 1).sign(order).await.remove(0).expect_err("no signature");
     assert_eq!(error.code(), "signer_lacks_gloas");
-    assert!(error.to_string().contains("name this network's fork"), "{error}");
+    assert!(error.to_string().contains("mention this network's fork"), "{error}");
 }
 
 #[tokio::test]
@@ -172,7 +167,7 @@ async fn a_signer_that_does_not_listen_is_named() {
     let url: Url = format!("http://{}", socket.local_addr().expect("an address")).parse().expect("a URL");
     let error = client(&url, 1).sign(reveals(1, PATIENCE)).await.remove(0).expect_err("nobody listens");
     let name = name(&url);
-    let expected = format!("the remote signer {name} cannot be reached (Connection refused");
+    let expected = format!("the remote signer {name} is unreachable (Connection refused");
     assert!(error.to_string().starts_with(&expected), "{error}");
     assert_eq!(client(&url, 1).refresh().await, Err(error));
 }
@@ -187,7 +182,7 @@ async fn a_signer_that_cannot_be_reached_is_told_from_one_that_is_slow() {
     let _first = TcpStream::connect(address).await.expect("the place is free");
     let url = format!("http://{address}").parse().expect("a URL");
     let error = client(&url, 1).sign(reveals(1, PATIENCE)).await.remove(0).expect_err("no connection");
-    let why = "there is no connection in time".to_owned();
+    let why = "connection timed out".to_owned();
     assert_eq!(error, SignerError::Unreachable { signer: format!("http://{address}"), why });
 }
 
@@ -319,7 +314,7 @@ async fn a_whole_key_is_noticed_and_not_used_whatever_else_is_listed() {
 async fn a_wrong_path_is_told_from_a_missing_key() {
     let server = Server::start(|_| answer(404, "")).await;
     let error = client(&server.url, 1).refresh().await.expect_err("no list");
-    assert!(error.to_string().ends_with("check the path in its address"), "{error}");
+    assert!(error.to_string().ends_with("check the path in the URL"), "{error}");
 }
 
 #[tokio::test]
@@ -345,11 +340,11 @@ fn addresses_that_cannot_be_used_are_refused() {
     };
     let plain: Url = "http://user:hunter2@localhost:9000".parse().expect("a URL");
     let ftp = refused(config(&"ftp://localhost".parse().expect("a URL")));
-    assert!(ftp.ends_with("has to begin with http:// or https://"), "{ftp}");
+    assert!(ftp.ends_with("must start with http:// or https://"), "{ftp}");
     let needless =
         refused(RemoteSignerConfig { certificate_authority: Some("ca.pem".into()), ..config(&plain) });
     assert_eq!(
         needless,
-        "cannot use the remote signer http://localhost:9000: certificates need an address with https://"
+        "cannot use the remote signer http://localhost:9000: certificates require an https:// URL"
     );
 }

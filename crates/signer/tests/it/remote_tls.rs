@@ -117,9 +117,9 @@ async fn a_certificate_of_the_named_authority_is_accepted_while_it_is_valid() {
     let (authority, other) = (authority(), authority());
     let server = authority.signs("127.0.0.1", 3000).serve(None).await;
     assert_eq!(ask(&server, &authority, None).await.expect("accepted").found.len(), 1);
-    is_refused(ask(&server, &other, None).await, "this node does not know the signer's");
+    is_refused(ask(&server, &other, None).await, "the signer's certificate is not trusted");
     let expired = authority.signs("127.0.0.1", 2000).serve(None).await;
-    is_refused(ask(&expired, &authority, None).await, "has expired: renew it there");
+    is_refused(ask(&expired, &authority, None).await, "has expired: renew it");
     let elsewhere = authority.signs("192.0.2.1", 3000).serve(None).await;
     is_refused(ask(&elsewhere, &authority, None).await, "192.0.2.1");
 }
@@ -129,7 +129,7 @@ async fn a_signers_own_certificate_is_accepted_if_it_is_the_very_one() {
     let (own, another) = (of_its_own("127.0.0.1"), of_its_own("127.0.0.1"));
     let server = own.serve(None).await;
     ask(&server, &own, None).await.expect("accepted");
-    is_refused(ask(&server, &another, None).await, "this node does not know the signer's");
+    is_refused(ask(&server, &another, None).await, "the signer's certificate is not trusted");
     let elsewhere = of_its_own("192.0.2.1");
     is_refused(ask(&elsewhere.serve(None).await, &elsewhere, None).await, "192.0.2.1");
 }
@@ -140,10 +140,10 @@ async fn a_signer_may_ask_for_the_nodes_certificate() {
     let server = authority.signs("127.0.0.1", 3000).serve(Some(&clients)).await;
     let node = clients.signs("node", 3000);
     ask(&server, &authority, Some(&node)).await.expect("accepted");
-    is_refused(ask(&server, &authority, None).await, "does not accept this node's");
+    is_refused(ask(&server, &authority, None).await, "rejected this node's certificate");
     is_refused(
         ask(&server, &authority, Some(&authority.signs("node", 3000))).await,
-        "does not accept this node's",
+        "rejected this node's certificate",
     );
 }
 
@@ -155,7 +155,7 @@ async fn renewed_certificates_need_no_restart() {
     let path = files.write("authority.pem", &old.certificate.pem());
     let config = RemoteSignerConfig { certificate_authority: Some(path.clone()), ..config(&server.url) };
     let node = RemoteSigner::new(config, &lock(1), spec()).expect("sound files");
-    is_refused(node.refresh().await, "this node does not know the signer's");
+    is_refused(node.refresh().await, "the signer's certificate is not trusted");
 
     let renew = |content: &str, seconds| {
         files.write("authority.pem", content);
@@ -223,9 +223,9 @@ fn files_that_cannot_be_used_are_named() {
     let missing = files.0.path().join("missing.pem");
     let cases = [
         (&missing, None, "cannot read"),
-        (&key, None, "node.key has no certificate"),
-        (&certificate, Some((&certificate, &certificate)), "node.pem has no key that can be read"),
-        (&certificate, Some((&certificate, &other_key)), "other.key is not the key of"),
+        (&key, None, "node.key contains no certificate"),
+        (&certificate, Some((&certificate, &certificate)), "node.pem contains no readable private key"),
+        (&certificate, Some((&certificate, &other_key)), "other.key is not the private key for"),
     ];
     for (trusted, shown, part) in cases {
         let config = RemoteSignerConfig {
@@ -265,5 +265,5 @@ fn a_certificate_of_version_1_is_shown_like_any_other() {
         RemoteSigner::new(config, &lock(1), spec())
     };
     with(&node.key).expect("its own key");
-    assert!(with(&key()).expect_err("another key").to_string().contains("is not the key of"));
+    assert!(with(&key()).expect_err("another key").to_string().contains("is not the private key for"));
 }

@@ -115,7 +115,7 @@ async fn keystores_and_remote_signers_make_the_same_signatures() {
         .await
         .expect_err("by another key")
         .to_string();
-    assert!(refused.contains("is not by this node's key share"), "{refused}");
+    assert!(refused.contains("does not match this node's key share"), "{refused}");
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn secrets_come_from_keystores_and_never_from_a_remote_signer() {
     let sources = ShareSources { keystores: Some("nowhere".into()), ..remote(&[&server]) };
     let refused = sources.for_change().expect_err("remote").to_string();
     assert!(
-        refused.starts_with("a change of the cluster needs the key shares themselves")
+        refused.starts_with("a cluster change needs direct access to the key shares")
             && server.received().is_empty(),
         "{refused}"
     );

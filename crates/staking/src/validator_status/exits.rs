@@ -104,7 +104,7 @@ pub fn exit_forecast(facts: &Facts, keys: &[GroupKey]) -> Vec<String> {
     let at_least = order.last().map_or(now, |(from, _)| *from);
     lines.push(match last {
         Some(last) => format!(
-            "Based on the exit queue, duties will continue until about {} (epoch {last}). Keep the nodes running until `phalanx \
+            "Based on the exit queue, duties will continue until epoch {last}, at about {}. Keep the nodes running until `phalanx \
              validators` shows \"exited\".",
             facts.when(last)
         ),

@@ -230,11 +230,11 @@ fn an_exit_joins_the_queue_as_the_specification_says() {
     assert_eq!(
         scene.forecast(&[0]),
         format!(
-            "The duties go on until about 1970-01-02 02:56:00 UTC (in 15 minutes), epoch 1010, by the chain's exit queue. Keep the \
+            "Based on the exit queue, duties will continue until epoch 1010, at about 1970-01-02 02:56:00 UTC (in 15 minutes). Keep the \
              nodes running until `phalanx validators` shows \"exited\".\n\
-             A validator can still be chosen for a sync committee that serves after its exit, at most until 1970-01-02 03:18:24 \
-             UTC (in 37 minutes). `phalanx validators` says so then.\n\
-             32 ETH arrive at {} by about 1970-01-02 09:48:48 UTC (in 7 hours).",
+             A validator can still be selected for a sync committee that serves after its exit, until 1970-01-02 03:18:24 UTC (in 37 \
+             minutes) at the latest. `phalanx validators` will show if that happens.\n\
+             32 ETH will arrive at {} by about 1970-01-02 09:48:48 UTC (in 7 hours).",
             scene.owner
         )
     );
@@ -261,16 +261,18 @@ fn the_forecast_warns_of_all_that_delays_an_exit_or_outlasts_it() {
         "of validator 0 until about 1970-01-02 08:01:36",
         "of validator 1 until",
         "epoch 1206,",
-        "no withdrawal address for validator 2",
+        "no withdrawal address is set for validator 2",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
     scene.facts.sync_members = Some([(ValidatorIndex(2), Epoch(1_016))].into());
-    assert!(scene.forecast(&[2]).contains("a sync committee has validator 2 until 1970-01-02 03:05:36"));
+    assert!(scene.forecast(&[2]).contains(
+        "sync committee duties for validator 2 continue after the exit, until 1970-01-02 03:05:36"
+    ));
     (scene.facts.exiting, scene.facts.withdrawals) = (None, None);
     let said = scene.forecast(&[0]);
     assert!(
-        ["whether a partial withdrawal waits", "at least until", "not before"]
+        ["whether a partial withdrawal is pending", "until at least", "no earlier than"]
             .iter()
             .all(|part| said.contains(part)),
         "{said}"
@@ -340,8 +342,8 @@ fn a_consolidation_needs_every_condition_of_the_chain() {
         [7, 1].map(|source| Transaction::consolidation(scene.owner, scene.key(source), scene.key(0)))
     );
     scene.refuses(into, &[0], "both a source and the target");
-    scene.refuses(into, &[7, 7], "named twice");
-    scene.refuses(into, &[8], "validator 8 is not on the chain");
+    scene.refuses(into, &[7, 7], "listed twice");
+    scene.refuses(into, &[8], "validator 8 is not on chain");
     scene.refuses(Action::Consolidate(at(7)), &[1], "validator 7 is not in this cluster");
     scene.refuses(Action::Consolidate(at(1)), &[7], "`phalanx validators compound` first");
     type Change = fn(&mut Scene);
@@ -352,8 +354,8 @@ fn a_consolidation_needs_every_condition_of_the_chain() {
         (|it| it.validator(7).activation_epoch = Some(Epoch(937)), "not been active long enough"),
         (|it| it.credentials(7, Hash32([0; 32])), "no withdrawal address"),
         (|it| it.withdrawing(7, 1, 1_200), "partial withdrawal of 1 ETH"),
-        (|it| it.facts.withdrawals = None, "does not tell which partial withdrawals"),
-        (|it| it.facts.consolidations = None, "does not tell which consolidations"),
+        (|it| it.facts.withdrawals = None, "did not return the pending partial withdrawals"),
+        (|it| it.facts.consolidations = None, "did not return the pending consolidations"),
         (
             |it| {
                 it.facts.consolidations =
@@ -361,7 +363,7 @@ fn a_consolidation_needs_every_condition_of_the_chain() {
             },
             "is full",
         ),
-        (|it| it.validator(0).details.effective_balance = Some(2_017 * ETH), "would get 2049 ETH"),
+        (|it| it.validator(0).details.effective_balance = Some(2_017 * ETH), "would reach 2049 ETH"),
         (|it| it.facts.active = Some(2), "too little stake"),
     ];
     for (change, why) in broken {
@@ -385,7 +387,7 @@ fn stake_changes_its_owner_only_if_the_new_address_is_typed() {
 
     scene.credentials(0, withdrawal_credentials(STRANGER, true));
     for (action, index) in [(into, 7), (Action::TopUp(ETH), 0)] {
-        scene.refuses(action, &[index], "the cluster lock names another address");
+        scene.refuses(action, &[index], "the cluster lock has a different address");
         assert!(scene.ask(action, &[index], Some(STRANGER)).is_ok());
     }
 }
@@ -407,29 +409,29 @@ fn a_top_up_is_only_for_a_validator_that_is_on_the_chain_and_has_room() {
             .expect("allowed")
             .notes
             .concat()
-            .contains("needs 1 ETH more")
+            .contains("will still need 1 ETH more")
     );
     scene.queue(&[scene.ours(2, 7_000)]);
-    scene.refuses(Action::TopUp(2 * ETH), &[0], "has or awaits the 32 ETH");
+    scene.refuses(Action::TopUp(2 * ETH), &[0], "has reached its maximum of 32 ETH");
     scene.facts.validators.clear();
     let unsigned = Request {
         action: Action::TopUp(ETH),
         validators: vec![Named::Key(scene.key(0))],
         stake_goes_to: None,
     };
-    assert!(unsigned.check(&scene.lock, &scene.facts).is_err_and(|why| why.contains("not on the chain")));
+    assert!(unsigned.check(&scene.lock, &scene.facts).is_err_and(|why| why.contains("not on chain")));
 }
 
 #[test]
 fn a_withdrawal_leaves_32_eth_and_is_never_an_exit() {
     let mut scene = Scene::active();
     assert!(scene.ask(Action::Withdraw(8 * ETH), &[0], None).is_ok());
-    scene.refuses(Action::Withdraw(0), &[0], "for an exit");
-    scene.refuses(Action::Withdraw(ETH), &[1], "does not compound");
+    scene.refuses(Action::Withdraw(0), &[0], "as an exit");
+    scene.refuses(Action::Withdraw(ETH), &[1], "is not compounding");
     scene.withdrawing(0, 3, 1_200);
     scene.refuses(Action::Withdraw(5 * ETH + 1), &[0], "at most 5 ETH");
     scene.refuses(Action::Exit, &[0], "partial withdrawal of 3 ETH");
-    scene.refuses(Action::Compound, &[0], "compounds already");
+    scene.refuses(Action::Compound, &[0], "is already compounding");
     let one = |action| scene.ask(action, &[1], None).expect("allowed").transactions.remove(0);
     assert_eq!(one(Action::Exit), Transaction::withdrawal(scene.owner, scene.key(1), 0));
     assert_eq!(one(Action::Compound), Transaction::consolidation(scene.owner, scene.key(1), scene.key(1)));
@@ -444,10 +446,10 @@ fn a_network_that_is_not_built_in_never_gets_the_chain_id_or_the_contract_of_ano
             [("DEPOSIT_CHAIN_ID", chain_id.to_owned()), ("DEPOSIT_CONTRACT_ADDRESS", STRANGER.to_string())];
         scene.facts.rules.learn(told.map(|(name, value)| (name.to_owned(), value)).into());
     };
-    scene.refuses(top_up, &[0], "does not tell the deposit contract");
-    scene.refuses(Action::Exit, &[1], "does not tell the chain id");
+    scene.refuses(top_up, &[0], "did not return the deposit contract");
+    scene.refuses(Action::Exit, &[1], "did not return the chain ID");
     tell(&mut scene, "1");
-    scene.refuses(top_up, &[0], "that of mainnet");
+    scene.refuses(top_up, &[0], "chain ID 1 (mainnet)");
     tell(&mut scene, "7007");
     let made = scene.ask(top_up, &[0], None).expect("allowed");
     assert_eq!((made.chain_id, made.transactions[0].to), (7_007, STRANGER));
@@ -461,24 +463,25 @@ fn every_step_that_cannot_be_undone_names_the_deposits_in_the_queue() {
     for (action, named, topped_up, fate) in [
         (Action::Exit, 1, 1, "will earn nothing"),
         (into_first, 7, 7, "will earn nothing"),
-        (into_first, 7, 0, "not in the balance yet"),
-        (Action::Compound, 1, 1, "not in the balance yet"),
-        (Action::Withdraw(ETH), 0, 0, "not in the balance yet"),
+        (into_first, 7, 0, "not included in the balance yet"),
+        (Action::Compound, 1, 1, "not included in the balance yet"),
+        (Action::Withdraw(ETH), 0, 0, "not included in the balance yet"),
     ] {
         let mut scene = Scene::active();
         let notes =
             |scene: &Scene| scene.ask(action, &[named], None).expect("it is allowed").notes.join("\n");
-        assert!(!notes(&scene).contains("deposits"), "{}", notes(&scene));
+        assert!(!notes(&scene).contains("deposit"), "{}", notes(&scene));
         let mut deposit = scene.ours(50, 0);
         deposit.data.pubkey = scene.key(topped_up).0;
         scene.queue(&[deposit, deposit]);
         let said = notes(&scene);
         assert!(
-            said.contains(&format!("100 ETH for validator {topped_up} still wait")) && said.contains(fate),
+            said.contains(&format!("100 ETH for validator {topped_up} is still in the deposit queue"))
+                && said.contains(fate),
             "{said}"
         );
         scene.facts.top_ups = None;
-        assert!(notes(&scene).contains("does not tell whether further deposits wait"));
+        assert!(notes(&scene).contains("did not report whether more deposits are queued"));
     }
 }
 

@@ -206,7 +206,7 @@ fn keystores_in_the_layout_of_a_validator_client_are_not_replaced() {
     fs::rename(changing.file(names::KEYSTORES), client.join("keys")).expect("moved");
     let error =
         NodePaths { keystores: client, ..changing.paths() }.require_replaceable().expect_err("it is refused");
-    assert!(error.to_string().contains("laid out for another program"), "{error}");
+    assert!(error.to_string().contains("another program's directory layout"), "{error}");
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn nothing_is_deleted_while_a_new_keystore_is_missing() {
     );
     fs::rename(&keystore, &away).expect("moved");
     let error = changing.switch().expect_err("it is refused").to_string();
-    assert!(error.contains("is missing or damaged"), "{error}");
+    assert!(error.contains("is missing or corrupt"), "{error}");
     assert_eq!(changing.shares().len(), 3 + 2);
     fs::rename(away, keystore).expect("moved");
     changing.switch().expect("it goes on");
@@ -235,7 +235,7 @@ fn a_ledger_behind_a_link_is_not_replaced() {
     }
     .require_replaceable()
     .expect_err("it is refused");
-    assert!(error.to_string().contains("is a link"), "{error}");
+    assert!(error.to_string().contains("is a symlink"), "{error}");
     assert!(is_mount_point("/proc".as_ref()) || !cfg!(target_os = "linux"));
 }
 

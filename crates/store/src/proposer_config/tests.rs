@@ -100,7 +100,7 @@ fn only_an_unedited_regular_file_is_ours() {
     }
 
     fs::File::create(&path).and_then(|file| file.set_len(MAX_BYTES as u64 + 1)).expect("written");
-    assert_eq!(read(&path), Existing::Unreadable("it is larger than the limit of 32 MiB".to_owned()));
+    assert_eq!(read(&path), Existing::Unreadable("it exceeds the limit of 32 MiB".to_owned()));
 
     fs::remove_file(&path).expect("removed");
     assert!(matches!(read(&link), Existing::Unreadable(_)), "a dangling link");
@@ -156,6 +156,6 @@ fn other_differences_are_reported_without_urls() {
 fn a_malformed_file_is_reported_without_its_content_if_a_client_may_read_it() {
     let file = Existing::Foreign(br#"{"default_config": "secret"}"#.to_vec());
     let found = settings(1).problem_with(&file, Path::new("file"), true).expect("it is malformed");
-    assert_eq!(found.cause, "cannot check the fee recipients in file: it is invalid at line 1, column 27");
+    assert_eq!(found.cause, "cannot check the fee recipients in file: invalid JSON at line 1, column 27");
     assert_eq!(settings(1).problem_with(&file, Path::new("file"), false), None);
 }

@@ -32,10 +32,10 @@ fn the_format_is_pinned_and_damage_is_refused_with_a_remedy() {
     assert_eq!(serde_json::from_slice::<Value>(&bytes).expect("JSON"), expected);
 
     let foreign = file.known(Version([9; 4])).expect_err("another network's").to_string();
-    assert!(foreign.contains("0x00000001") && foreign.contains("Delete it"), "{foreign}");
+    assert!(foreign.contains("0x00000001") && foreign.contains("Delete the file"), "{foreign}");
     fs::write(file.path(), &bytes[..bytes.len() / 2]).expect("cut off");
     let damaged = file.known(OTHER).expect_err("damaged").to_string();
-    assert!(damaged.contains("chain.json") && damaged.contains("Delete it"), "{damaged}");
+    assert!(damaged.contains("chain.json") && damaged.contains("Delete the file"), "{damaged}");
 }
 
 #[test]

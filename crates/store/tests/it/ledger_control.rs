@@ -136,7 +136,7 @@ async fn the_current_epoch_counts_if_it_is_later() {
     assert!(setup.control.signed_up_to().await.expect("an answer") >= before);
     setup.control.clock = None;
     let refused = setup.control.signed_up_to().await.expect_err("the epochs are unknown");
-    assert!(refused.to_string().contains("Start it"), "{refused}");
+    assert!(refused.to_string().contains("Start the node"), "{refused}");
 }
 
 #[tokio::test]

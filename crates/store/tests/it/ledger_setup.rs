@@ -78,7 +78,7 @@ fn a_ledger_beside_the_lock_is_named_if_the_setting_names_none() {
         store::DataDirectory::new(place.path().join("cluster-lock.json"), place.path().join("mistyped"));
     fs::write(place.path().join(store::names::LEDGER), "").expect("written");
     let refusal = ledger_setup::require(&data).expect_err("no ledger").to_string();
-    assert!(refusal.ends_with("remove the setting --slashing-ledger-file"), "{refusal}");
+    assert!(refusal.ends_with("remove the --slashing-ledger-file setting"), "{refusal}");
 }
 
 #[test]
@@ -140,9 +140,9 @@ fn an_export_without_keys_does_not_count_as_never_signed() {
 fn a_declaration_of_another_network_creates_no_ledger() {
     let place = place();
     place.declare(&history(Root([9; 32]), &KEYS));
-    let error = place.open(&KEYS).expect_err("another network");
+    let error = place.open(&KEYS).expect_err("a different network");
     assert!(matches!(error, Error::Invalid { .. }), "{error}");
-    assert!(error.to_string().contains("another network"), "{error}");
+    assert!(error.to_string().contains("a different network"), "{error}");
     assert!(!place.ledger.exists() && place.declaration.exists());
 }
 

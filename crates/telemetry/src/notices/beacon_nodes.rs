@@ -115,7 +115,7 @@ mod tests {
                 "INFO Connected to beacon node topic=beacon url=one client=Lighthouse synced=true",
                 "INFO Connected to beacon node topic=beacon url=two synced=false",
                 "WARN Beacon node is behind the chain topic=beacon endpoint=one condition=behind slots_behind=10 problem=timed out \
-                 text=Check its execution client and its peers, even if it calls itself synced.",
+                 text=Check its execution client and peer count, even if it reports being synced.",
                 "INFO Beacon node is healthy topic=beacon endpoint=one condition=healthy",
                 &format!("ERROR Beacon nodes disagree on the chain topic=beacon text={split}"),
                 "INFO Beacon nodes agree on the chain again topic=beacon",

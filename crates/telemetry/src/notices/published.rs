@@ -127,7 +127,7 @@ mod tests {
 
     const KEY: GroupKey = GroupKey(PublicKeyBytes([7; 48]));
 
-    /// A log with a threshold of 3, at a time when attestations of slot 5 have been due for 140 ms.
+    /// A log with a threshold of 3, at a time when attestations of slot 5 have been due for 141 ms.
     struct Scene {
         log: PublishedLog,
         spec: Spec,
@@ -201,7 +201,7 @@ mod tests {
 
         assert_eq!(
             lines,
-            ["INFO Published attestations topic=duty slot=5 count=1000 operators=[0, 1, 2, 3] delay_ms=140"]
+            ["INFO Published attestations topic=duty slot=5 count=1000 operators=[0, 1, 2, 3] delay_ms=141"]
         );
     }
 
@@ -221,7 +221,7 @@ mod tests {
 
         assert_eq!(
             lines,
-            ["INFO Published attestations topic=duty slot=5 count=2 operators=[0, 1, 2] delay_ms=140"]
+            ["INFO Published attestations topic=duty slot=5 count=2 operators=[0, 1, 2] delay_ms=141"]
         );
     }
 

@@ -223,7 +223,10 @@ async fn a_running_node_without_a_ceremony_is_reported_as_such() {
     let busy = crate::cluster::start(crate::cluster::config(0, 2)).await;
     let mut config = config(1, 2);
     config.host.peers[0].addresses = busy.host.listening().to_vec();
-    let refused = Event::Refused { peer: FIRST, why: "its node runs, but takes part in no DKG".to_owned() };
+    let refused = Event::Refused {
+        peer: FIRST,
+        why: "its node is running but has not joined a key ceremony".to_owned(),
+    };
     start(config).await.expect(refused).await;
 }
 

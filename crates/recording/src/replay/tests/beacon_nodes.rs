@@ -29,24 +29,24 @@ fn the_lines_of_beacon_nodes_keep_their_names_and_meaning() {
     };
     let lines = include_str!("beacon_nodes.txt").replace("ROOT", &Root([4; 32]).to_string());
     let expected = [
-        (Some(0), "the beacon node's head is in slot 1"),
+        (Some(0), "the beacon node's head is at slot 1"),
         (
             Some(2),
-            "the beacon node's head is in slot 1; it is syncing; its execution client is offline or behind",
+            "the beacon node's head is at slot 1; it is syncing; its execution client is offline or behind",
         ),
-        (Some(0), "the beacon node does not report its sync status"),
-        (Some(0), "the beacon node runs Lighthouse + Geth"),
-        (Some(1), "the beacon node runs ZZ + unknown"),
-        (Some(0), "the beacon node gives no attestation data for slot 1"),
+        (Some(0), "failed to fetch the beacon node's sync status"),
+        (Some(0), "the beacon node is running Lighthouse + Geth"),
+        (Some(1), "the beacon node is running ZZ + unknown"),
+        (Some(0), "the beacon node returned no attestation data for slot 1"),
         (
             Some(0),
-            "in slot 1 the beacon node has source epoch 2 (0x04040404) and target epoch 3 (0x04040404)",
+            "at slot 1 the beacon node has source epoch 2 (0x04040404) and target epoch 3 (0x04040404)",
         ),
-        (None, "1/attester: the beacon node does not say what to sign"),
-        (Some(0), "1/attester: the beacon node does not say what to sign"),
+        (None, "1/attester: failed to fetch duty data from the beacon node"),
+        (Some(0), "1/attester: failed to fetch duty data from the beacon node"),
         (
             None,
-            "report of beacon nodes from peer 2: they confirm nothing; head in slot 9; Lighthouse + Geth (fallback, behind the chain)",
+            "beacon node report from peer 2: confirmed nothing; head at slot 9; Lighthouse + Geth (fallback, behind the chain)",
         ),
     ];
     assert_eq!(
@@ -117,7 +117,7 @@ fn a_replay_judges_the_beacon_nodes_as_the_node_did_and_watches_none_if_the_head
     let then: Vec<String> = five_slots().into_iter().map(step).collect();
     let (inputs, now): (Vec<_>, Vec<_>) = steps(&file).into_iter().unzip();
     assert!(then == now && now.concat().contains("condition: OtherFork"), "{now:?}");
-    assert_eq!(inputs[1], "0 the beacon node runs Teku + Besu (beacon node 1)");
+    assert_eq!(inputs[1], "0 the beacon node is running Teku + Besu (beacon node 1)");
 
     let field = r#""beacon_nodes":{"roles":["main","fallback","spare"],"quorum":2,"two_clients":true},"#;
     let earlier = unpacked(&file).replace(field, "");
@@ -149,10 +149,10 @@ fn a_later_file_begins_with_the_clients_and_the_reports_of_connected_peers() {
     assert_eq!(
         shown,
         [
-            "0 the beacon node runs Teku + Besu (beacon node 1)",
-            "1 the beacon node runs Lodestar + unknown (beacon node 1)",
-            "2 report of beacon nodes from peer 2: they confirm nothing",
-            "600000000000 time passes",
+            "0 the beacon node is running Teku + Besu (beacon node 1)",
+            "1 the beacon node is running Lodestar + unknown (beacon node 1)",
+            "2 beacon node report from peer 2: confirmed nothing",
+            "600000000000 timer tick",
         ]
     );
 }
@@ -184,5 +184,5 @@ fn the_blocks_of_three_beacon_nodes_fit_into_the_allowance_with_their_values() {
     let line = InputCopy::of(&blinded).line(&codec);
     assert!(serde_json::to_string(&line).expect("text").contains(r#""payload_gwei":7,"consensus_gwei":5,"#));
     let Ok(Recorded::Input(read)) = line.input(Preset::Mainnet, &codec) else { panic!("an input") };
-    assert!(shown(&read).ends_with("; its payload pays 7 Gwei and the chain 5 Gwei"));
+    assert!(shown(&read).ends_with("; execution reward 7 Gwei, consensus reward 5 Gwei"));
 }

@@ -186,14 +186,14 @@ fn a_later_file_begins_with_the_peers_statuses_and_repeated_ones_are_routine() {
     replay(&the_file(place.path()), |step| steps.push((step.input.clone(), step.is_routine, step.is_fast)))
         .expect("a good recording");
     let expected = [
-        ("peer 0 is connected", false, false),
-        ("peer 2 is connected", false, false),
-        ("status from peer 0: votes from slot 0 on", false, false),
-        ("status from peer 2: votes from slot 0 on", false, false),
-        ("status from peer 2: votes from slot 0 on", true, false),
-        ("status from peer 2: votes from slot 0 on; has no value for 0/proposer", false, false),
-        ("time passes", false, true),
-        ("time passes", true, true),
+        ("peer 0 connected", false, false),
+        ("peer 2 connected", false, false),
+        ("status from peer 0: voting from slot 0", false, false),
+        ("status from peer 2: voting from slot 0", false, false),
+        ("status from peer 2: voting from slot 0", true, false),
+        ("status from peer 2: voting from slot 0; has no value for 0/proposer", false, false),
+        ("timer tick", false, true),
+        ("timer tick", true, true),
     ];
     assert_eq!(steps, expected.map(|(input, is_routine, is_fast)| (input.to_owned(), is_routine, is_fast)));
 }

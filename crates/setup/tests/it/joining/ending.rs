@@ -71,16 +71,16 @@ async fn a_no_reaches_an_operator_who_has_confirmed_and_was_away() {
     for first_accepts in [None, Some(true)] {
         let Joined { place, mut first, .. } = Joined::new(first_accepts).await;
         let options = confirm(&place).await;
-        Running::other(saved(&place, "two"), Some(false)).refused(&["you do not accept"]).await;
+        Running::other(saved(&place, "two"), Some(false)).refused(&["you declined"]).await;
         first.tells(|progress| matches!(progress, Progress::Ended(_))).await;
         let failure = failure_of(options.clone()).await;
         assert_eq!(
             ceremony::end_of_set_up(&failure),
-            Some("operator 2 does not accept what all would agree on"),
+            Some("operator 2 declined the cluster configuration"),
             "{failure}"
         );
         assert!(!options.journal_file.exists());
-        first.refused(&["operator 2 does not accept", "No keys were made. To begin again"]).await;
+        first.refused(&["operator 2 declined", "No keys were generated. To start over"]).await;
     }
 }
 
@@ -93,14 +93,14 @@ async fn a_no_is_kept_until_the_first_operator_is_back() {
     let mut two = Running::other(saved(&place, "two"), Some(false));
     two.tells(|progress| matches!(progress, Progress::Ended(_))).await;
     two.stop.cancel();
-    two.refused(&["could not be told"]).await;
+    two.refused(&["could not be notified"]).await;
 
     let first = First::load(&place.path().join("first-86400")).expect("readable").expect("saved");
     let first = Running::first_at(connection, first, None);
     let (one, two) =
         (Running::other(saved(&place, "one"), None), Running::other(saved(&place, "two"), Some(true)));
-    let why = ["operator 2 does not accept"];
-    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["you do not accept"]));
+    let why = ["operator 2 declined"];
+    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["you declined"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,7 +109,8 @@ async fn a_ceremony_stops_waiting_and_names_who_is_missing() {
     let options = Options { patience: Duration::from_secs(1), ..confirm(&place).await };
     let why = failure_of(options).await.to_string();
     assert!(
-        why.starts_with("waited 1 second in vain for operator 0 (") && why.contains(", operator 2 ("),
+        why.starts_with("timed out after 1 second waiting for operator 0 (")
+            && why.contains(", operator 2 ("),
         "{why}"
     );
 }
@@ -123,7 +124,7 @@ async fn a_journal_is_never_given_up_for_another_invitation() {
     newer.terms = Root([9; 32]);
     std::fs::write(&journal, "it may hold keys").expect("written");
     let refusal = one.replace_invitation(newer.clone()).expect_err("it has a journal");
-    assert!(refusal.to_string().contains("may hold your part of its keys"), "{refusal}");
+    assert!(refusal.to_string().contains("may hold your key shares"), "{refusal}");
     std::fs::remove_file(journal).expect("it is still there");
     one.replace_invitation(newer).expect("nothing is lost");
     assert!(!saved(&place, "one").has_confirmed());

@@ -42,7 +42,7 @@ fn all_queued_deposits_of_a_validator_and_no_others_count_for_what_a_top_up_pays
             scene.ask(Action::TopUp(whole_eth * ETH), &[0], None).expect("it is allowed").notes.concat()
         };
         assert!(!notes(room).contains("paid back"), "{amounts:?}");
-        assert!(notes(room + 1).contains("so 1 ETH are paid back"), "{amounts:?}");
+        assert!(notes(room + 1).contains("so 1 ETH will be paid back"), "{amounts:?}");
     }
 }
 
@@ -60,7 +60,7 @@ fn all_sources_and_all_earlier_consolidations_into_a_target_count_for_its_2048_e
             scene.validator(0).details.effective_balance = Some(fitting * ETH);
             assert!(scene.ask(Action::Consolidate(at(0)), sources, None).is_ok(), "{earlier:?} {sources:?}");
             scene.validator(0).details.effective_balance = Some((fitting + 1) * ETH);
-            scene.refuses(Action::Consolidate(at(0)), sources, "would get 2049 ETH");
+            scene.refuses(Action::Consolidate(at(0)), sources, "would reach 2049 ETH");
         }
     }
 }

@@ -55,7 +55,7 @@ impl Subscriber for ErrorLog {
 
     fn event(&self, event: &Event<'_>) {
         event.record(&mut |_: &Field, value: &dyn Debug| {
-            if format!("{value:?}").starts_with("cannot keep the brake on the disk") {
+            if format!("{value:?}").starts_with("Failed to save the slashing brake") {
                 HAS_FAILED.store(true, Ordering::SeqCst);
             }
         });
