@@ -7,7 +7,12 @@
 use std::fs;
 use std::net::TcpListener;
 
-use diagnosis::Readiness;
+use diagnosis::banner::Banner;
+use diagnosis::facts::{Facts, Obstacle, Wait};
+use diagnosis::risk::Risk;
+use diagnosis::validator_status::Stage;
+use diagnosis::{NodeStatus, Readiness, diagnose, samples};
+use duty::beacon_nodes::Condition;
 
 use crate::beacon_node::{self, HOODI};
 use crate::documents::{book, document};
@@ -71,8 +76,8 @@ fn the_check_of_the_settings_is_as_its_page_shows_it() {
     assert_dialogue("upgrade.md", "phalanx config check", &said.stdout);
 }
 
-/// What the program says in each case that the page of symptoms quotes.
-fn complaints() -> Vec<String> {
+/// The error of each failed command that the troubleshooting page quotes.
+fn errors() -> Vec<String> {
     let (empty, node) = (tempfile::tempdir().expect("a directory"), node_directory());
     let (file, chain) = (|name: &str| node.path().join(name), beacon_node::start(HOODI));
     let start = |url: &str, more: &[&str]| finish(run_in(node.path(), url).args(more));
@@ -95,39 +100,92 @@ fn complaints() -> Vec<String> {
     let lock = json(&file(store::names::LOCK));
     fs::write(file(store::names::LEFT), lock["lock_hash"].as_str().expect("a hash")).expect("written");
     said.push(start(&chain, &[]));
+    said.into_iter().map(|said| said.stderr).collect()
+}
+
+/// The headline and the problems that `phalanx status` prints after this change to a healthy cluster of four.
+fn banner(change: impl FnOnce(&mut Facts)) -> Banner {
+    let mut facts = samples::healthy(4);
+    change(&mut facts);
+    let mut status = NodeStatus { verdict: diagnose(&facts), ..NodeStatus::default() };
+    status.ready.code = facts.readiness as i64;
+    Banner::of(&status)
+}
+
+/// A banner for each state that the troubleshooting page covers.
+fn banners() -> Vec<Banner> {
+    fn disconnect(facts: &mut Facts, peers: usize) {
+        facts.nodes[1..=peers].iter_mut().for_each(|node| node.is_connected = false);
+    }
+    fn deactivate(facts: &mut Facts, stage: Stage) {
+        (facts.active, facts.stages) = (0, [(stage, None)].into_iter().collect());
+    }
+    let changes: [fn(&mut Facts); 18] = [
+        |_| {},
+        |facts| disconnect(facts, 1),
+        |facts| disconnect(facts, 2),
+        |facts| disconnect(facts, 3),
+        |facts| deactivate(facts, Stage::Unpaid),
+        |facts| deactivate(facts, Stage::Queued),
+        |facts| deactivate(facts, Stage::Withdrawn),
+        |facts| facts.attestations.clear(),
+        |facts| samples::restart(facts, &[0]),
+        |facts| facts.nodes[1].has_other_lock = true,
+        |facts| facts.nodes[1..].iter_mut().for_each(|node| node.has_other_lock = true),
+        |facts| facts.nodes[1].says_unable = true,
+        |facts| (facts.readiness, facts.beacon_nodes[0].1) = (Readiness::BeaconNodeDown, Condition::Down),
+        |facts| facts.is_split = true,
+        |facts| facts.epochs_without_finality = 10,
+        |facts| facts.free_bytes = Some(1_000_000),
+        |facts| facts.slashed = 1,
+        |facts| {
+            (facts.readiness, facts.obstacle) = (Readiness::KeysMissing, Some(Obstacle::KeystoresLocked));
+        },
+    ];
+    let waits = [Wait::RestoredShares, Wait::OtherClient, Wait::NewShares].map(|wait| {
+        banner(|facts| {
+            samples::restart(facts, &[0]);
+            facts.wait = Some(wait);
+        })
+    });
+    let risks = [Risk::OtherClient, Risk::ForeignBlock, Risk::SecondNode]
+        .map(|risk| banner(|facts| facts.risks.extend([risk])));
 
     use Readiness::*;
     let unready = [
         BeaconNodeDown,
         BeaconNodeSyncing,
-        TooFewPeers,
         KeysMissing,
         RunsTwice,
-        LedgerUnwitnessed,
         ForkUnknown,
+        ForkAhead,
         LedgerClosed,
         ClockWrong,
-        DoppelgangerCheck,
         SharesPending,
+        SharesExpired,
         Brake,
-    ];
-    let locked = diagnosis::explanation::keystores_locked().text();
-    let texts = unready
-        .map(Readiness::text)
-        .into_iter()
-        .chain([diagnosis::explanation::WAITS_AFTER_RESTORE])
-        .map(str::to_owned)
-        .chain([locked]);
-    said.into_iter().map(|said| said.stderr).chain(texts).collect()
+    ]
+    .map(|readiness| banner(|facts| facts.readiness = readiness));
+    changes.map(banner).into_iter().chain(waits).chain(risks).chain(unready).collect()
 }
 
+/// The page puts every quotation from the program in curly quotes. A quotation in a heading has to be a headline.
 #[test]
-fn the_page_of_symptoms_quotes_the_program() {
-    let (page, complaints) = (document("troubleshooting.md"), complaints());
-    let quotes: Vec<&str> = page.split('“').skip(1).filter_map(|rest| rest.split('”').next()).collect();
-    assert!(quotes.len() > 15, "{quotes:?}");
-    for quote in quotes {
-        let mut lines = complaints.iter().flat_map(|complaint| complaint.lines());
-        assert!(lines.any(|line| fits(quote, line)), "{quote:?} is none of {complaints:#?}");
+fn the_troubleshooting_page_quotes_the_program() {
+    fn quotes(text: &str) -> impl Iterator<Item = &str> {
+        text.split('“').skip(1).filter_map(|rest| rest.split('”').next())
+    }
+    let (page, banners) = (document("troubleshooting.md"), banners());
+    let headlines: Vec<String> = banners.iter().map(|banner| banner.headline.clone()).collect();
+    let causes = banners.into_iter().flat_map(|banner| banner.problems).map(|problem| problem.cause);
+    let messages: Vec<String> = causes.chain(headlines.clone()).chain(errors()).collect();
+
+    let headings: String = page.lines().filter(|line| line.starts_with('#')).collect();
+    for (text, least, shown) in [(&headings, 5, &headlines), (&page, 30, &messages)] {
+        assert!(quotes(text).count() >= least, "{text}");
+        let is_shown =
+            |quote: &&str| shown.iter().flat_map(|text| text.lines()).any(|line| fits(quote, line));
+        let strays: Vec<&str> = quotes(text).filter(|quote| !is_shown(quote)).collect();
+        assert!(strays.is_empty(), "{strays:#?} are not among {shown:#?}");
     }
 }
