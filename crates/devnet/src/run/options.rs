@@ -424,11 +424,13 @@ mod tests {
         let refused = |options: Options| options.check().expect_err("refused").to_string();
         assert!(refused(Options { nodes: 5, ..options() }).contains("5 nodes"));
         assert!(refused(Options { slots: 0, ..options() }).contains("no slots"));
-        assert!(refused(Options { kills: vec![(4, Slot(1))], ..options() }).contains("no node 4"));
+        assert!(
+            refused(Options { kills: vec![(4, Slot(1))], ..options() }).contains("node 4 does not exist")
+        );
         assert!(refused(Options { kills: vec![(0, Slot(99))], ..options() }).contains("slot 99"));
         assert!(refused(Options { kills: vec![(0, Slot(2))], ..options() }).contains("too short"));
         let exits = vec![(ValidatorIndex(32), Slot(2))];
-        assert!(refused(Options { exits, ..options() }).contains("no validator 32"));
+        assert!(refused(Options { exits, ..options() }).contains("validator 32 does not exist"));
         let exits = vec![(ValidatorIndex(0), Slot(35))];
         assert!(refused(Options { exits, ..options() }).contains("slot 35"));
         assert!(refused(Options { reorg: Some(Slot(1)), ..options() }).contains("no block before slot 1"));
@@ -451,7 +453,7 @@ mod tests {
         assert!(with(&["2,3=other {relay}"]).needs_relay());
         assert!(!with(&["2,3=other {p2p}"]).needs_relay());
         let refused = |options: Options| options.check().expect_err("refused").to_string();
-        assert!(refused(with(&["4=other"])).contains("no node 4"));
+        assert!(refused(with(&["4=other"])).contains("node 4 does not exist"));
         assert!(refused(with(&["2=other", "2=older"])).contains("node 2"));
         with(&["0,1,2,3=other"]).check().expect("all nodes are of another program");
         let switch =

@@ -68,7 +68,7 @@ fn each_kind_of_duty_has_its_row() {
     let report = report(&record());
     assert_eq!(
         report.to_string(),
-        "4 nodes, 4 validators, slots 3 to 3 of 2000 ms\n\
+        "4 nodes, 4 validators, slots 3 to 3 (2000 ms each)\n\
          \n\
          duty           expected     done   missed     late   included   end to end p50      p99\n\
          proposals             1        1        0        0          1            50 ms    50 ms\n\
@@ -78,17 +78,17 @@ fn each_kind_of_duty_has_its_row() {
          exits                 1        1        0        0          1                -        -\n\
          \n\
          chain              head 3, justified epoch 0, finalized epoch 0\n\
-         blocks             1 full, 0 blinded; 2 blobs; 1 of 1 pay the cluster's fee recipient\n\
-         heads              1 of 1 attestations for the right one\n\
-         wrong votes        3 with a wrong head, 2 with a wrong target, 1 with a wrong source\n\
-         sync aggregates    32 of 32 signatures in blocks; clients' heads differed in 0 slots\n\
-         requests           6.5/0.0, 6.5/0.0 in a slot, by node and beacon node\n\
-         built              1/0, 1/0 of the blocks, by node and beacon node\n\
-         used               1.25 s of a processor, 30 MiB and 2.5 MiB sent by a node of phalanx (4 run)\n\
-         signatures         0 checked, 0 wrong; 0 duplicates\n\
-         refused            0 messages\n\
+         blocks             1 full, 0 blinded; 2 blobs; 1 of 1 paid the cluster's fee recipient\n\
+         correct head       1 of 1 attestations\n\
+         incorrect votes    3 wrong head, 2 wrong target, 1 wrong source\n\
+         sync aggregates    32 of 32 signatures included; heads differed in 0 slots\n\
+         requests           6.5/0.0, 6.5/0.0 per slot, by node and beacon node\n\
+         blocks built       1/0, 1/0, by node and beacon node\n\
+         resources per node 1.25 s CPU, 30 MiB memory, 2.5 MiB sent (phalanx, 4 running)\n\
+         signatures         0 checked, 0 invalid; 0 duplicates\n\
+         rejected           0 messages\n\
          slashable          0\n\
-         clean: nothing missed, nothing wrong"
+         CLEAN: no missed duties, no errors"
     );
     assert!(report.is_clean());
 }
@@ -106,7 +106,7 @@ fn a_run_with_a_missing_duty_is_not_clean() {
     assert!(!spoiled(&|record| record.due[1].included = Some(false)).is_clean(), "not included");
     let gap = spoiled(&|record| record.sync_bits = Some(Fraction { part: 31, whole: 32 }));
     assert!(!gap.is_clean());
-    assert!(gap.to_string().contains("lack sync committee signatures of these slots: 3\n"), "{gap}");
+    assert!(gap.to_string().contains("were not included for these slots: 3\n"), "{gap}");
     assert_eq!(gap.problem_lines(), ["slot 3: 31 of 32 sync committee signatures included"]);
     let block = |blinded, fees_right| {
         spoiled(&|record| record.block = Some(BlockRecord { blinded, blobs: 0, fees_right }))
@@ -133,7 +133,7 @@ fn an_overload_replaces_the_duties_that_it_explains_and_hides_nothing_else() {
     report.tally.add(Slot(9), &record, &ChainConfig::interop(eth::Preset::Minimal, 2000, 0, 4).spec());
     report.missed = ["first of slot 3", "second of slot 3", "first of slot 9"].map(str::to_owned).to_vec();
     report.stalls = vec![(Slot(3), Duration::from_millis(600))];
-    report.problems = vec!["node 1 ended by itself".to_owned()];
+    report.problems = vec!["node 1 exited unexpectedly".to_owned()];
     let counts = Counts { slashable: 1, ..Counts::default() };
     report.checks = Some(ChainChecks { counts, rejections: vec!["a double vote".to_owned()] });
     let setting = Setting { slot_ms: 2000, is_embedded: true, is_optimised: true };
@@ -143,17 +143,17 @@ fn an_overload_replaces_the_duties_that_it_explains_and_hides_nothing_else() {
     assert_eq!(
         report.problem_lines(),
         [
-            "node 1 ended by itself",
-            "this machine is too busy for slots of 2000 ms: a node waited 1.3 s for a processor in one slot, and 2 \
-             duties were missed. Use --slot-ms 6000 or fewer --validators, or stop other programs",
+            "node 1 exited unexpectedly",
+            "this machine is too busy for 2000 ms slots: a node waited 1.3 s for CPU time in one slot, and 2 duties were missed. Use \
+             --slot-ms 6000 or fewer --validators, or stop other programs",
             "slot 9: attester of validator 1 missed: first of slot 9",
             "and 1 more missed duties",
             "slot 9: 0 of 32 sync committee signatures included",
-            "refused: a double vote",
+            "rejected: a double vote",
         ]
     );
     assert!(report.to_string().contains("\nslashable          1\n"));
-    assert!(report.to_string().starts_with("! this machine is too busy for slots of 2000 ms"));
+    assert!(report.to_string().starts_with("! this machine is too busy for 2000 ms slots"));
     assert!(report.to_string().contains("! slot 3: attester of validator 1 missed: first of slot 3\n"));
     assert!(!report.is_clean());
 }
@@ -173,7 +173,7 @@ fn missed_duties_with_one_cause_share_a_line() {
         [
             "slots 3 to 9: 2 duties (attester) of validator 1 missed: undecided",
             "slot 5: attester of validator 1 missed: late",
-            "blocks lack sync committee signatures of these slots: 3, 5, 9",
+            "sync committee signatures were not included for these slots: 3, 5, 9",
         ]
     );
 }
@@ -184,7 +184,7 @@ fn a_vote_for_another_fork_is_named_and_makes_a_run_not_clean() {
         Some(ChainChecks { counts: Counts { other_fork: 2, ..Counts::default() }, rejections: Vec::new() });
     let text = Report { checks, ..report(&record()) }.to_string();
     assert!(
-        text.ends_with("\n! 2 attestations have the source or the target of another fork\nNOT CLEAN"),
+        text.ends_with("\n! 2 attestations have a source or target from a different fork\nNOT CLEAN"),
         "{text}"
     );
 }
@@ -203,10 +203,10 @@ fn a_run_at_a_distance_shows_its_times_and_bytes_and_is_not_clean_with_a_late_bl
     assert!(at_a_distance(Vec::new()).is_clean());
     let text = at_a_distance(vec![(Slot(3), 250)]).to_string();
     let lines = "\n\
-        after the head     attestations p50 130 ms, p99 140 ms, from when a quorum of running nodes had it\n\
-        after the build    blocks p50 180 ms, p99 190 ms, from when the first beacon node had built one\n\
-        late blocks        1 had less than a twelfth of a slot to spread before attestations were due\n\
-        lines              900, 800, 700, 0 bytes sent in a slot, by node\n";
+        after the head     attestations p50 130 ms, p99 140 ms, measured from when a quorum of running nodes had the head\n\
+        after the build    blocks p50 180 ms, p99 190 ms, measured from when the first beacon node built one\n\
+        late blocks        1 had less than 1/12 of a slot to propagate before attestations were due\n\
+        network traffic    900, 800, 700, 0 bytes sent per slot, by node\n";
     assert!(text.contains(lines), "{text}");
     assert!(
         text.ends_with("\n! slot 3: the block was 250 ms too late to get the slot's attestations\nNOT CLEAN"),
