@@ -85,7 +85,7 @@ compare() {
     awk -v size="$size" '
       FNR == 1 { cluster = FILENAME; sub(/.*-/, "", cluster); sub(/\.out$/, "", cluster) }
       /^(attestations|proposals) / { late[cluster, $1] = sprintf("%5d, %5d ms", $7, $9) }
-      /^used / && cluster == "mixed" { name[++n] = $(NF - 2); used[n] = sprintf("%8s s %6s MiB %6s MiB", $2, $7, $10) }
+      /^resources per node / && cluster == "mixed" { name[++n] = $(NF - 2); gsub(/[(,]/, "", name[n]); used[n] = sprintf("%8s s %6s MiB %6s MiB", $4, $7, $10) }
       END { for (i = 1; i <= n; i++) {
         own = name[i] ~ /charon/ ? "charon" : "phalanx"
         printf "%10s  %-18s %s  %s   %s\n", size, name[i], used[i], late[own, "attestations"], late[own, "proposals"]
@@ -105,7 +105,7 @@ several() {
   if awk '
     /^contributions / { ran = 1 }
     /^(proposals|attestations) / && $6 != $2 { wrong = 1 }
-    /^(slashable|refused) / && $2 > 0 { wrong = 1 }
+    /^(slashable|rejected) / && $2 > 0 { wrong = 1 }
     /^! / && !/sync committee signatures/ && !/(: |\()sync_contribution\)? of validator (0|1|0, 1) missed/ { wrong = 1 }
     END { exit wrong || !ran }
   ' "$report"; then

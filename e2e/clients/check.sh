@@ -22,7 +22,7 @@ course() {
   local epoch=0 allowed=
   until [ -n "$allowed" ] && [ "$epoch" -ge "$allowed" ]; do
     sleep 1
-    epoch=$({ "$phalanx" rehearsal verdict --address "$(at 50)" || true; } | sed -n 's/^The chain is in epoch \([0-9]*\).*/\1/p')
+    epoch=$({ "$phalanx" rehearsal verdict --json --address "$(at 50)" || true; } | sed -n 's/^  "epoch": \([0-9]*\).*/\1/p')
     [ "$epoch" -lt 60 ] || { echo "the chain has activated no validator; see $dir/logs" >&2; return 1; }
     allowed=$(sed -n 's/^your validators in epoch \([0-9]*\):.* active$/\1/p' "$dir/logs/bn.log" | awk 'NR == 1 { print $1 + 2 }')
   done

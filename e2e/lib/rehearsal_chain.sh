@@ -12,7 +12,7 @@ start_chain() {
   local pace=(--slot-ms $((slot * 1000)))
   if [ -z "${SLOT:-}" ] && [ -n "${pace_factor:-}" ]; then pace=(--pace-factor "$pace_factor"); fi
   on_hub "$phalanx" rehearsal chain "${pace[@]}" --address "$chain" >"$dir/hub/log" 2>&1 &
-  wait_for 30 "the chain" grep -qs "runs at" "$dir/hub/log"
+  wait_for 30 "the chain" grep -qs "http://" "$dir/hub/log"
 
   if [ "${pace[0]}" = --pace-factor ]; then
     slot=$( (on_hub curl --silent --fail "http://$chain/eth/v1/config/spec") | jq '.data.SLOT_DURATION_MS | tonumber / 1000 | ceil')

@@ -6,6 +6,7 @@ WRITER makes the cluster. Each PROGRAM then starts a copy of one node several ti
 """
 
 import shutil
+import re
 import signal
 import statistics
 import subprocess
@@ -16,7 +17,8 @@ from pathlib import Path
 
 RESTARTS = 3
 ADDRESS = "0x" + "12" * 20
-READY = {"the node is running", "this node signs with its own key shares"}
+# The second form of each line is that of 0.7.0 and earlier.
+READY = ["Node started|the node is running", "Key shares loaded|signs with its own key shares"]
 
 
 def processor_ticks(process: int) -> int:
@@ -40,7 +42,7 @@ def start_seconds(program: str, directory: Path, chain: str) -> float:
     log = directory.with_suffix(".log")
     began = time.monotonic()
     with log.open("w") as output, subprocess.Popen(command, stderr=output) as node:
-        while not all(line in log.read_text() for line in READY):
+        while not all(re.search(line, log.read_text()) for line in READY):
             if node.poll() is not None:
                 sys.exit(f"the node has ended: {log.read_text()}")
             time.sleep(0.01)

@@ -91,8 +91,8 @@ def absence_s(log: Path) -> float:
     """The time from the node's last stop until its new key shares can sign."""
     lines = [json.loads(line) for line in log.read_text().splitlines() if line.startswith("{") and line.endswith("}")]
     times = {line["message"]: datetime.fromisoformat(line["timestamp"]).timestamp() for line in lines}
-    ready = max(times["the node is running"], times["this node signs with its own key shares"])
-    return ready - times["the node has stopped"]
+    ready = max(times["Node started"], times["Key shares loaded"])
+    return ready - times["Node stopped"]
 
 
 class Cluster:
@@ -126,7 +126,7 @@ class Cluster:
         wait(
             "all nodes run",
             2,
-            lambda: all("the node is running" in node.with_suffix(".log").read_text() for node in self.nodes),
+            lambda: all("Node started" in node.with_suffix(".log").read_text() for node in self.nodes),
         )
 
     def make_new_shares(self) -> int:

@@ -48,8 +48,8 @@ moves() {
 one_door() {
   homes forwarded strict strict strict strict
   set_up; expect 30 connected 0 1 2 3
-  within 30 eval 'at 1 status | grep "only through operator 0" >/dev/null' || wrong "operator 1 is not told"
-  within 90 eval 'at 0 status | grep "only through this one" >/dev/null' || wrong "the first operator is not told"
+  within 30 eval 'at 1 status | grep "through operator 0" >/dev/null' || wrong "operator 1 is not told"
+  within 90 eval 'at 0 status | grep "each other through this node" >/dev/null' || wrong "the first operator is not told"
   at 1 suggest add-operator --no-wait > suggest.log 2>&1
   up 4 "$(invitation 1 suggest)" --insecure-keys
   within 30 grep -Eq '([0-9]{5} ){4}[0-9]{5}' 4.log || wrong "the newcomer reads: $(said 4 1)"

@@ -31,13 +31,13 @@ for i in 1 2 3; do
   up "$i" --seat "seat$i.txt"
 done
 if [ -n "$kill" ]; then
-  wait_for 60 "the key ceremony" grep -q "making keys" "$dir/$kill/log"
+  wait_for 60 "the key ceremony" grep -q "generating keys" "$dir/$kill/log"
   kill -KILL "${pids[$kill]}"
   wait "${pids[$kill]}" 2>/dev/null || true
   again=yes up "$kill" --seat "seat$kill.txt"
   echo "machine $kill was killed, and the same command started it again"
 fi
-for i in 0 1 2 3; do wait_for 120 "machine $i running" grep -q "the node is running" "$dir/$i/log"; done
+for i in 0 1 2 3; do wait_for 120 "machine $i running" grep -q "Node started" "$dir/$i/log"; done
 since() { echo "$((($(date +%s%N) - began) / 1000000000)) s"; }
 echo "all nodes run after $(since)"
 [ "$wrong" = 0 ] || wait_for 120 "machine 0 asking for backups before the deposit" grep -q "BACKUPS FIRST" "$dir/0/log"

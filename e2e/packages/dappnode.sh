@@ -109,7 +109,7 @@ agree_on() { # APPROVERS TEXT
     wait_until 10 dashboard "$owner" '.changes[] | select(.waits_for_me)'
     hash=$(dashboard "$owner" '.changes[] | select(.waits_for_me) | .hash')
     configure "$owner" SUGGESTION_ANSWER "approve $hash"
-    wait_until 10 log_has "$owner" 'You have approved it'
+    wait_until 10 log_has "$owner" 'You have approved'
   done
 }
 
@@ -159,7 +159,7 @@ deposit() {
 
 list_builders() {
   agree_on 2 "suggest builders https://builder.example"
-  wait_until 20 dashboard 0 'any(.changes[]; .kind == "builders" and .is_closed and (.state | test("done|carried")))'
+  wait_until 20 dashboard 0 'any(.changes[]; .kind == "builders" and .is_closed and (.state | test("completed")))'
 }
 
 reshare() {

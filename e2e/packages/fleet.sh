@@ -37,7 +37,7 @@ add_cluster() {
   install --mode 644 "$dir/$new/seat1.txt" "$dir/0/root/srv/seat"
   up 0 "$new" --seat /srv/seat
   for i in 2 3; do up "$i" "$new" --seat "$dir/$new/seat$i.txt"; done
-  for i in "${cluster[@]}"; do wait_for 300 "the node of $new at machine $i" grep -qs "the node is running" "$dir/$i/$new.log"; done
+  for i in "${cluster[@]}"; do wait_for 300 "the node of $new at machine $i" grep -qs "Node started" "$dir/$i/$new.log"; done
   pkill --full -- "^(/usr/bin/)?phalanx up --insecure-keys --data-dir $new "
   wait_for 60 "the end of the set-up's node" eval "! pgrep --full -- '^(/usr/bin/)?phalanx up --insecure-keys --data-dir $new ' >/dev/null"
   type_inside 0 "$(manual fleet.md "systemctl enable" | sed "s/pool-7/$new/")"

@@ -38,7 +38,7 @@ wait_until() { # LAST_SLOT WHAT COMMAND…
   done
 }
 present_slot() { echo $((($(date +%s) - genesis) / slot)); }
-has_new_shares() { grep --quiet 'the new key shares begin at' "$dir/logs/node-0.log"; }
+has_new_shares() { grep --quiet 'the new key shares become active at' "$dir/logs/node-0.log"; }
 has_switched() { compgen -G "$(directory_of 0)/former-locks/*/last-epoch" > /dev/null; }
 client_has_attested_in() { # EPOCH
   jq --exit-status --slurp --argjson epoch "$1" 'any(.[]; .status == 200 and (.path | endswith("/pool/attestations"))

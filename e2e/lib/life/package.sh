@@ -17,7 +17,7 @@ joins() {
   cat "${1%/*}/invitation"
   founds "$1"
 }
-opens_backup() { until_shown "$1" "Passphrase of" && cat "$dir/passphrase"; }
+opens_backup() { until_shown "$1" "Passphrase " && cat "$dir/passphrase"; }
 with_our_chain() { sed "s|http://127.0.0.1:5052|$(beacon_nodes_of "$1")|"; }
 
 step_set-up() {
@@ -36,7 +36,7 @@ step_set-up() {
   wait_for 120 "the number" number_in "$dir/0/log" >"$dir/number"
   for i in 1 2 3; do wait_for 60 "the same number at machine $i" grep -qsFf "$dir/number" "$dir/$i/log"; done
   touch "$dir/compared"
-  for i in "${cluster[@]}"; do wait_for 300 "the node of machine $i" grep -qs "the node is running" "$dir/$i/log"; done
+  for i in "${cluster[@]}"; do wait_for 300 "the node of machine $i" grep -qs "Node started\|the node is running" "$dir/$i/log"; done
   wait_for 120 "machine 0 asking for backups" grep -qs "$runs" "$dir/0/log"
   touch "$dir/all run"
   wait "${terminals[@]}" || true
@@ -53,7 +53,8 @@ step_set-up() {
 
 is_confined() { # MACHINE
   log_of "$1" >"$dir/$1/logged" 2>&1
-  grep -q "the network code is confined" "$dir/$1/logged" && ! grep "in one process\|confined node may not\|confined node was refused" "$dir/$1/logged" ||
+  grep -q "Sandbox enabled\|the network code is confined" "$dir/$1/logged" &&
+    ! grep "Sandbox disabled\|Sandbox blocked\|in one process\|confined node may not\|confined node was refused" "$dir/$1/logged" ||
     { echo "the node of machine $1 is not confined, or lacks something" >&2; exit 1; }
 }
 
@@ -69,7 +70,10 @@ step_alerts() {
   no_warning 0
 }
 
-opens_keystores() { log_of "$1" | grep -F -e "Phalanx starts" -e "signs with its own key shares" | tail -n 1 | grep signs >/dev/null; }
+opens_keystores() {
+  local loaded="Key shares loaded\|signs with its own key shares"
+  log_of "$1" | grep -e "Starting Phalanx\|Phalanx starts" -e "$loaded" | tail -n 1 | grep "$loaded" >/dev/null
+}
 step_passphrase() {
   for i in "${protected[@]}"; do
     in_its_turn "$i" protect_keystores "$i"

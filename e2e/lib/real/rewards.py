@@ -92,7 +92,7 @@ def main() -> None:
     print(f"this machine stood still, in milliseconds by slot: {stalled or 'never'}")
 
     # The warning of an orphaned block names neither a duty nor a reason.
-    orphaned = r"block is not part of the chain.* slot=(\d+)"
+    orphaned = r"Published block was orphaned.* slot=(\d+)"
     logged = [re.sub(orphaned, r" \1/proposer reason=orphaned", Path(log).read_text()) for log in logs]
     said = [line for log in logged for line in log.splitlines() if "reason=" in line]
     for epoch in epochs:

@@ -121,7 +121,7 @@ homes() {
   for family in -4 -6; do ip -n "$N-net" $family route add default dev line table 100; ip -n "$N-net" $family route add blackhole default; done
   start net chain "$P" rehearsal chain --address 127.0.0.1:5052 --slot-ms "$SLOT_MS" --slots-per-epoch 4
   for kind in "$@"; do home $i "$kind"; i=$((i + 1)); done
-  within 30 grep -q "runs at" chain.log || cannot "$(cat chain.log)"
+  within 30 grep -q "http://" chain.log || cannot "$(cat chain.log)"
   start net beacon "$PYTHON" "$H/homes.py" beacon "$N" "${MACHINES[@]}"
   for i in "${MACHINES[@]}"; do [ -z "${PUBLIC[i]}" ] || beacon_knows "$i" "${PUBLIC[i]}"; done
   within 30 grep -q ready beacon.log || cannot "$(cat beacon.log)"
@@ -176,12 +176,12 @@ invite() {
   invitation 3 > /dev/null
 }
 join() { local i; for i in "$@"; do up "$i" "$(invitation "$i")" --insecure-keys; done; }
-all_run() { local i; for i in "$@"; do grep -q "the node is running" "$i.log" || return 1; done; }
+all_run() { local i; for i in "$@"; do grep -q "Node started" "$i.log" || return 1; done; }
 # set_up: all four follow the manual, and `up` has to finish.
 set_up() {
   invite || fail "the first operator's node does not invite: $(said 0)"
   join 1 2 3
-  within 35 eval 'says 1 "You are invited" && says 2 "You are invited" && says 3 "You are invited"' ||
+  within 35 eval 'says 1 "invited to" && says 2 "invited to" && says 3 "invited to"' ||
     fail "not all reach the first node within 35 s. The first operator reads: $(said 0) Operator 1 reads: $(said 1 1)"
   within 90 all_run 0 1 2 3 || fail "\`up\` does not finish. The first operator reads: $(said 0 1) Operator 1 reads: $(said 1 1)"
   note "up has finished, $TOOK s after the others reached the first node"
