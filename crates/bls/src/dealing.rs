@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::lagrange::Lagrange;
 use crate::native::points::{Curve, G1};
-use crate::native::{Scalar, multiples};
+use crate::native::{Scalar, points};
 use crate::{Error, PublicKey, SecretKey, ShareIndex, SharePublicKey};
 
 /// A secret polynomial. Erased when dropped, never printed.
@@ -61,7 +61,7 @@ impl Polynomial {
     /// None in practice: no coefficient is zero.
     pub fn commitment(&self) -> Result<Commitment, Error> {
         let points: Vec<_> =
-            self.0.iter().map(|coefficient| multiples::of_generator(&coefficient.to_blst())).collect();
+            self.0.iter().map(|coefficient| points::public_point(&coefficient.to_blst())).collect();
         PublicKey::all_from_projective(&points).map(Commitment)
     }
 

@@ -2,15 +2,11 @@
 
 use std::fmt;
 
-use blst::{blst_p2, blst_p2_affine, blst_scalar};
+use blst::blst_p2_affine;
 
-use crate::native::multiples::Multiples;
 use crate::native::points::{self, Curve, G2};
 use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{SecretKey, Signature};
-
-/// With at least this many keys, it is faster to precompute a table of the message's multiples than to sign with each key separately.
-const MIN_KEYS_FOR_TABLE: usize = 20;
 
 /// A message hashed to a point of G2 (RFC 9380).
 ///
@@ -41,32 +37,16 @@ impl HashedMessage {
     pub fn from_point(point: Signature) -> HashedMessage {
         HashedMessage(point.0.into())
     }
-
-    /// Signs this message with each key, and returns the signatures in the keys' order. With a hundred keys, this is five times as fast as
-    /// signing separately.
-    pub fn sign_with_all<'a>(&self, keys: impl ExactSizeIterator<Item = &'a SecretKey>) -> Vec<Signature> {
-        if keys.len() < MIN_KEYS_FOR_TABLE {
-            return sign_each(keys.map(|key| (key, self)));
-        }
-        let secrets: Vec<&blst_scalar> = keys.map(|key| (&key.0).into()).collect();
-        to_signatures(&Multiples::<G2>::new(&self.0).times_each(&secrets))
-    }
 }
 
-/// Signs each message with its key, in order. The results equal those of [`SecretKey::sign`], but are slightly faster to compute.
+/// Signs each message with its key, in order. The results equal those of [`SecretKey::sign`].
 pub fn sign_each<'a>(pairs: impl IntoIterator<Item = (&'a SecretKey, &'a HashedMessage)>) -> Vec<Signature> {
-    let mut points = Vec::new();
-    for (key, message) in pairs {
-        let message_point = G2::to_projective(&message.0);
-        points.push(G2::multiply(&message_point, &key.to_scalar()));
-    }
-    to_signatures(&points)
-}
+    let sign =
+        |(key, message): (&SecretKey, &HashedMessage)| points::signature_point(&message.0, (&key.0).into());
+    let points: Vec<_> = pairs.into_iter().map(sign).collect();
 
-/// Converts points to signatures without checks. Each point must be a hashed message times a secret key. Such a point is never the
-/// identity.
-fn to_signatures(points: &[blst_p2]) -> Vec<Signature> {
-    G2::to_affine(points).into_iter().map(|point| Signature(point.into())).collect()
+    // A hashed message times a secret key is in the subgroup and is never the identity, so no check is needed.
+    G2::to_affine(&points).into_iter().map(|point| Signature(point.into())).collect()
 }
 
 impl fmt::Debug for HashedMessage {
@@ -78,16 +58,6 @@ impl fmt::Debug for HashedMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn many_keys_sign_as_each_does_alone() {
-        let key = |number: u32| SecretKey::from_wide_be(&number.to_be_bytes()).expect("not zero");
-        for count in [0, 1, MIN_KEYS_FOR_TABLE as u32, 100] {
-            let keys: Vec<SecretKey> = (1..=count).map(key).collect();
-            let alone: Vec<Signature> = keys.iter().map(|key| key.sign(b"message")).collect();
-            assert_eq!(HashedMessage::new(b"message").sign_with_all(keys.iter()), alone);
-        }
-    }
 
     #[test]
     fn each_key_signs_its_message() {

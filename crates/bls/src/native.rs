@@ -5,7 +5,6 @@
 //! bad pointer to blst.
 
 mod field;
-pub(crate) mod multiples;
 pub(crate) mod points;
 pub(crate) mod public_multiples;
 

@@ -6,7 +6,7 @@ use blst::{blst_scalar, min_pk};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::native::{self, Scalar, multiples};
+use crate::native::{self, Scalar, points};
 use crate::signature::DOMAIN_SEPARATION_TAG;
 use crate::{Error, PublicKey, Signature};
 
@@ -71,7 +71,7 @@ impl SecretKey {
 
     /// Returns the public key of this secret key.
     pub fn public_key(&self) -> PublicKey {
-        let point = multiples::of_generator((&self.0).into());
+        let point = points::public_point((&self.0).into());
         PublicKey::from_projective(&point).expect("no secret is a multiple of the group order")
     }
 

@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+use std::thread;
 
 use bls::{HashedMessage, SecretKey, Signature};
 use cluster::{GroupKey, ShareKey};
@@ -167,7 +168,7 @@ impl Keyring {
         self.validators.by_share.values().filter(|key| secrets.get(key).is_none()).copied().collect()
     }
 
-    /// Signs `root` with the share of each validator in `keys`, on the calling thread.
+    /// Signs `root` with the share of each validator in `keys`, and blocks until that is done.
     ///
     /// The first result is the root's hash on the curve, or `None` if nothing was signed. The second result has one signature per
     /// validator, or `None` where the key share is missing.
@@ -184,7 +185,7 @@ impl Keyring {
             return (None, vec![None; wanted.len()]);
         }
         let hashed = HashedMessage::new(root.as_bytes());
-        let mut signatures = hashed.sign_with_all(held.into_iter()).into_iter();
+        let mut signatures = sign_in_parallel(&hashed, &held).into_iter();
         let mut results = Vec::with_capacity(wanted.len());
         for secret in wanted {
             results.push(if secret.is_some() { signatures.next() } else { None });
@@ -192,8 +193,8 @@ impl Keyring {
         (Some(hashed), results)
     }
 
-    /// Signs the messages, and returns one result per message. Messages with the same signing root are signed together, which is much
-    /// faster.
+    /// Signs the messages, and returns one result per message. Messages with the same signing root are signed together, so that
+    /// the root is hashed to the curve only once.
     fn sign_all(&self, messages: &[OrderedMessage]) -> Signatures {
         // Each result starts as `NoShare`. A signature replaces it if this node has the key share.
         let mut results: Signatures =
@@ -212,6 +213,33 @@ impl Keyring {
         }
         results
     }
+}
+
+/// The fewest signatures that are worth a thread: about five milliseconds of work.
+const SIGNATURES_PER_THREAD: usize = 16;
+
+/// Spreads a large batch, such as one slot's attestations of thousands of validators, over the processors.
+fn sign_in_parallel(message: &HashedMessage, keys: &[&SecretKey]) -> Vec<Signature> {
+    static PROCESSORS: LazyLock<usize> =
+        LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
+
+    let sign = |keys: &[&SecretKey]| bls::sign_each(keys.iter().map(|key| (*key, message)));
+    let mut parts = keys.chunks(keys.len().div_ceil(*PROCESSORS).max(SIGNATURES_PER_THREAD));
+    let first = parts.next().unwrap_or_default();
+
+    thread::scope(|scope| {
+        let others: Vec<_> = parts
+            .map(|part| (part, thread::Builder::new().spawn_scoped(scope, move || sign(part))))
+            .collect();
+
+        let mut signatures = sign(first);
+        for (part, worker) in others {
+            // A machine that has no threads left must still sign.
+            signatures
+                .extend(worker.map_or_else(|_| sign(part), |it| it.join().expect("signing does not panic")));
+        }
+        signatures
+    })
 }
 
 impl Signer for Arc<Keyring> {

@@ -236,7 +236,7 @@ fn hash_and_sign(keys: &[Keys], roots: &[Root]) -> (Vec<HashedMessage>, Vec<Sign
     {
         // All roots are equal when the shares sign the lock hash, so hash the root only once.
         let message = HashedMessage::new(first.as_bytes());
-        let signatures = message.sign_with_all(keys.iter().map(|keys| &keys.secret));
+        let signatures = sign_each(keys.iter().map(|keys| (&keys.secret, &message)));
         return (vec![message; roots.len()], signatures);
     }
     let messages = HashedMessage::each(roots.iter().map(|root| root.as_bytes().as_slice()));

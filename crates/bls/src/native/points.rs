@@ -3,12 +3,12 @@
 use std::sync::LazyLock;
 
 use blst::{
-    MultiPoint, blst_fp, blst_fp_cneg, blst_fp2, blst_fp2_cneg, blst_hash_to_g2, blst_p1,
+    MultiPoint, blst_fp_cneg, blst_fp2, blst_fp2_cneg, blst_hash_to_g2, blst_p1,
     blst_p1_add_or_double_affine, blst_p1_affine, blst_p1_affine_generator, blst_p1_double, blst_p1_in_g1,
     blst_p1_is_inf, blst_p1_mult, blst_p2, blst_p2_add_or_double, blst_p2_add_or_double_affine,
-    blst_p2_affine, blst_p2_double, blst_p2_in_g2, blst_p2_is_inf, blst_p2_mult, p1_affines, p2_affines,
+    blst_p2_affine, blst_p2_double, blst_p2_in_g2, blst_p2_is_inf, blst_p2_mult, blst_scalar,
+    blst_sign_pk_in_g1, blst_sk_to_pk_in_g1, p1_affines, p2_affines,
 };
-use subtle::{Choice, ConditionallySelectable};
 
 use super::{Scalar, field};
 
@@ -30,8 +30,6 @@ pub(crate) trait Curve {
     fn add(left: &Self::Projective, right: &Self::Affine) -> Self::Projective;
     /// Negates the point if `should_negate` is true. Runs in constant time.
     fn negate_if(should_negate: bool, point: &Self::Affine) -> Self::Affine;
-    /// Copies `point` into `to` if `choice` is set. Runs in constant time.
-    fn assign_if(choice: Choice, to: &mut Self::Affine, point: &Self::Affine);
     /// Converts points to affine coordinates. Converting many points together is faster than converting each alone.
     fn to_affine(points: &[Self::Projective]) -> Vec<Self::Affine>;
     /// Multiplies a point by a scalar in constant time. The result is correct only for points in the subgroup.
@@ -89,11 +87,6 @@ impl Curve for G1 {
         out
     }
 
-    fn assign_if(choice: Choice, to: &mut blst_p1_affine, point: &blst_p1_affine) {
-        assign_fp_if(choice, &mut to.x, &point.x);
-        assign_fp_if(choice, &mut to.y, &point.y);
-    }
-
     fn to_affine(points: &[blst_p1]) -> Vec<blst_p1_affine> {
         // blst reads the first point even if the slice is empty, so handle that case here.
         if points.is_empty() { Vec::new() } else { p1_affines::from(points).as_slice().to_vec() }
@@ -145,13 +138,6 @@ impl Curve for G2 {
         // SAFETY: blst reads the y-coordinate of `point`, and writes the y-coordinate of `out`.
         unsafe { blst_fp2_cneg(&mut out.y, &point.y, should_negate) };
         out
-    }
-
-    fn assign_if(choice: Choice, to: &mut blst_p2_affine, point: &blst_p2_affine) {
-        for part in 0..2 {
-            assign_fp_if(choice, &mut to.x.fp[part], &point.x.fp[part]);
-            assign_fp_if(choice, &mut to.y.fp[part], &point.y.fp[part]);
-        }
     }
 
     fn to_affine(points: &[blst_p2]) -> Vec<blst_p2_affine> {
@@ -244,11 +230,21 @@ fn psi(point: &blst_p2) -> blst_p2 {
     blst_p2 { x: field::multiply(&x, &CONSTANTS[0]), y: field::multiply(&y, &CONSTANTS[1]), z }
 }
 
-/// Copies `value` into `to` if `choice` is set. Runs in constant time.
-fn assign_fp_if(choice: Choice, to: &mut blst_fp, value: &blst_fp) {
-    for (old_limb, new_limb) in to.l.iter_mut().zip(&value.l) {
-        old_limb.conditional_assign(new_limb, choice);
-    }
+/// Multiplies the generator by a secret, in constant time. The result is the secret's public key.
+pub(crate) fn public_point(secret: &blst_scalar) -> blst_p1 {
+    let mut out = blst_p1::default();
+    // SAFETY: reads one scalar, writes one point.
+    unsafe { blst_sk_to_pk_in_g1(&mut out, secret) };
+    out
+}
+
+/// Multiplies a hashed message by a secret, in constant time. The result is the signature. Unlike [`Curve::multiply`], blst normalises
+/// it, so that its coordinates reveal nothing about the secret.
+pub(crate) fn signature_point(message: &blst_p2_affine, secret: &blst_scalar) -> blst_p2 {
+    let mut out = blst_p2::default();
+    // SAFETY: reads one point and one scalar, writes another point.
+    unsafe { blst_sign_pk_in_g1(&mut out, &G2::to_projective(message), secret) };
+    out
 }
 
 /// Adds two points of G2. The formula is complete, so it also handles equal points and the identity.

@@ -90,7 +90,7 @@ async fn a_permit_is_signed_by_the_shares_it_names() {
     assert_eq!(signed[2], Err(SignerError::NoShare { key: lock[2].0 }));
 }
 
-/// Enough of each message that a table of its multiples is used.
+/// Enough of each message that several threads sign it.
 #[tokio::test]
 async fn equal_messages_that_do_not_follow_each_other_keep_their_places() {
     let lock = lock(40);
