@@ -1,11 +1,10 @@
 //! Node records (EIP-778, identity scheme "v4"). With them operators publish their nodes' public keys.
 
-mod rlp;
-
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
+use alloy_rlp::{Encodable, Header};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha3::{Digest, Keccak256};
@@ -31,7 +30,7 @@ impl Enr {
         let public_key = key.public_key();
         let content = content(&public_key, ip, tcp);
         let signature = key.sign(&digest(&content));
-        let record = rlp::list(&[rlp::string(&signature[..64]), content].concat());
+        let record = rlp_list(&[alloy_rlp::encode(&signature[..64]), content].concat());
         let text = format!("enr:{}", URL_SAFE_NO_PAD.encode(record));
         Enr { public_key, ip, tcp, text }
     }
@@ -107,32 +106,51 @@ fn first_record(text: &str) -> Result<&str, EnrError> {
 
 /// The signed part: sequence number and pairs, sorted by key.
 fn content(public_key: &NodePublicKey, ip: Option<Ipv4Addr>, tcp: Option<u16>) -> Vec<u8> {
-    let mut content = rlp::string(&[]); // the number 0
-    let mut put = |key: &str, value: &[u8]| {
-        content.extend(rlp::string(key.as_bytes()));
-        content.extend(rlp::string(value));
+    let sequence_number = 0_u8;
+    let mut content = alloy_rlp::encode(sequence_number);
+    let mut put = |key: &str, value: &dyn Encodable| {
+        key.encode(&mut content);
+        value.encode(&mut content);
     };
+
     put("id", b"v4");
     if let Some(ip) = ip {
         put("ip", &ip.octets());
     }
     put("secp256k1", &public_key.to_bytes());
     if let Some(tcp) = tcp {
-        put("tcp", rlp::without_leading_zeros(&tcp.to_be_bytes()));
+        put("tcp", &tcp);
     }
     content
 }
 
 fn digest(content: &[u8]) -> [u8; 32] {
-    Keccak256::digest(rlp::list(content)).into()
+    Keccak256::digest(rlp_list(content)).into()
 }
 
-fn read(record: &[u8], text: &str) -> Result<Enr, EnrError> {
-    let (payload, rest) = rlp::take_list(record).ok_or(EnrError::Structure)?;
-    if !rest.is_empty() {
+/// Puts the header of a list before items that are already encoded.
+fn rlp_list(items: &[u8]) -> Vec<u8> {
+    let mut list = Vec::new();
+    Header { list: true, payload_length: items.len() }.encode(&mut list);
+    list.extend_from_slice(items);
+    list
+}
+
+fn take_string<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], EnrError> {
+    Header::decode_bytes(rest, false).map_err(|_| EnrError::Structure)
+}
+
+fn take_list<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], EnrError> {
+    Header::decode_bytes(rest, true).map_err(|_| EnrError::Structure)
+}
+
+fn read(mut record: &[u8], text: &str) -> Result<Enr, EnrError> {
+    let mut content = take_list(&mut record)?;
+    if !record.is_empty() {
         return Err(EnrError::Structure);
     }
-    let (signature, content) = rlp::take_string(payload).ok_or(EnrError::Structure)?;
+
+    let signature = take_string(&mut content)?;
     let entries = Entries::read(content)?;
     if entries.find("id") != Some(b"v4".as_slice()) {
         return Err(EnrError::Scheme);
@@ -153,17 +171,18 @@ fn check_signature(key: &NodePublicKey, content: &[u8], signature: &[u8]) -> Res
 struct Entries<'a>(Vec<(&'a [u8], &'a [u8])>);
 
 impl<'a> Entries<'a> {
-    fn read(content: &'a [u8]) -> Result<Entries<'a>, EnrError> {
-        let (_sequence, mut rest) = rlp::take_string(content).ok_or(EnrError::Structure)?;
+    fn read(mut rest: &'a [u8]) -> Result<Entries<'a>, EnrError> {
+        let _sequence_number = take_string(&mut rest)?;
+
         let mut entries: Vec<(&[u8], &[u8])> = Vec::new();
         while !rest.is_empty() {
-            let (key, after_key) = rlp::take_string(rest).ok_or(EnrError::Structure)?;
-            let (value, after_value) = rlp::take_item(after_key).ok_or(EnrError::Structure)?;
+            let key = take_string(&mut rest)?;
+            let is_list = rest.first().is_some_and(|first| *first >= alloy_rlp::EMPTY_LIST_CODE);
+            let value = if is_list { take_list(&mut rest)? } else { take_string(&mut rest)? };
             if entries.last().is_some_and(|(previous, _)| *previous >= key) {
                 return Err(EnrError::Structure);
             }
             entries.push((key, value));
-            rest = after_value;
         }
         Ok(Entries(entries))
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use eth::Spec;
+use time::format_description::well_known::Iso8601;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -41,18 +42,13 @@ impl fmt::Display for Date {
 impl FromStr for Date {
     type Err = &'static str;
 
-    /// Dates sort as their texts do, so a binary search finds the day, and no second calendar is needed.
     fn from_str(text: &str) -> Result<Date, &'static str> {
-        let mut low = 0;
-        let mut high = LAST_DAY;
-        while low < high {
-            let middle = low.midpoint(high);
-            match Date(middle).to_string().as_str() < text {
-                true => low = middle + 1,
-                false => high = middle,
-            }
-        }
-        Some(Date(low)).filter(|date| date.to_string() == text).ok_or("expected a date such as 2026-11-21")
+        let parsed = time::Date::parse(text, &Iso8601::DATE).ok();
+        let seconds = parsed.and_then(|date| u64::try_from(date.midnight().as_utc().unix_timestamp()).ok());
+
+        // ISO 8601 also has week dates and other forms, which would be typing mistakes here.
+        let date = seconds.map(Date::at).filter(|date| date.to_string() == text);
+        date.ok_or("expected a date such as 2026-11-21")
     }
 }
 
