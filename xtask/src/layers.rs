@@ -25,12 +25,15 @@ const ALLOWED: &[(&str, &str)] = &[
     ("https", "remedy repetition"),
     ("beacon", "remedy eth bls repetition cluster https"),
     ("signer", "remedy eth bls repetition cluster duty custody https"),
-    ("net", "remedy eth bls qbft cluster dkg duty wire https"),
+    ("net", "remedy eth bls qbft repetition cluster dkg duty wire https"),
     ("validator", "eth bls cluster slashing duty custody beacon"),
     ("store", "remedy eth bls qbft cluster slashing change duty wire custody https signer"),
     ("earnings", "eth qbft cluster duty diagnosis beacon"),
     // Without `custody`, monitoring cannot order a signature.
-    ("telemetry", "remedy eth bls qbft cluster slashing duty wire https beacon net store earnings diagnosis"),
+    (
+        "telemetry",
+        "remedy eth bls qbft repetition cluster slashing duty wire https beacon net store earnings diagnosis",
+    ),
     ("recording", "eth bls qbft cluster slashing duty wire store diagnosis"),
     ("staking", "remedy eth qbft cluster change https beacon store diagnosis"),
     (

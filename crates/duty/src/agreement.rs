@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{AttestationData, Root};
 use qbft::{Cause, Config, Hash, Instance, Kind, Message, PeerIndex, Role, Round, Time};
-use repetition::Pauses;
+use repetition::Backoff;
 use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};
@@ -26,7 +26,7 @@ pub use self::values::MOST_NAMED_BYTES;
 pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_names_stray_value};
 
 /// The pauses before the engine repeats a request to the beacon node, while a client waits for the duty.
-const PAUSES: Pauses = Pauses::between_ms(250, 1_000);
+const PAUSES: Backoff = Backoff::between_ms(250, 1_000);
 
 /// The pause once no client waits any more. An attestation may stay undecided for an epoch, and a beacon node in trouble must not get a
 /// stream of requests for each such duty.

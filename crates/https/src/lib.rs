@@ -9,7 +9,6 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "this crate does I/O")]
 
-mod backoff;
 mod certificates;
 pub mod dns;
 pub mod execution;
@@ -25,7 +24,6 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Response};
 use rustls::ClientConfig;
 
-pub use backoff::Backoff;
 pub use certificates::{
     CERTIFICATE_REMEDY, certificate_refusal, client_tls, client_tls_trusting, client_verifier,
     config_trusting, config_trusting_system, is_marked_as_authority, tls_error,

@@ -121,7 +121,7 @@ impl Drop for Pursuit<'_> {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use repetition::{Pauses, Priority};
+    use repetition::{Backoff, Priority};
     use tokio::sync::Notify;
 
     use super::*;
@@ -130,7 +130,7 @@ mod tests {
         kind: "block",
         priority: Priority::Block,
         patience: Duration::ZERO,
-        pauses: Pauses::between_ms(1, 1),
+        pauses: Backoff::between_ms(1, 1),
         lifetime: Duration::from_secs(3_600),
     };
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;
 
+use repetition::Backoff;
 use tokio::time::Instant;
 
 /// The dial schedule of one host. `K` names a peer or a relay.
@@ -100,7 +101,7 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         let eager = self.eager.filter(|(until, _)| now < *until).map(|(_, cap)| cap);
         for (&peer, absent) in &mut self.absent {
             if absent.due <= now {
-                let pause = pause(self.first, eager.unwrap_or(self.cap), absent.failures);
+                let pause = Backoff::new(self.first, eager.unwrap_or(self.cap)).delay(absent.failures);
                 absent.due = now + jittered(pause, self.jitter_seed, peer, absent.failures);
                 absent.failures = absent.failures.saturating_add(eager.is_none().into());
                 absent.last_dial = Some(now);
@@ -109,10 +110,6 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         }
         due
     }
-}
-
-fn pause(first: Duration, cap: Duration, failures: u32) -> Duration {
-    first.saturating_mul(1 << failures.min(16)).min(cap)
 }
 
 /// Between three quarters of the pause and the whole of it.

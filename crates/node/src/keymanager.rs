@@ -9,7 +9,7 @@ use cluster::NodePublicKey;
 use cluster::words::count;
 use custody::Passphrase;
 use eth::PublicKeyBytes;
-use https::Backoff;
+use repetition::Backoff;
 use setup::keymanager::KeyManager;
 use store::cluster_files::Membership;
 use store::lock_rotation::{LockRotation, own_shares};
@@ -106,7 +106,7 @@ impl Delivery {
                 Err(_) => {}
             }
             // Thousands of keystores keep the processors busy for minutes, which the duties need too.
-            sleep(backoff.pause().max(began.elapsed())).await;
+            sleep(backoff.next_delay().max(began.elapsed())).await;
         }
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::backoff::{Backoff, with_retry_after};
 use crate::budget::{Budget, Priority};
-use crate::pauses::{Pauses, with_retry_after};
 use crate::queue::Queue;
 
 /// A request that waits for what happens to other requests looks again after this time.
@@ -26,7 +26,7 @@ pub struct Terms {
     /// No companion is sent before this time has passed.
     pub patience: Duration,
     /// The pauses after failures.
-    pub pauses: Pauses,
+    pub pauses: Backoff,
     /// For how long the answer keeps its value.
     pub lifetime: Duration,
 }

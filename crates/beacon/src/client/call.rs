@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eth::Fork;
-use repetition::{Pauses, Priority, Terms};
+use repetition::{Backoff, Priority, Terms};
 use reqwest::header::HeaderMap;
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
@@ -105,7 +105,7 @@ pub(crate) struct Answer {
 }
 
 /// The pauses before an endpoint gets a block or a payload again. Other failed requests are repeated by their callers.
-const PAUSES: Pauses = Pauses::between_ms(250, 500);
+const PAUSES: Backoff = Backoff::between_ms(250, 500);
 
 /// Prefers SSZ; every node understands JSON.
 pub(crate) const SSZ_OR_JSON: &str = "application/octet-stream;q=1,application/json;q=0.9";

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::{BoxStream, unfold};
 use futures::{Stream, StreamExt};
+use repetition::Backoff;
 use reqwest::Method;
 use reqwest::header::{ACCEPT, CACHE_CONTROL};
 use tokio::time::{sleep, timeout};
@@ -157,7 +158,8 @@ impl Listener {
                 return endpoint;
             }
             sleep(self.pause).await;
-            self.pause = (self.pause * 2).min(self.client.inner.config.backoff_max);
+            // The pause may have been raised by a `Retry-After`, and doubles from there.
+            self.pause = Backoff::new(self.pause, self.client.inner.config.backoff_max).delay(1);
             self.to_try = VecDeque::from(self.client.order().preferred);
         }
     }

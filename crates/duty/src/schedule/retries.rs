@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use eth::Epoch;
 use qbft::Time;
-use repetition::Pauses;
+use repetition::Backoff;
 
 use super::is_since_gloas;
 use crate::window::{Window, time_between};
 
 /// The first pause is short, because a beacon node whose clock is a moment behind refuses the proposers of an epoch as it begins.
-const PAUSES: Pauses = Pauses::between_ms(250, 60_000);
+const PAUSES: Backoff = Backoff::between_ms(250, 60_000);
 
 /// The epochs whose duties are needed now, and lacking.
 #[derive(Debug, Default)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use repetition::Backoff;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -63,7 +64,7 @@ impl Mapper {
         told: &watch::Sender<Mapping>,
         report: &mpsc::SyncSender<()>,
     ) -> bool {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         loop {
             let gateway = gateway();
             // When a VPN comes up, the home's router must not keep a port open that leads to this node.
@@ -82,10 +83,9 @@ impl Mapper {
             if let (Mapping::Open { .. }, Some(held)) = (&mapping, &self.held) {
                 let until_renewal = held.renewal().saturating_duration_since(Instant::now());
                 sleep(until_renewal.clamp(FIRST_PAUSE, CHECK)).await;
-                pause = FIRST_PAUSE;
+                backoff.reset();
             } else {
-                sleep(pause).await;
-                pause = LONGEST_PAUSE.min(2 * pause);
+                sleep(backoff.next_delay()).await;
             }
         }
     }

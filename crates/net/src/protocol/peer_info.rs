@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use libp2p::Stream;
 use parking_lot::Mutex;
 use qbft::PeerIndex;
+use repetition::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -128,7 +129,8 @@ impl PeerInfoClient {
 
     async fn query_periodically(&mut self) {
         let mut shown: Option<PeerInfo> = None;
-        let mut pause = FIRST_PAUSE;
+        let interval = self.requester.limits.peer_info_interval;
+        let mut backoff = Backoff::new(FIRST_PAUSE, interval);
         let mut last_session = None;
         loop {
             let peer = self.requester.peer;
@@ -140,15 +142,19 @@ impl PeerInfoClient {
             let is_answered = self.query(&mut shown).await;
 
             // A peer that has not answered or is not able is asked again sooner, with pauses that double.
-            let interval = self.requester.limits.peer_info_interval;
             let is_unable = shown.as_ref().is_some_and(|info| info.is_able == Some(false));
-            let is_new_session = std::mem::replace(&mut last_session, session) != session;
-            let short = if is_new_session { FIRST_PAUSE } else { pause * 2 };
-            pause = if is_unable || !is_answered { short.min(interval) } else { interval };
+            if std::mem::replace(&mut last_session, session) != session {
+                backoff = Backoff::new(FIRST_PAUSE, interval);
+            }
+            if is_answered && !is_unable {
+                // Only a new session shortens the pause again.
+                backoff = Backoff::new(interval, interval);
+            }
+
             let has_reconnected =
                 self.connected.wait_for(|peers| peers.get(&peer).is_some_and(|now| Some(*now) != session));
             tokio::select! {
-                _ = timeout(pause, has_reconnected) => {}
+                _ = timeout(backoff.next_delay(), has_reconnected) => {}
                 () = refresh => {}
             }
         }

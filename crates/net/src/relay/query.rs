@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use https::{BodyError, innermost};
+use repetition::Backoff;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use tokio::sync::mpsc;
@@ -71,7 +72,7 @@ fn http_client(config: &RelayConfig) -> Result<Client, reqwest::Error> {
 /// Asks until the host stops listening.
 async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Sender<Answer>) {
     let relay = RelaySource::Url(url.clone());
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = Backoff::new(FIRST_PAUSE, INTERVAL);
     let mut logged = None::<Instant>;
     loop {
         let answer = timeout(TIMEOUT, query_relay(&client, &url)).await;
@@ -83,7 +84,7 @@ async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Se
                 if answers.send((position, info)).await.is_err() {
                     return;
                 }
-                pause = FIRST_PAUSE;
+                backoff.reset();
                 sleep(INTERVAL).await;
             }
             Err(why) => {
@@ -91,8 +92,7 @@ async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Se
                     tracing::warn!(topic = "p2p", %relay, why, "Relay address lookup failed");
                     logged = Some(Instant::now());
                 }
-                sleep(pause).await;
-                pause = (pause * 2).min(INTERVAL);
+                sleep(backoff.next_delay()).await;
             }
         }
     }

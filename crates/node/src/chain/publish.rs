@@ -7,17 +7,17 @@ use beacon::{Client, Problem};
 use diagnosis::attempts::Fault;
 use duty::{Duty, DutyKind, Input, Publication, Seat};
 use eth::{SignedVoluntaryExit, Slot};
-use repetition::{Pauses, Priority, Terms};
+use repetition::{Backoff, Priority, Terms};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::ChainClient;
 
 /// The pauses after a submission that no beacon node has judged.
-const PAUSES: Pauses = Pauses::between_ms(250, 4_000);
+const PAUSES: Backoff = Backoff::between_ms(250, 4_000);
 
 /// The pauses before a refused signature is offered again. It may be invalid after all, so the tries are few.
-const PAUSES_AFTER_REFUSAL: Pauses = Pauses::between_ms(250, 128_000);
+const PAUSES_AFTER_REFUSAL: Backoff = Backoff::between_ms(250, 128_000);
 
 impl ChainClient {
     /// Publishes until a preferred beacon node has accepted each signature or refuses it for good, or until they are useless. The engine

@@ -21,6 +21,7 @@ use net::joining::{Host, Question};
 use net::{HostConfig, PeerConfig};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
+use repetition::Backoff;
 use tokio::sync::mpsc;
 use tokio::task::block_in_place;
 use tokio::time::sleep;
@@ -166,21 +167,21 @@ impl RecoveryProtocol {
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         loop {
             // This waits until the peer is connected.
             let connection = asked.host.session(asked.peer, None).await;
             self.exchange_news(asked).await;
             // Sleep at least `FIRST_PAUSE`. After that, a new connection, proof or parcel ends the pause early.
             sleep(FIRST_PAUSE).await;
-            let rest_of_pause = pause - FIRST_PAUSE;
+            let rest_of_pause = backoff.next_delay() - FIRST_PAUSE;
             let reconnected = asked.host.session(asked.peer, Some(connection));
-            pause = tokio::select! {
-                _ = reconnected => FIRST_PAUSE,
-                _ = proofs.changed() => FIRST_PAUSE,
-                _ = own_parcels.changed() => FIRST_PAUSE,
-                () = sleep(rest_of_pause) => LONGEST_PAUSE.min(2 * pause),
-            };
+            tokio::select! {
+                _ = reconnected => backoff.reset(),
+                _ = proofs.changed() => backoff.reset(),
+                _ = own_parcels.changed() => backoff.reset(),
+                () = sleep(rest_of_pause) => {}
+            }
         }
     }
 

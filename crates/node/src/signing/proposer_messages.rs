@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use duty::{DutyKind, EpochDuties};
 use eth::{Epoch, Slot};
-use https::Backoff;
 use parking_lot::Mutex;
+use repetition::Backoff;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use validator::Client;
@@ -116,7 +116,7 @@ async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainCl
         if !has_failed {
             backoff.reset();
         }
-        let pause = if has_failed { backoff.pause() } else { 1 };
+        let pause = if has_failed { backoff.next_delay() } else { 1 };
         client.until_slot(Slot(slot_now(&client, &chain).0 + pause)).await;
     }
 }

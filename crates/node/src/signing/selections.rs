@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use eth::{Epoch, Slot, Spec};
-use https::Backoff;
 use parking_lot::Mutex;
+use repetition::Backoff;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use validator::Client;
@@ -89,7 +89,7 @@ async fn complete_proofs(
     // Some peers have not signed yet, and some never will. Each attempt signs the missing proofs again, so the pauses grow.
     let mut backoff = Backoff::new(1, 2 * spec.slots_per_epoch);
     while !matches!(client.select_missing(&slots).await, Ok(true)) {
-        let next = Slot(spec.slot_at_ns(client.now_ns()).0 + backoff.pause());
+        let next = Slot(spec.slot_at_ns(client.now_ns()).0 + backoff.next_delay());
         if next >= slots.end {
             return;
         }

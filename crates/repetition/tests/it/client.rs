@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use repetition::{Next, Party, Pauses, Priority, RequestId, Terms, Try};
+use repetition::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
 
 use crate::server::{Habits, Reply, Server};
 
@@ -93,7 +93,7 @@ impl Client {
                 kind: if is_block { "block" } else { "attestation" },
                 priority: if is_block { Priority::Block } else { Priority::Usual },
                 patience: Duration::from_millis(world.patience_ms),
-                pauses: Pauses::between_ms(100, if is_block { 400 } else { 4_000 }),
+                pauses: Backoff::between_ms(100, if is_block { 400 } else { 4_000 }),
                 lifetime: Duration::from_millis(SLOT_MS),
             };
             let id = self.party.begin(terms, Duration::from_millis(now));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use repetition::{Next, Party, Pauses, Priority, Terms};
+use repetition::{Backoff, Next, Party, Priority, Terms};
 
 use crate::client::{SLOT_MS, TICK_MS, Way, World};
 use crate::server::Habits;
@@ -177,7 +177,7 @@ fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_mos
             kind: "any",
             priority,
             patience: Duration::from_millis(500),
-            pauses: Pauses::between_ms(100, 300),
+            pauses: Backoff::between_ms(100, 300),
             lifetime: Duration::from_millis(SLOT_MS),
         };
         let mut party = Party::default();

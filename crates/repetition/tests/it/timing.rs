@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use repetition::{Next, Party, Pauses, Priority, RequestId, Terms, Try};
+use repetition::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -13,7 +13,7 @@ fn terms(priority: Priority) -> Terms {
         kind: "any",
         priority,
         patience: ms(500),
-        pauses: Pauses::between_ms(100, 4_000),
+        pauses: Backoff::between_ms(100, 4_000),
         lifetime: ms(12_000),
     }
 }

@@ -11,17 +11,17 @@ use custody::{Message, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
 use https::pursuit::Party;
 use parking_lot::Mutex;
-use repetition::{Pauses, Priority, Terms};
+use repetition::{Backoff, Priority, Terms};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 /// After this time a request is overdue, unless the signer's last signature took nearly as long. From Gloas on, a block has three seconds.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-const PAUSES: Pauses = Pauses::between_ms(100, 4_000);
+const PAUSES: Backoff = Backoff::between_ms(100, 4_000);
 
 /// A block may be signed until its slot ends, but loses most of its value when attestations are due.
-const PAUSES_FOR_BLOCKS: Pauses = Pauses::between_ms(100, 300);
+const PAUSES_FOR_BLOCKS: Backoff = Backoff::between_ms(100, 300);
 
 /// For how long a signer that has failed is asked last.
 pub(super) const REST: Duration = Duration::from_secs(30);

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use https::{Backoff, web};
+use https::web;
 use parking_lot::Mutex;
+use repetition::Backoff;
 use reqwest::StatusCode;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use serde_json::Value;
@@ -102,7 +103,7 @@ impl Outbox {
                 }
                 Err((Some(demanded), why)) => {
                     tracing::warn!(topic = "alerts", receiver = %to, why, "Failed to send alert, will retry");
-                    pause = backoff.pause().max(demanded);
+                    pause = backoff.next_delay().max(demanded);
                     self.put_back(message, number);
                 }
                 Err((None, why)) => tracing::warn!(

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use net::joining::Host;
 use net::{HostConfig, PeerConfig};
 use qbft::PeerIndex;
+use repetition::Backoff;
 use store::learned_addresses::LearnedAddresses;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
@@ -41,7 +42,7 @@ impl RecoveryProtocol {
         // A restored node may need newer key shares from a peer, so it retries sooner than other nodes.
         let longest_pause = if *is_restored { LONGEST_VISIT_PAUSE_IF_RESTORED } else { LONGEST_VISIT_PAUSE };
         let mut other_shares = host.other_shares();
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, longest_pause);
         let mut due = Instant::now();
         loop {
             // A peer counts as absent only if it is disconnected both before and after this sleep.
@@ -52,13 +53,12 @@ impl RecoveryProtocol {
             let has_peer_announced_other_shares = other_shares.has_changed().unwrap_or(false);
             if absent.is_empty() || has_peer_announced_other_shares {
                 other_shares.mark_unchanged();
-                pause = FIRST_PAUSE;
+                backoff.reset();
                 due = Instant::now();
             }
             if !absent.is_empty() && Instant::now() >= due {
                 self.visit_peers(&absent).await;
-                due = Instant::now() + pause;
-                pause = longest_pause.min(2 * pause);
+                due = Instant::now() + backoff.next_delay();
             }
         }
     }
@@ -67,10 +67,9 @@ impl RecoveryProtocol {
     /// So we keep dialling until it has received the proof, or its removal is a month old. Never returns.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_VISIT_PAUSE);
         loop {
-            sleep(pause).await;
-            pause = LONGEST_VISIT_PAUSE.min(2 * pause);
+            sleep(backoff.next_delay()).await;
             let removed = self.context.ends.watch().borrow().recently_removed_nodes(self.context.epoch());
             let uninformed = &removed - &informed;
             if !uninformed.is_empty() {

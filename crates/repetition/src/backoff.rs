@@ -1,0 +1,99 @@
+//! The delays between retries.
+
+use std::ops::Add;
+use std::time::Duration;
+
+/// The longest `Retry-After` that is respected.
+const LONGEST_ASKED: Duration = Duration::from_secs(30);
+
+/// Exponential backoff: delays that double with each failure, up to a limit. They are durations, or numbers of slots.
+#[derive(Clone, Copy, Debug)]
+pub struct Backoff<T = Duration> {
+    /// The delay after the first failure.
+    pub shortest: T,
+    /// The delay at which the doubling ends. Twice this must fit into `T`.
+    pub longest: T,
+    failures: u32,
+}
+
+impl<T: Copy + Ord + Add<Output = T>> Backoff<T> {
+    /// Delays that begin with `shortest` and double up to `longest`.
+    pub const fn new(shortest: T, longest: T) -> Backoff<T> {
+        Backoff { shortest, longest, failures: 0 }
+    }
+
+    /// The delay after a failure that this many others have preceded.
+    pub fn delay(self, earlier_failures: u32) -> T {
+        let first = self.shortest.min(self.longest);
+        (0..earlier_failures.min(u64::BITS)).fold(first, |delay, _| (delay + delay).min(self.longest))
+    }
+
+    /// Counts a failure, and returns the delay after it.
+    pub fn next_delay(&mut self) -> T {
+        let delay = self.delay(self.failures);
+        self.failures = self.failures.saturating_add(1);
+        delay
+    }
+
+    /// Begins with the shortest delay again, after a success.
+    pub fn reset(&mut self) {
+        self.failures = 0;
+    }
+}
+
+impl Backoff {
+    /// Delays between these numbers of milliseconds.
+    pub const fn between_ms(shortest: u64, longest: u64) -> Backoff {
+        Backoff::new(Duration::from_millis(shortest), Duration::from_millis(longest))
+    }
+
+    /// Like [`Backoff::delay`], for a request whose response is of use only for the time that is `left`.
+    pub fn after(self, earlier_failures: u32, left: Duration) -> Duration {
+        self.fit(self.delay(earlier_failures), left)
+    }
+
+    /// Shortens a pause to a third of the time that is left, so that a party that recovers in time is also asked in time.
+    pub fn fit(self, pause: Duration, left: Duration) -> Duration {
+        pause.min(self.longest).min(left / 3).max(self.shortest)
+    }
+}
+
+/// Lengthens a pause to what the party has `asked` for. If that would leave no further try, half of the time that is left has to do.
+pub fn with_retry_after(pause: Duration, asked: Option<Duration>, left: Duration) -> Duration {
+    let asked = asked.unwrap_or_default().min(LONGEST_ASKED);
+    if asked < left { pause.max(asked) } else { pause.max(left / 2) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delays_double_up_to_the_longest_and_start_over_after_a_reset() {
+        let mut backoff = Backoff::new(1, 6);
+        assert_eq!([(); 5].map(|()| backoff.next_delay()), [1, 2, 4, 6, 6]);
+        assert_eq!(backoff.delay(u32::MAX), 6);
+
+        backoff.reset();
+        assert_eq!([(); 2].map(|()| backoff.next_delay()), [1, 2]);
+    }
+
+    #[test]
+    fn pauses_double_and_then_shrink_with_the_time_that_is_left() {
+        let pause = |(failures, left_ms)| {
+            Backoff::between_ms(100, 4_000).after(failures, Duration::from_millis(left_ms)).as_millis()
+        };
+        assert_eq!(
+            [(0, 60_000), (2, 60_000), (99, 60_000), (99, 1_500), (99, 0)].map(pause),
+            [100, 400, 4_000, 500, 100]
+        );
+    }
+
+    #[test]
+    fn a_party_gets_the_pause_that_it_asks_for_unless_that_ends_all_tries() {
+        let seconds = Duration::from_secs;
+        let pause =
+            |(asked, left)| with_retry_after(seconds(1), Some(seconds(asked)), seconds(left)).as_secs();
+        assert_eq!([(0, 8), (5, 8), (8, 8), (9, 8), (86_400, 999)].map(pause), [1, 5, 4, 4, 30]);
+    }
+}
