@@ -44,6 +44,7 @@ mod sse;
 mod submit;
 mod subscriptions;
 mod sync;
+mod sync_cache;
 mod transport;
 mod validators;
 
@@ -117,6 +118,7 @@ pub(crate) struct Inner {
     builders: Mutex<VecDeque<ChosenBuilder>>,
     /// The block that was published last. Its payload goes after it.
     published_block: watch::Sender<Root>,
+    sync_cache: Mutex<sync_cache::SyncCache>,
 }
 
 impl Client {
@@ -149,6 +151,7 @@ impl Client {
                 validation: Mutex::default(),
                 builders: Mutex::default(),
                 published_block: watch::Sender::default(),
+                sync_cache: Mutex::default(),
             }),
         })
     }

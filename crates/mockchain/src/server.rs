@@ -142,6 +142,7 @@ fn block_routes() -> Router<Served> {
         .route("/eth/v1/beacon/headers/{id}", get(blocks::header))
         .route("/eth/v1/beacon/blocks/{id}/root", get(blocks::root))
         .route("/eth/v2/beacon/blocks/{id}", get(blocks::block))
+        .route("/eth/v1/beacon/blinded_blocks/{id}", get(blocks::blinded_block))
         .route("/eth/v3/validator/blocks/{slot}", get(proposals::produce))
         .route(
             "/eth/v4/validator/blocks/{slot}",

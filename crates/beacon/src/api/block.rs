@@ -1,6 +1,6 @@
 //! The fields of a block that show which duties were done.
 
-use eth::{Address, CommitteeIndex, Hash32, SignedVoluntaryExit, Slot, ValidatorIndex};
+use eth::{Address, CommitteeIndex, Hash32, Root, SignedVoluntaryExit, Slot, ValidatorIndex};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -14,6 +14,11 @@ impl Block {
     /// Its slot.
     pub fn slot(&self) -> Slot {
         self.message.slot
+    }
+
+    /// The root of the state after it. This identifies the block, because the state commits to it.
+    pub fn state_root(&self) -> Option<Root> {
+        self.message.state_root
     }
 
     /// The validator that proposed it.
@@ -130,6 +135,8 @@ impl Attestation {
 struct Message {
     slot: Slot,
     proposer_index: ValidatorIndex,
+    #[serde(default, deserialize_with = "root_if_valid")]
+    state_root: Option<Root>,
     body: Body,
 }
 
@@ -142,12 +149,19 @@ struct Body {
     payload: Payload,
 }
 
-/// Before Gloas a block has its payload, since then the promise of one.
+/// Before Gloas a block has its payload, or the payload's header if it is blinded. From Gloas on it has a bid.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Payload {
-    Beside { signed_execution_payload_bid: SignedBid, payload_attestations: Vec<PayloadVotes> },
-    Inside { execution_payload: ExecutionPayload, blob_kzg_commitments: Vec<IgnoredAny> },
+    Beside {
+        signed_execution_payload_bid: SignedBid,
+        payload_attestations: Vec<PayloadVotes>,
+    },
+    Inside {
+        #[serde(alias = "execution_payload_header")]
+        execution_payload: ExecutionPayload,
+        blob_kzg_commitments: Vec<IgnoredAny>,
+    },
 }
 
 /// The promise of a payload, without the fields that no duty needs.
@@ -186,6 +200,11 @@ struct ExecutionPayload {
 #[derive(Debug, Deserialize)]
 struct Data {
     slot: Slot,
+}
+
+/// A state root is only a cache key, so a malformed one counts as missing.
+pub(crate) fn root_if_valid<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Root>, D::Error> {
+    Ok(Option::<String>::deserialize(deserializer)?.and_then(|text| text.parse().ok()))
 }
 
 fn hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {

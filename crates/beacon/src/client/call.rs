@@ -76,22 +76,41 @@ pub(crate) enum PlainerForm {
     OlderPath(String),
     /// An answer in JSON. An answer in SSZ depends on headers, which some gateways drop.
     JsonAnswer,
+    /// The path of a full block, for endpoints that serve no blinded one.
+    FullBlock(String),
 }
 
 impl PlainerForm {
-    /// Whether the request's other form may avoid this problem.
-    pub(crate) fn may_avoid(&self, problem: &Problem) -> bool {
+    /// Whether the request's other form may avoid this problem. `was_plainer` says which form has had it.
+    pub(crate) fn may_avoid(&self, problem: &Problem, was_plainer: bool) -> bool {
         match self {
+            // A missing full block is an empty slot, which the refusal of the blinded route would hide.
+            PlainerForm::FullBlock(_) if was_plainer => false,
             PlainerForm::OlderPath(_) => matches!(problem, Problem::Status { code: 400 | 422, .. }),
             PlainerForm::JsonAnswer => {
                 matches!(problem, Problem::Malformed(_) | Problem::Status { code: 406 | 415, .. })
             }
+            PlainerForm::FullBlock(_) => match problem {
+                Problem::Status { code, retry_after, .. } => *code != 429 && retry_after.is_none(),
+                problem => matches!(problem, Problem::Malformed(_)),
+            },
+        }
+    }
+
+    /// How long this form is tried first, once it has worked in place of the usual one.
+    pub(crate) fn preferred_for(&self) -> Duration {
+        match self {
+            // A temporary error also leads to this form, and a full block is many times as large.
+            PlainerForm::FullBlock(_) => Duration::from_secs(3600),
+            PlainerForm::OlderPath(_) | PlainerForm::JsonAnswer => Duration::MAX,
         }
     }
 
     pub(crate) fn of(&self, call: &Call) -> Call {
         match self {
-            PlainerForm::OlderPath(path) => Call { path: path.clone(), ..call.clone() },
+            PlainerForm::OlderPath(path) | PlainerForm::FullBlock(path) => {
+                Call { path: path.clone(), ..call.clone() }
+            }
             PlainerForm::JsonAnswer => Call { accept: MediaType::Json.as_str(), ..call.clone() },
         }
     }

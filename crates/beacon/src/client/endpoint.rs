@@ -1,11 +1,13 @@
 //! One beacon node: its address, its health, and single requests to it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderMap};
+use tokio::time::Instant;
 use url::Url;
 
 use super::call::{Answer, Call};
@@ -38,8 +40,8 @@ pub(crate) struct Endpoint {
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
     pub(super) party: https::pursuit::Party,
     pub(super) gloas_routes: GloasRoutes,
-    /// The names of the requests that have last worked in their plainer form.
-    plainer_forms: Mutex<BTreeSet<&'static str>>,
+    /// The names of the requests that have last worked in their plainer form, and since when.
+    plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
 }
 
 impl Endpoint {
@@ -121,16 +123,16 @@ impl Endpoint {
         EndpointFailure { endpoint: self.name.clone(), problem }
     }
 
-    /// Whether this kind of request has last worked in its plainer form.
-    pub(crate) fn takes_plainer_form(&self, request: &'static str) -> bool {
-        self.plainer_forms.lock().contains(request)
+    /// Whether this kind of request has switched to its plainer form within this time.
+    pub(crate) fn takes_plainer_form(&self, request: &'static str, within: Duration) -> bool {
+        self.plainer_forms.lock().get(request).is_some_and(|since| since.elapsed() < within)
     }
 
     /// Notes in which form this kind of request has worked.
     pub(crate) fn note_form(&self, request: &'static str, is_plainer: bool) {
         let mut plainer_forms = self.plainer_forms.lock();
         if is_plainer {
-            plainer_forms.insert(request);
+            plainer_forms.insert(request, Instant::now());
         } else {
             plainer_forms.remove(request);
         }

@@ -49,10 +49,10 @@ impl Client {
     ) -> Result<T, Problem> {
         let Some(form) = &call.plainer_form else { return read(&self.pursue(endpoint, call).await?) };
         let plainer = form.of(call);
-        let took_plainer = endpoint.takes_plainer_form(call.name);
+        let took_plainer = endpoint.takes_plainer_form(call.name, form.preferred_for());
         let (first, second) = if took_plainer { (&plainer, call) } else { (call, &plainer) };
         match self.pursue(endpoint, first).await.and_then(|answer| read(&answer)) {
-            Err(problem) if form.may_avoid(&problem) => {}
+            Err(problem) if form.may_avoid(&problem, took_plainer) => {}
             result => return result,
         }
         let value = read(&self.pursue(endpoint, second).await?)?;

@@ -12,7 +12,7 @@ use eth::{Epoch, PublicKeyBytes, Root, Slot, ValidatorIndex};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::call::{Call, Limits};
+use super::call::{Call, Limits, PlainerForm};
 use super::chain::is_unknown;
 use super::{Client, ValidatorList, ValidatorQuery, read};
 use crate::api::StakeEntry;
@@ -32,9 +32,21 @@ impl Client {
     /// # Errors
     /// When the healthiest endpoint does not tell.
     pub async fn contents_if_shown(&self, slot: Slot) -> Result<Option<Block>, Error> {
-        match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{slot}"), Limits::BLOCK)).await {
-            Err(error) if is_unknown(&error) => Ok(None),
-            answer => answer.map(Some),
+        let block: Block = match self.observe(self.blinded_block_call(slot)).await {
+            Err(error) if is_unknown(&error) => return Ok(None),
+            answer => answer?,
+        };
+        if block.slot() == slot {
+            self.inner.sync_cache.lock().add_block(&block);
+        }
+        Ok(Some(block))
+    }
+
+    /// Requests a block without its transactions. Some gateways lack that route, and Gloas blocks have no blinded form.
+    pub(super) fn blinded_block_call(&self, id: impl std::fmt::Display) -> Call {
+        Call {
+            plainer_form: Some(PlainerForm::FullBlock(format!("/eth/v2/beacon/blocks/{id}"))),
+            ..self.get("block", format!("/eth/v1/beacon/blinded_blocks/{id}"), Limits::BLOCK)
         }
     }
 
@@ -87,9 +99,18 @@ impl Client {
         struct Entry {
             validators: Vec<ValidatorIndex>,
         }
+
+        if let Some((cached, members)) = &self.inner.sync_cache.lock().committee
+            && *cached == epoch
+        {
+            return Ok(members.clone());
+        }
+
         let call =
             self.get("sync_committee", format!("{HEAD_STATE}/sync_committees?epoch={epoch}"), Limits::DUTIES);
-        self.observe(call).await.map(|entry: Entry| entry.validators)
+        let Entry { validators } = self.observe(call).await?;
+        self.inner.sync_cache.lock().committee = Some((epoch, validators.clone()));
+        Ok(validators)
     }
 
     /// The withdrawal credentials and balances of the validators with these keys. Unknown keys are left out.

@@ -223,8 +223,11 @@ impl Client {
         let lifetime = publication.until.saturating_duration_since(Instant::now());
         let pursuit =
             endpoint.party.pursue(Terms { priority: Priority::Block, ..publication.ssz.terms(lifetime) });
-        let mut media =
-            if endpoint.takes_plainer_form(publication.ssz.name) { MediaType::Json } else { MediaType::Ssz };
+        let mut media = if endpoint.takes_plainer_form(publication.ssz.name, Duration::MAX) {
+            MediaType::Json
+        } else {
+            MediaType::Ssz
+        };
         let import_ends = Instant::now() + IMPORT;
         let mut lasting_problem = None;
         let last_problem = loop {

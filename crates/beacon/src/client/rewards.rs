@@ -20,7 +20,7 @@ use super::health::State;
 use super::parts::ask_in_parts;
 use super::ranking::first_spare;
 use super::{Client, read};
-use crate::api::block::Block;
+use crate::api::block::{Block, root_if_valid};
 use crate::error::{Error, Problem};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -47,6 +47,9 @@ pub struct BlockPlace {
     pub proposer_index: ValidatorIndex,
     /// The root of its parent.
     pub parent_root: Root,
+    /// The root of the state after it.
+    #[serde(default, deserialize_with = "root_if_valid")]
+    pub state_root: Option<Root>,
 }
 
 /// What one attestation is paid, in Gwei. Penalties are negative.
@@ -198,8 +201,16 @@ impl RewardSource {
 
     /// Whether each seat of the sync committee has signed in this block. That needs no state.
     pub async fn sync_bits(&self, block: Root) -> Result<Vec<bool>, Error> {
-        let call = self.client.get("block", format!("/eth/v2/beacon/blocks/{block}"), Limits::BLOCK);
-        self.ask::<Block>(call).await.map(|block| block.sync_bits())
+        let cache = &self.client.inner.sync_cache;
+        let may_be_cached = cache.lock().has_blocks();
+        if may_be_cached
+            && let Some(BlockPlace { slot, state_root: Some(state_root), .. }) = self.block(block).await?
+            && let Some(bits) = cache.lock().bits(slot, state_root)
+        {
+            return Ok(bits);
+        }
+
+        self.ask::<Block>(self.client.blinded_block_call(block)).await.map(|block| block.sync_bits())
     }
 
     /// What a block pays these members of the sync committee, in Gwei. There must be at least one.
@@ -238,7 +249,8 @@ impl RewardSource {
             Envelope { execution_optimistic: Some(true), .. } => Err(Problem::Unverified),
             Envelope { data, .. } => Ok(data),
         };
-        let answer = self.client.exchange_within(TIMEOUT, &self.endpoint, &call, &verified).await;
+        let call = Call { timeout: TIMEOUT, is_pursued: false, ..call };
+        let answer = self.client.exchange(&self.endpoint, &call, &verified).await;
         answer.map_err(|problem| Error::Failed {
             request: call.name,
             failures: vec![self.endpoint.failure(problem)],

@@ -8,6 +8,7 @@ mod client_events;
 mod client_exits;
 mod client_failover;
 mod client_gloas;
+mod client_observation;
 mod client_parts;
 mod client_proposers;
 mod client_publication;

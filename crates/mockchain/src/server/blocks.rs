@@ -2,11 +2,13 @@
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
+use eth::{Fork, SignedProposal};
 use serde_json::{Value, json};
 
 use super::reply::{Refusal, consensus_version, json_body, state_data};
 use super::{Api, Served};
 use crate::beacon_node::UNKNOWN_PARENT;
+use crate::contents;
 use crate::fault::BuildFault;
 use crate::state::ChainState;
 use crate::tree::Block;
@@ -30,12 +32,29 @@ pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<
     Ok(state_data(header_of(&chain, &state, find(&chain, &state, &id)?)))
 }
 
-/// Only the latest blocks have a body, and the genesis block has none.
 pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
     let state = chain.state();
-    let block = find(&chain, &state, &id)?;
-    let gone = || Refusal::not_found(format!("the body of block {id} is not kept"));
-    let body = state.body(&block.root).ok_or_else(gone)?;
+    block_response(body_of(&chain, &state, &id)?)
+}
+
+pub(super) async fn blinded_block(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+    let state = chain.state();
+    let body = body_of(&chain, &state, &id)?;
+    if body.fork() >= Fork::Gloas {
+        return Err(Refusal::bad_request("since gloas no block is blinded"));
+    }
+
+    let blinded = contents::blind(body.proposal()).map_err(|why| Refusal::bad_request(why.to_string()))?;
+    block_response(&blinded.sign(body.signature()))
+}
+
+/// Only the latest blocks have a body, and the genesis block has none.
+fn body_of<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a SignedProposal, Refusal> {
+    let block = find(chain, state, id)?;
+    state.body(&block.root).ok_or_else(|| Refusal::not_found(format!("the body of block {id} is not kept")))
+}
+
+fn block_response(body: &SignedProposal) -> Result<Response, Refusal> {
     let contents: Value =
         serde_json::from_slice(&body.to_json()).map_err(|why| Refusal::bad_request(why.to_string()))?;
     // Before Gloas the block is in its contents.

@@ -1,0 +1,41 @@
+//! Caches for sync committee members. Both the inclusion check and the earnings read every block while a validator is a member.
+
+use std::collections::BTreeMap;
+
+use eth::{Epoch, Root, Slot, ValidatorIndex};
+
+use crate::api::block::Block;
+
+/// Earnings are read about two epochs after the inclusion check.
+const BLOCKS: usize = 128;
+
+/// More seats than any preset has. A longer bitfield is not cached.
+const MAX_SEATS: usize = 4096;
+
+#[derive(Default)]
+pub(super) struct SyncCache {
+    /// The sync committee bits of the latest blocks that were read, by slot and state root.
+    bits: BTreeMap<(Slot, Root), Vec<bool>>,
+    /// The committee lasts a whole period, but is cached for one epoch only, so that a wrong response does not last.
+    pub(super) committee: Option<(Epoch, Vec<ValidatorIndex>)>,
+}
+
+impl SyncCache {
+    pub(super) fn add_block(&mut self, block: &Block) {
+        let bits = block.sync_bits();
+        if let Some(state_root) = block.state_root().filter(|_| bits.len() <= MAX_SEATS) {
+            self.bits.insert((block.slot(), state_root), bits);
+        }
+        if self.bits.len() > BLOCKS {
+            self.bits.pop_first();
+        }
+    }
+
+    pub(super) fn has_blocks(&self) -> bool {
+        !self.bits.is_empty()
+    }
+
+    pub(super) fn bits(&self, slot: Slot, state_root: Root) -> Option<Vec<bool>> {
+        self.bits.get(&(slot, state_root)).cloned()
+    }
+}
