@@ -16,6 +16,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use change::lifecycle::PeerLock;
 use cluster::GroupKey;
@@ -90,6 +91,8 @@ pub struct Observations {
     pub peers: PeerReports,
     /// Which of the connected peers answer.
     pub liveness: Liveness,
+    /// The round trip of the latest successful ping to each peer.
+    pub pings: BTreeMap<PeerIndex, Duration>,
     /// What the connections to the peers depend on.
     pub ways: Ways,
     /// The peers whose lock differs from this node's, although no switch explains that.

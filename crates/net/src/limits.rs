@@ -73,6 +73,8 @@ pub struct Limits {
     pub circuit_renewal: Duration,
     /// The pause between pings on a connection.
     pub ping_interval: Duration,
+    /// The same while the peer's own messages show that it is alive. These pings keep NAT mappings open and measure the round trip.
+    pub quiet_ping_interval: Duration,
     /// How long a ping may take.
     pub ping_timeout: Duration,
     /// How late the answer to a ping may be before messages take another connection of the peer, if it has one.
@@ -135,6 +137,7 @@ impl Default for Limits {
             circuit_overlap: Duration::from_secs(10),
             circuit_renewal: Duration::from_secs(50 * 60),
             ping_interval: Duration::from_secs(1),
+            quiet_ping_interval: Duration::from_secs(15),
             ping_timeout: Duration::from_secs(4),
             ping_lateness: Duration::from_secs(2),
             ping_failures: 2,

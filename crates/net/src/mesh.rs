@@ -10,6 +10,7 @@ mod links;
 mod meetings;
 mod members;
 mod old_name;
+mod pings;
 mod relaying;
 mod relays;
 mod security;

@@ -95,7 +95,7 @@ pub(crate) struct Client {
 }
 
 /// What has been measured of a peer.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct PeerReading {
     /// Whether the peer is connected and the latest ping succeeded.
     pub answers_pings: bool,
@@ -103,6 +103,10 @@ pub struct PeerReading {
     pub clock_offset_s: f64,
     /// The seconds that all successful pings took, and their number.
     pub round_trips: (f64, u64),
+    /// The round trip of the latest successful ping.
+    pub last_round_trip: Option<Duration>,
+    /// How often a ping or a message has shown that the peer is alive. It grows about once a second while that is so.
+    pub signs_of_life: u64,
 }
 
 /// The metrics of one host.
@@ -123,6 +127,9 @@ pub(crate) struct Metrics {
     /// The sums and counts of `ping_seconds`, since a histogram cannot be read. They are not registered.
     ping_totals: Family<Peer, (Counter<f64, AtomicU64>, Counter)>,
     pub(crate) ping_success: Family<Peer, Gauge>,
+    /// These two are not registered either.
+    last_ping_seconds: Family<Peer, Gauge<f64, AtomicU64>>,
+    pub(crate) signs_of_life: Family<Peer, Counter>,
     pub(crate) send_seconds: SecondsByPeer<Sent>,
     pub(crate) lost: Family<Loss, Counter>,
     pub(crate) faults: Family<FaultKind, Counter>,
@@ -161,6 +168,8 @@ impl Metrics {
             ping_seconds: Family::new_with_constructor(round_trip_histogram),
             ping_totals: Family::default(),
             ping_success: Family::default(),
+            last_ping_seconds: Family::default(),
+            signs_of_life: Family::default(),
             send_seconds: Family::new_with_constructor(send_histogram),
             lost: Family::default(),
             faults: Family::default(),
@@ -226,6 +235,7 @@ impl Metrics {
     pub(crate) fn pinged(&self, peer: &Peer, round_trip: Duration) {
         self.ping_success.get_or_create(peer).set(1);
         self.ping_seconds.get_or_create(peer).observe(round_trip.as_secs_f64());
+        self.last_ping_seconds.get_or_create(peer).set(round_trip.as_secs_f64());
         let (seconds, count) = &*self.ping_totals.get_or_create(peer);
         seconds.inc_by(round_trip.as_secs_f64());
         count.inc();
@@ -237,6 +247,11 @@ impl Metrics {
             answers_pings: self.ping_success.get(&peer).is_some_and(|success| success.get() == 1),
             clock_offset_s: self.peer_info.clock_offset.get(&peer).map_or(0.0, |offset| offset.get()),
             round_trips: self.ping_totals.get(&peer).map_or((0.0, 0), |sums| (sums.0.get(), sums.1.get())),
+            last_round_trip: self
+                .last_ping_seconds
+                .get(&peer)
+                .map(|seconds| Duration::from_secs_f64(seconds.get())),
+            signs_of_life: self.signs_of_life.get(&peer).map_or(0, |count| count.get()),
         }
     }
 

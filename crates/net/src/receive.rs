@@ -19,7 +19,7 @@ use crate::protocol::one_way::{receive_consensus, receive_partials, receive_regi
 use crate::protocol::priorities::Exchange;
 use crate::protocol::{peer_info, watermarks};
 use crate::shared_stream;
-use crate::streams::{self, Inbound};
+use crate::streams::{self, Inbound, TrafficRecorder};
 
 pub(crate) struct MessageReceiver {
     decoder: Decoder,
@@ -52,13 +52,13 @@ impl MessageReceiver {
     }
 
     async fn serve(&self, inbound: Inbound) {
-        let Inbound { peer, protocol, mut stream, slot } = inbound;
+        let Inbound { peer, protocol, mut stream, slot, traffic } = inbound;
         let roster = &self.decoder.roster;
         let Some(from) = roster.index(&peer) else { return };
         let Some(class) = Class::of(&protocol) else { return };
         let _counted = self.decoder.metrics.stream(roster.name(from), class, "inbound");
         let handled = match Dialect::of_shared(&protocol) {
-            Some(dialect) => self.handle_all(from, (class, dialect), &mut stream).await,
+            Some(dialect) => self.handle_all(from, (class, dialect), &mut stream, traffic).await,
             None => self.handle(from, class, &mut stream).await,
         };
         if let Err(fault) = handled {
@@ -75,6 +75,7 @@ impl MessageReceiver {
         from: PeerIndex,
         (class, dialect): (Class, Dialect),
         stream: &mut libp2p::Stream,
+        traffic: Option<TrafficRecorder>,
     ) -> Result<(), PeerFault> {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let broken = |error| PeerFault::Frame { class, error };
@@ -85,6 +86,10 @@ impl MessageReceiver {
             let limit = first_limit.take().unwrap_or(shared_stream::LARGEST);
             let received =
                 self.read(from, class, deadline, frame::read_after(first, stream, limit, budget)).await?;
+            if let Some(traffic) = &traffic {
+                traffic.message_arrived();
+            }
+
             let is_large = received.bytes.len() > shared_stream::LARGEST;
             let handled = match class {
                 Class::Consensus => {

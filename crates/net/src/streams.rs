@@ -5,6 +5,7 @@
 
 mod handler;
 mod subprotocols;
+mod traffic;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +29,8 @@ use crate::containment::contained;
 use crate::limits::Limits;
 pub(crate) use handler::Handler;
 use subprotocols::{Opener, Subprotocols};
+use traffic::Traffic;
+pub(crate) use traffic::TrafficRecorder;
 
 /// A stream that a peer opened, with its slot.
 pub(crate) struct Inbound {
@@ -36,6 +39,8 @@ pub(crate) struct Inbound {
     pub(crate) stream: Stream,
     /// Dropped when the stream is done, which frees the slot for the peer's next stream.
     pub(crate) slot: Slot,
+    /// `None` in a subprotocol, whose messages come too irregularly to replace pings.
+    pub(crate) traffic: Option<TrafficRecorder>,
 }
 
 /// One of the streams that a peer may have open to this node.
@@ -171,6 +176,7 @@ pub(crate) struct Behaviour {
     chosen: BTreeMap<PeerId, ConnectionId>,
     /// The same for each peer's node with other key shares.
     meetings: BTreeMap<PeerId, ConnectionId>,
+    pub(crate) traffic: Traffic,
 }
 
 /// Requests for streams that wait for the swarm task. It handles them in every iteration of its loop.
@@ -196,6 +202,7 @@ impl Behaviour {
             requests,
             chosen: BTreeMap::new(),
             meetings: BTreeMap::new(),
+            traffic: Traffic::default(),
         };
         (behaviour, Control { requests: sender, subprotocol: None, has_meetings: false }, receiver)
     }
@@ -204,7 +211,7 @@ impl Behaviour {
         &self.subprotocols
     }
 
-    fn handler(&self, peer: PeerId) -> Handler {
+    fn handler(&self, peer: PeerId, connection: ConnectionId) -> Handler {
         // Guests and relays outside the cluster are connected too. They can only ask for a subprotocol, which knows its peers.
         let protocols = if self.slots.0.contains_key(&peer) {
             Arc::clone(&self.protocols)
@@ -212,7 +219,7 @@ impl Behaviour {
             Arc::new([subprotocols::PROTOCOL])
         };
         Handler::new(
-            peer,
+            (peer, self.traffic.on(connection)),
             protocols,
             self.slots.of(&peer),
             self.subprotocols.clone(),
@@ -252,23 +259,23 @@ impl NetworkBehaviour for Behaviour {
 
     fn handle_established_inbound_connection(
         &mut self,
-        _connection: ConnectionId,
+        connection: ConnectionId,
         peer: PeerId,
         _local: &Multiaddr,
         _remote: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        Ok(self.handler(peer))
+        Ok(self.handler(peer, connection))
     }
 
     fn handle_established_outbound_connection(
         &mut self,
-        _connection: ConnectionId,
+        connection: ConnectionId,
         peer: PeerId,
         _remote: &Multiaddr,
         _role: Endpoint,
         _port: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        Ok(self.handler(peer))
+        Ok(self.handler(peer, connection))
     }
 
     fn on_swarm_event(&mut self, _: FromSwarm<'_>) {}

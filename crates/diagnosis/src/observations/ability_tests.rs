@@ -199,7 +199,7 @@ fn a_restart_between_two_looks_at_the_link_makes_a_peer_young() {
         [(true, crate::facts::Age::Connecting), (false, crate::facts::Age::Settled)]
     {
         let mut observed = started();
-        observed.liveness.look([(PEER, (0.0, 1))].into_iter(), at(0));
+        observed.liveness.look([(PEER, 1)].into_iter(), at(0));
         observed.peers.insert(PEER, &report(0, Some(Ability::Signs), true));
         if has_announced {
             observed.peers.note_shutdown(PEER, at(400));

@@ -1,7 +1,7 @@
 //! Finds peers that are frozen or cut off while their connections are still open.
 //!
-//! Every program of a cluster answers a ping each second, Charon too. The network closes a connection only after several pings
-//! have timed out, which takes longer than a slot.
+//! Every peer gives a sign of life each second: a status message, or else the answer to a ping. The network closes a connection only
+//! after several pings have timed out, which takes longer than a slot.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,37 +25,23 @@ struct Link {
     answers: u64,
     quiet_looks: u8,
     since: Time,
-    /// The seconds that all answered pings have taken.
-    total_s: f64,
-    /// The mean round trip between the last two looks that had new answers.
-    ping_s: Option<f64>,
 }
 
 impl Liveness {
-    /// Takes the connected peers, each with the total seconds and the number of the pings that it has answered so far.
-    pub fn look(&mut self, connected: impl Iterator<Item = (PeerIndex, (f64, u64))>, now: Time) {
-        let link = |(peer, (total_s, answers)): (PeerIndex, (f64, u64))| {
+    /// Takes the connected peers, each with the number of its signs of life so far.
+    pub fn look(&mut self, connected: impl Iterator<Item = (PeerIndex, u64)>, now: Time) {
+        let link = |(peer, answers)| {
             let link = match self.0.get(&peer).copied() {
                 // A program that has never answered may not know pings.
                 Some(link) if link.answers == answers && answers > 0 => {
                     Link { quiet_looks: link.quiet_looks.saturating_add(1), ..link }
                 }
-                Some(link) if link.quiet_looks < SILENT_AFTER => {
-                    let new_answers = answers.checked_sub(link.answers).filter(|new| *new > 0);
-                    let ping_s = new_answers.map(|new| (total_s - link.total_s) / new as f64);
-                    Link { answers, quiet_looks: 0, total_s, ping_s, ..link }
-                }
-                _ => Link { answers, quiet_looks: 0, since: now, total_s, ping_s: None },
+                Some(link) if link.quiet_looks < SILENT_AFTER => Link { answers, quiet_looks: 0, ..link },
+                _ => Link { answers, quiet_looks: 0, since: now },
             };
             (peer, link)
         };
         self.0 = connected.map(link).collect();
-    }
-
-    /// The recent round trip to a peer that is responding.
-    pub(crate) fn ping_ms(&self, peer: PeerIndex) -> Option<u64> {
-        let link = self.0.get(&peer).filter(|link| link.quiet_looks < SILENT_AFTER)?;
-        Some((link.ping_s? * 1_000.0).round() as u64)
     }
 
     /// Since when a connected peer has answered without a break. `None` if it is silent.
@@ -75,22 +61,9 @@ mod tests {
     fn after(answers: &[u64]) -> Option<i64> {
         let (mut liveness, peer) = (Liveness::default(), PeerIndex(1));
         for (second, answers) in (0..).zip(answers) {
-            liveness.look([(peer, (0.0, *answers))].into_iter(), Time(second));
+            liveness.look([(peer, *answers)].into_iter(), Time(second));
         }
         liveness.answers_since(peer, Time(99)).map(|since| since.0)
-    }
-
-    #[test]
-    fn the_ping_is_that_of_the_latest_answers_and_ends_with_them() {
-        let (mut liveness, peer) = (Liveness::default(), PeerIndex(1));
-        let mut ping_after = |totals| {
-            liveness.look([(peer, totals)].into_iter(), Time(0));
-            liveness.ping_ms(peer)
-        };
-
-        assert_eq!(ping_after((9.0, 10)), None);
-        assert_eq!(ping_after((9.06, 12)), Some(30));
-        assert_eq!([(9.06, 12); 5].map(ping_after), [Some(30), Some(30), Some(30), Some(30), None]);
     }
 
     #[test]

@@ -171,7 +171,7 @@ impl Cluster {
             let mut processes = self.processes.by_node.borrow_mut();
             let Process { observed, connected, heard, books, .. } =
                 processes.get_mut(&node).expect("it runs");
-            let answers = connected.iter().map(|peer| (*peer, (0.0, heard.get(peer).copied().unwrap_or(0))));
+            let answers = connected.iter().map(|peer| (*peer, heard.get(peer).copied().unwrap_or(0)));
             observed.liveness.look(answers, self.clock(node));
             for (peer, report) in reports.iter().filter(|(peer, _)| connected.contains(peer)) {
                 observed.peers.insert(*peer, report);

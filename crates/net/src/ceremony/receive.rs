@@ -69,7 +69,7 @@ pub(crate) fn protocols(charon_version: CharonVersion) -> Vec<StreamProtocol> {
 
 impl CeremonyReceiver {
     pub(crate) async fn serve(&self, inbound: Inbound) {
-        let Inbound { peer, protocol, mut stream, slot } = inbound;
+        let Inbound { peer, protocol, mut stream, slot, .. } = inbound;
         let Some(from) = self.roster.index(&peer) else { return };
         let channel =
             OPENED.into_iter().find(|channel| self.charon_version.protocol(*channel) == protocol.as_ref());

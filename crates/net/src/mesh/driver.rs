@@ -287,7 +287,9 @@ impl Driver {
     }
 
     fn on_tick(&mut self) {
+        let arrivals = self.swarm.behaviour().streams.traffic.take();
         for peer in self.members.all() {
+            self.pace_pings(peer, &arrivals);
             self.choose_connection(peer);
         }
         self.review_meetings();
@@ -469,6 +471,27 @@ impl Driver {
         self.schedule_dials();
     }
 
+    fn pace_pings(&mut self, peer: PeerIndex, arrivals: &BTreeMap<ConnectionId, Instant>) {
+        let (Some(id), Some(links)) = (self.members.id(peer), self.connections.get_mut(&peer)) else {
+            return;
+        };
+
+        let heard_before = links.chosen().and_then(|link| link.heard);
+        for (connection, pace) in links.pace_pings(arrivals, Instant::now(), &self.limits) {
+            self.swarm.behaviour_mut().ping.set_pace(id, connection, pace);
+        }
+        if links.chosen().and_then(|link| link.heard) > heard_before {
+            self.on_sign_of_life(&id, peer);
+        }
+    }
+
+    /// A ping or a message has shown that the chosen connection works.
+    fn on_sign_of_life(&mut self, id: &PeerId, peer: PeerIndex) {
+        self.metrics_of(peer).signs_of_life.get_or_create(&self.label(peer)).inc();
+        self.close_replaced_circuits(id, peer);
+        self.renew_circuits(peer);
+    }
+
     fn on_ping(&mut self, event: &ping::Event) {
         let Some(peer) = self.members.index(&event.peer) else {
             return self.on_relay_ping(event.peer, event.connection, event.result.is_ok());
@@ -478,10 +501,7 @@ impl Driver {
         }
         let Some(link) = self.link_mut(peer, event.connection) else { return };
         match &event.result {
-            Ok(_) => {
-                link.heard = Some(Instant::now());
-                link.failed_pings = 0;
-            }
+            Ok(_) => link.ping_succeeded(Instant::now()),
             Err(ping::Failure::Unsupported) => {
                 link.heard = None;
                 return;
@@ -496,8 +516,7 @@ impl Driver {
         match &event.result {
             Ok(round_trip) if is_chosen => {
                 metrics.pinged(&label, *round_trip);
-                self.close_replaced_circuits(&event.peer, peer);
-                self.renew_circuits(peer);
+                self.on_sign_of_life(&event.peer, peer);
             }
             Ok(_) => {}
             Err(error) => {

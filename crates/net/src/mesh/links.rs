@@ -1,9 +1,12 @@
-//! The connections of one peer, and which of them carries the messages.
+//! The connections of one peer: which of them carries the messages, and how often each is pinged.
+
+use std::collections::BTreeMap;
 
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::Instant;
 
+use super::pings::Pace;
 use super::sightings::Sighting;
 use crate::address::Transport;
 use crate::limits::Limits;
@@ -16,6 +19,16 @@ pub(super) enum Route {
     Through(PeerId),
 }
 
+/// Whether this node is pinging a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pinging {
+    Continuously,
+    /// Until one ping succeeds.
+    Once,
+    /// Not since the ping that succeeded at this time.
+    Held(Instant),
+}
+
 /// One connection.
 pub(super) struct Link {
     pub(super) id: ConnectionId,
@@ -23,8 +36,11 @@ pub(super) struct Link {
     /// The transport of the connection, or that of its way to the relay.
     pub(super) transport: Transport,
     pub(super) since: Instant,
-    /// When the peer last answered a ping on it. `None` if the peer does not speak that protocol.
+    /// When it was last known to work, from a ping or from the peer's messages. `None` if the peer does not support pings.
     pub(super) heard: Option<Instant>,
+    pinging: Pinging,
+    /// When the latest message arrived on one of its shared streams.
+    last_message: Option<Instant>,
     pub(super) failed_pings: u32,
     /// The peer's address on this connection.
     pub(super) remote: Multiaddr,
@@ -58,6 +74,8 @@ impl Link {
             transport,
             since: now,
             heard: Some(now),
+            pinging: Pinging::Continuously,
+            last_message: None,
             failed_pings: 0,
             remote,
             is_dialled,
@@ -76,6 +94,13 @@ impl Link {
 
     pub(super) fn relay(&self) -> Option<PeerId> {
         if let Route::Through(relay) = self.route { Some(relay) } else { None }
+    }
+
+    pub(super) fn ping_succeeded(&mut self, now: Instant) {
+        (self.heard, self.failed_pings) = (Some(now), 0);
+        if self.pinging != Pinging::Continuously {
+            self.pinging = Pinging::Held(now);
+        }
     }
 
     /// Whether the answer to a ping is overdue. The connection is closed only much later, since a full uplink looks the same.
@@ -148,20 +173,23 @@ impl Links {
     ///
     /// One that answers in time goes first, then a direct one. TCP goes before QUIC, since the kernel does its work and reports at once
     /// when the peer's process ends. Messages stay with their relay while it works. Of equal connections the newest counts: if the peer
-    /// has restarted, its old ones are dead.
+    /// has restarted, its old ones are dead. But a second one of the same session changes nothing, so that only one has to be watched.
     pub(super) fn choose(&mut self, now: Instant, limits: &Limits) -> Option<NewSession> {
         let before = self.chosen.map(|(_, route)| route);
+        let is_news =
+            |link: &Link| self.session.is_none_or(|session| link.since >= session + limits.same_session);
         let rank = |link: &Link| {
             let is_tcp = link.route == Route::Direct(Transport::Tcp);
-            (!link.is_late(now, limits), !link.is_relayed(), is_tcp, Some(link.route) == before)
+            let is_chosen = self.chosen == Some((link.id, link.route));
+            let recency = if is_news(link) { 2 } else { u8::from(is_chosen) };
+            (!link.is_late(now, limits), !link.is_relayed(), is_tcp, Some(link.route) == before, recency)
         };
         let best = self.all.iter().max_by_key(|link| rank(link))?;
         let is_stuck = !best.is_late(now, limits)
             && self.all.iter().any(|link| link.is_used && link.is_late(now, limits));
-        let is_news = self.session.is_none_or(|session| best.since >= session + limits.same_session);
         let id = best.id;
         let route = best.route;
-        let new_session = if is_news {
+        let new_session = if is_news(best) {
             Some(NewSession::Connected)
         } else if is_stuck {
             Some(NewSession::Stuck)
@@ -176,6 +204,47 @@ impl Links {
         }
         self.chosen = Some((id, route));
         new_session
+    }
+
+    /// Lets the peer's messages stand in for pings, and returns the connections whose pace has to change. `arrivals` has the time of the
+    /// latest new message on each connection.
+    ///
+    /// A Phalanx node sends a status every second. As soon as one is overdue, all its connections are pinged again, so a working spare
+    /// has answered by the time that a dead connection counts as late.
+    pub(super) fn pace_pings(
+        &mut self,
+        arrivals: &BTreeMap<ConnectionId, Instant>,
+        now: Instant,
+        limits: &Limits,
+    ) -> Vec<(ConnectionId, Pace)> {
+        for link in &mut self.all {
+            link.last_message = arrivals.get(&link.id).copied().or(link.last_message);
+        }
+        let on_any_connection = self.all.iter().filter_map(|link| link.last_message).max();
+
+        let mut changes = Vec::new();
+        for link in self.all.iter_mut().filter(|link| link.heard.is_some()) {
+            // TCP and QUIC stall unless both directions work. A relay may pass on only one.
+            let evidence = match (link.is_used, link.is_relayed()) {
+                (false, _) => on_any_connection,
+                (true, false) => link.last_message,
+                (true, true) => None,
+            };
+            let evidence = evidence.filter(|at| now <= *at + limits.ping_interval * 3 / 2);
+
+            if let Pinging::Held(_) = link.pinging {
+                link.heard = link.heard.max(evidence);
+            }
+            let (pinging, pace) = match (link.pinging, evidence) {
+                (Pinging::Continuously, None) | (Pinging::Once, Some(_)) => continue,
+                (Pinging::Held(since), Some(_)) if now < since + limits.quiet_ping_interval => continue,
+                (_, Some(_)) => (Pinging::Once, Pace::Once),
+                (_, None) => (Pinging::Continuously, Pace::Continuous),
+            };
+            link.pinging = pinging;
+            changes.push((link.id, pace));
+        }
+        changes
     }
 
     /// The connections beyond the limit: late ones first, then circuits, then the oldest.
@@ -225,6 +294,79 @@ mod tests {
         }
     }
 
+    /// Runs the driver's ticks. `talking` is the connection on which the peer sends a status every second, and those in `alive` answer
+    /// pings. Returns each connection's pings, and after how many milliseconds the messages moved to another connection.
+    fn run(
+        peer: &mut Peer,
+        seconds: u64,
+        talking: Option<usize>,
+        alive: &[usize],
+    ) -> (Vec<u64>, Option<u64>) {
+        let (mut pings, mut moved) = (vec![0; peer.0.all.len()], None);
+        for tick in 1..=2 * seconds {
+            peer.1 += Duration::from_millis(500);
+            let status = talking.filter(|_| tick % 2 == 0).map(|number| (peer.0.all[number].id, peer.1));
+            peer.0.pace_pings(&status.into_iter().collect(), peer.1, &Limits::default());
+            if peer.0.choose(peer.1, &Limits::default()).is_some() {
+                moved = moved.or(Some(500 * tick));
+            }
+
+            for (number, link) in peer.0.all.iter_mut().enumerate() {
+                let is_due =
+                    link.pinging == Pinging::Once || (link.pinging == Pinging::Continuously && tick % 2 == 0);
+                if is_due && alive.contains(&number) {
+                    pings[number] += 1;
+                    link.ping_succeeded(peer.1);
+                }
+            }
+        }
+        (pings, moved)
+    }
+
+    fn connected(routes: [Route; 2]) -> Peer {
+        let mut peer = Peer::new();
+        routes.into_iter().for_each(|route| _ = peer.connect(route));
+        peer
+    }
+
+    #[test]
+    fn statuses_replace_pings_except_on_a_used_connection_that_they_do_not_prove() {
+        let relay = || Route::Through(PeerId::random());
+        for (routes, talking, pings) in [
+            ([TCP, QUIC], Some(0), [4, 4]),
+            ([TCP, QUIC], Some(1), [60, 4]),
+            ([relay(), relay()], Some(0), [60, 4]),
+            // Charon sends no statuses.
+            ([TCP, QUIC], None, [60, 60]),
+        ] {
+            assert_eq!(run(&mut connected(routes), 60, talking, &[0, 1]), (pings.into(), None), "{routes:?}");
+        }
+    }
+
+    #[test]
+    fn a_dead_connection_is_left_as_soon_with_statuses_as_with_pings_alone() {
+        for talking in [Some(0), None] {
+            let mut peer = connected([TCP, QUIC]);
+            run(&mut peer, 20, talking, &[0, 1]);
+            assert_eq!(run(&mut peer, 5, None, &[1]).1, Some(3_500), "{talking:?}");
+        }
+    }
+
+    #[test]
+    fn a_connection_that_only_receives_is_left_after_the_next_quiet_ping() {
+        let mut peer = connected([TCP, QUIC]);
+        run(&mut peer, 2, Some(0), &[0, 1]);
+        assert_eq!(run(&mut peer, 30, Some(0), &[1]).1, Some(17_500));
+    }
+
+    #[test]
+    fn messages_never_move_to_a_spare_that_died_while_it_was_not_pinged() {
+        let mut peer = connected([TCP, QUIC]);
+        run(&mut peer, 5, Some(0), &[0, 1]);
+        run(&mut peer, 5, Some(0), &[0]);
+        assert_eq!(run(&mut peer, 20, None, &[]).1, None);
+    }
+
     #[test]
     fn a_spare_connection_changes_nothing_until_the_chosen_one_is_late() {
         let relay = || Route::Through(PeerId::random());
@@ -262,7 +404,7 @@ mod tests {
         for route in [TCP, QUIC, Route::Through(PeerId::random())] {
             let mut peer = Peer::new();
             peer.connect(route);
-            assert_eq!(peer.connect(route), (1, None), "both sides have dialled");
+            assert_eq!(peer.connect(route), (0, None), "both sides have dialled");
             peer.wait(5, &[0, 1]);
             assert_eq!(peer.connect(route), (2, Some(NewSession::Connected)));
         }
@@ -272,9 +414,9 @@ mod tests {
     fn messages_leave_a_connection_that_turns_out_to_lead_to_another_node() {
         let mut peer = Peer::new();
         peer.connect(TCP);
-        assert_eq!(peer.connect(TCP), (1, None));
-        peer.0.distrust(ConnectionId::new_unchecked(1));
-        peer.0.remove(ConnectionId::new_unchecked(1));
+        assert_eq!(peer.connect(TCP), (0, None));
+        peer.0.distrust(ConnectionId::new_unchecked(0));
+        peer.0.remove(ConnectionId::new_unchecked(0));
         assert_eq!(peer.wait(0, &[]), (0, Some(NewSession::Connected)));
     }
 

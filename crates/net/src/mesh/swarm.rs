@@ -8,7 +8,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, connection_limits, dcutr, identify, ping, relay};
 
-use super::transport;
+use super::{pings, transport};
 use crate::config::{HostConfig, Software};
 use crate::error::Error;
 use crate::handshakes::Handshakes;
@@ -28,7 +28,7 @@ pub(crate) struct Behaviour {
     limits: connection_limits::Behaviour,
     pub(crate) streams: streams::Behaviour,
     pub(super) identify: identify::Behaviour,
-    ping: ping::Behaviour,
+    pub(super) ping: pings::Behaviour,
     relay_client: Contained<relay::client::Behaviour>,
     relay_server: Contained<relay::Behaviour>,
     pub(super) hole_punching: Contained<dcutr::Behaviour>,
@@ -87,7 +87,7 @@ fn build_swarm(
                 // `AddressBook` keeps the addresses.
                 .with_cache_size(0),
         ),
-        ping: ping::Behaviour::new(
+        ping: pings::Behaviour::new(
             ping::Config::new().with_interval(limits.ping_interval).with_timeout(limits.ping_timeout),
         ),
         relay_client: Contained(relay_client),

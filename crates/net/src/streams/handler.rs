@@ -18,7 +18,7 @@ use libp2p::{PeerId, Stream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::subprotocols::{self, Subprotocols};
-use super::{Inbound, OpenError, OpenRequest, Slot};
+use super::{Inbound, OpenError, OpenRequest, Slot, TrafficRecorder};
 
 type Event = ConnectionHandlerEvent<Offer, OpenRequest, Infallible>;
 
@@ -29,6 +29,7 @@ pub(crate) struct Handler {
     slots: Arc<Semaphore>,
     subprotocols: Subprotocols,
     inbound: mpsc::Sender<Inbound>,
+    traffic: TrafficRecorder,
     /// How long an inbound stream may negotiate and wait for its slot.
     inbound_timeout: Duration,
     /// How long an outbound stream may negotiate.
@@ -40,7 +41,7 @@ pub(crate) struct Handler {
 
 impl Handler {
     pub(crate) fn new(
-        peer: PeerId,
+        (peer, traffic): (PeerId, TrafficRecorder),
         protocols: Arc<[StreamProtocol]>,
         slots: Arc<Semaphore>,
         subprotocols: Subprotocols,
@@ -56,6 +57,7 @@ impl Handler {
             slots,
             subprotocols,
             inbound,
+            traffic,
             inbound_timeout,
             outbound_timeout,
             requests,
@@ -65,7 +67,8 @@ impl Handler {
 
     fn hand_over(&mut self, (protocol, stream, slot): (StreamProtocol, Stream, OwnedSemaphorePermit)) {
         let slot = Slot { _own: slot, _of_all_subprotocols: None };
-        let inbound = Inbound { peer: self.peer, protocol, stream, slot };
+        let inbound =
+            Inbound { peer: self.peer, protocol, stream, slot, traffic: Some(self.traffic.clone()) };
         // The channel has an entry for each slot, so this fails only when the host shuts down.
         if self.inbound.try_send(inbound).is_err() {
             tracing::debug!(peer = %self.peer, "Stream refused: shutting down");

@@ -79,7 +79,7 @@ impl Subprotocols {
                 stream.write_all(&[ACCEPTED]).await?;
                 stream.flush().await?;
                 // This fails only if the subprotocol has closed in the meantime.
-                let _ = inbound.try_send(Inbound { peer, protocol, stream, slot });
+                let _ = inbound.try_send(Inbound { peer, protocol, stream, slot, traffic: None });
                 Ok(())
             }
             Err(refusal) => {

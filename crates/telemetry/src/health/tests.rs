@@ -6,7 +6,7 @@ use prometheus_client::encoding::text::encode;
 use super::*;
 
 fn healthy() -> Readings {
-    let peer = PeerReading { answers_pings: true, clock_offset_s: 0.0, round_trips: (0.0, 0) };
+    let peer = PeerReading { answers_pings: true, ..PeerReading::default() };
     Readings { peers: vec![peer; 2], quorum: 3, wants_builders: true, rounds: 1, ..Readings::default() }
 }
 

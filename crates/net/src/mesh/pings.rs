@@ -1,0 +1,145 @@
+//! libp2p's ping protocol, with a switch that holds back this node's pings on one connection. Incoming pings are always answered.
+//!
+//! libp2p pings every connection at one fixed interval, which is most of what an idle node sends. `links.rs` decides when a connection
+//! can do without.
+
+use std::collections::VecDeque;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
+use libp2p::core::upgrade::ReadyUpgrade;
+use libp2p::swarm::behaviour::FromSwarm;
+use libp2p::swarm::handler::ConnectionEvent;
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, NetworkBehaviour,
+    NotifyHandler, StreamProtocol, SubstreamProtocol, THandler, ToSwarm,
+};
+use libp2p::{Multiaddr, PeerId, ping};
+
+type Upgrade = ReadyUpgrade<StreamProtocol>;
+type Outcome = Result<Duration, ping::Failure>;
+
+/// How a connection is pinged from now on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pace {
+    /// At the configured interval. Every connection starts like this.
+    Continuous,
+    /// Until a ping succeeds, and then not at all.
+    Once,
+}
+
+pub(crate) struct Behaviour {
+    /// It only makes the handlers.
+    inner: ping::Behaviour,
+    events: VecDeque<ToSwarm<ping::Event, Pace>>,
+    waker: Option<Waker>,
+}
+
+impl Behaviour {
+    pub(super) fn new(config: ping::Config) -> Behaviour {
+        Behaviour { inner: ping::Behaviour::new(config), events: VecDeque::new(), waker: None }
+    }
+
+    pub(super) fn set_pace(&mut self, peer: PeerId, connection: ConnectionId, pace: Pace) {
+        let handler = NotifyHandler::One(connection);
+        self.events.push_back(ToSwarm::NotifyHandler { peer_id: peer, handler, event: pace });
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
+impl NetworkBehaviour for Behaviour {
+    type ConnectionHandler = Handler;
+    type ToSwarm = ping::Event;
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<Handler, ConnectionDenied> {
+        Handler::new(|| self.inner.handle_established_inbound_connection(connection, peer, local, remote))
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        remote: &Multiaddr,
+        role: Endpoint,
+        port: PortUse,
+    ) -> Result<Handler, ConnectionDenied> {
+        Handler::new(|| {
+            self.inner.handle_established_outbound_connection(connection, peer, remote, role, port)
+        })
+    }
+
+    fn on_swarm_event(&mut self, _: FromSwarm<'_>) {}
+
+    fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, result: Outcome) {
+        self.events.push_back(ToSwarm::GenerateEvent(ping::Event { peer, connection, result }));
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<ping::Event, Pace>> {
+        self.waker = Some(cx.waker().clone());
+        self.events.pop_front().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+/// libp2p's handler sends and answers pings in one `poll`. So each direction gets its own, and only the sender is ever left unpolled.
+pub(crate) struct Handler {
+    sender: THandler<ping::Behaviour>,
+    responder: THandler<ping::Behaviour>,
+    pace: Pace,
+    is_held: bool,
+}
+
+impl Handler {
+    fn new(
+        mut inner: impl FnMut() -> Result<THandler<ping::Behaviour>, ConnectionDenied>,
+    ) -> Result<Handler, ConnectionDenied> {
+        Ok(Handler { sender: inner()?, responder: inner()?, pace: Pace::Continuous, is_held: false })
+    }
+}
+
+impl ConnectionHandler for Handler {
+    type FromBehaviour = Pace;
+    type ToBehaviour = Outcome;
+    type InboundProtocol = Upgrade;
+    type OutboundProtocol = Upgrade;
+    type InboundOpenInfo = ();
+    type OutboundOpenInfo = ();
+
+    fn listen_protocol(&self) -> SubstreamProtocol<Upgrade> {
+        self.responder.listen_protocol()
+    }
+
+    fn on_behaviour_event(&mut self, pace: Pace) {
+        (self.pace, self.is_held) = (pace, false);
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ConnectionHandlerEvent<Upgrade, (), Outcome>> {
+        // The responder asks once for a stream of its own. It never gets one, and so never sends a ping.
+        while self.responder.poll(cx).is_ready() {}
+        if self.is_held {
+            return Poll::Pending;
+        }
+
+        let event = self.sender.poll(cx);
+        if matches!(event, Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(Ok(_)))) {
+            self.is_held = self.pace == Pace::Once;
+        }
+        event
+    }
+
+    fn on_connection_event(&mut self, event: ConnectionEvent<'_, Upgrade, Upgrade>) {
+        match event {
+            ConnectionEvent::FullyNegotiatedInbound(_) => self.responder.on_connection_event(event),
+            _ => self.sender.on_connection_event(event),
+        }
+    }
+}
