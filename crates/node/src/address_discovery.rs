@@ -80,7 +80,7 @@ impl AddressDiscovery {
         let mut sole_ways = SoleWays::default();
         let mut last_word = Instant::now();
         loop {
-            tokio::time::sleep(BETWEEN_LOOKS).await;
+            store::clock::next_tick(BETWEEN_LOOKS).await;
             let Some(survey) = carrier.survey().await else { continue };
             learned = self.updated(&learned, &survey);
             if learned != stored && Instant::now() >= next_write {

@@ -47,7 +47,6 @@ use store::changes::StoredBoard;
 use store::clock::unix_now;
 use tokio::sync::{mpsc, watch};
 use tokio::task::block_in_place;
-use tokio::time::MissedTickBehavior;
 
 use self::ceremony::{Ceremony, Ended};
 pub(crate) use self::context::Context;
@@ -56,6 +55,7 @@ use self::exchange::Exchange;
 use self::recovery::RecoveryProtocol;
 use self::report::Report;
 use self::signatures::Combining;
+use crate::directory_watch::DirectoryWatch;
 
 /// How often the node checks for due actions, and for files written by the operator's commands.
 const TICK: Duration = Duration::from_millis(500);
@@ -74,6 +74,13 @@ pub(crate) fn tasks(
     brake: watch::Receiver<BrakeRecord>,
     engine: mpsc::Sender<Input>,
 ) -> [(&'static str, BoxFuture<'static, ()>); 4] {
+    let directories = vec![
+        context.config.data.state_directory(),
+        store::changes::directory_of(&context.config.data, context.lock.lock_hash),
+    ];
+    let files = DirectoryWatch::start(directories, Duration::from_millis(context.spec.slot_duration_ms));
+    let lifecycle_files = files.clone();
+
     let context = Arc::new(context);
     let recovery_context = Arc::clone(&context);
     // Three of the tasks share the state of the recovery protocol, which is read from the disk only once.
@@ -83,9 +90,15 @@ pub(crate) fn tasks(
         (
             // This task runs the node lifecycle, which decides when to restart, to switch to a new cluster lock, or to stop.
             LIFECYCLE_TASK,
-            opened_recovery.clone().then(|protocol| lifecycle::run(protocol, brake, engine)).boxed(),
+            opened_recovery
+                .clone()
+                .then(|protocol| lifecycle::run(protocol, lifecycle_files, brake, engine))
+                .boxed(),
         ),
-        ("the suggested changes task", opened_recovery.clone().then(follow_suggestions).boxed()),
+        (
+            "the suggested changes task",
+            opened_recovery.clone().then(|protocol| follow_suggestions(protocol, files)).boxed(),
+        ),
         (
             // This task exchanges two things with peers: encrypted backups of key shares, and proofs that a lock was replaced.
             //
@@ -99,12 +112,12 @@ pub(crate) fn tasks(
 }
 
 /// Follows the suggested changes for as long as the node runs, and starts over after each error.
-async fn follow_suggestions(recovery: Arc<RecoveryProtocol>) {
+async fn follow_suggestions(recovery: Arc<RecoveryProtocol>, mut files: DirectoryWatch) {
     let mut report = Report::new(Arc::clone(&recovery.context));
     loop {
         // After an error, the board is read from the disk again. This drops any unsaved statement, so such a statement never reaches a
         // peer.
-        let Err(error) = run(&recovery, &mut report).await;
+        let Err(error) = run(&recovery, &mut report, &mut files).await;
         report.log_failure(&error.to_string());
         tokio::time::sleep(RETRY).await;
     }
@@ -114,6 +127,7 @@ async fn follow_suggestions(recovery: Arc<RecoveryProtocol>) {
 async fn run(
     recovery: &RecoveryProtocol,
     report: &mut Report,
+    files: &mut DirectoryWatch,
 ) -> Result<std::convert::Infallible, crate::Error> {
     let context = &recovery.context;
     let data = &context.config.data;
@@ -127,17 +141,26 @@ async fn run(
         recovery,
     };
     let mut exchange = Exchange::start(context).await?;
-    let mut tick = tokio::time::interval(TICK);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut tick = Box::pin(tokio::time::sleep(Duration::ZERO));
+    let mut has_work = true;
     loop {
         tokio::select! {
-            _ = tick.tick() => {
-                block_in_place(|| changes.start_due_actions())?;
-                block_in_place(|| context.ends.add_reports_from(&changes.stored.board));
-                block_in_place(|| builders::follow_peers(context, exchange.builder_reports()))?;
-                block_in_place(|| report.show(&changes.stored.board, changes.progress()));
+            () = &mut tick => {
+                tick.set(store::clock::next_tick(TICK));
+                if files.should_read() || has_work || changes.is_active() {
+                    block_in_place(|| {
+                        has_work = !changes.start_due_actions()? || changes.is_active();
+                        context.ends.add_reports_from(&changes.stored.board);
+                        builders::follow_peers(context, exchange.builder_reports())?;
+                        report.show(&changes.stored.board, changes.progress());
+                        Ok::<_, store::Error>(())
+                    })?;
+                }
             }
-            event = exchange.next() => block_in_place(|| exchange.handle(event, &mut changes.stored))?,
+            event = exchange.next() => {
+                has_work = true;
+                block_in_place(|| exchange.handle(event, &mut changes.stored))?;
+            }
         }
         exchange.ask_if_due(&changes.stored.board, builders::own_report(context));
     }
@@ -157,15 +180,15 @@ struct Changes<'a> {
 
 impl Changes<'_> {
     /// Starts the actions that are due, while holding the board's file lock. The lock ensures that an operator can decline a change only
-    /// before the change's action starts.
-    fn start_due_actions(&mut self) -> Result<(), store::Error> {
+    /// before the change's action starts. Returns false if a command holds that lock.
+    fn start_due_actions(&mut self) -> Result<bool, store::Error> {
         let now = unix_now();
         // Taking the file lock would create the directory of suggestions. So skip the lock if there have been no suggestions.
         let has_work = self.stored.directory().exists() || self.ceremony.suggestion().is_some();
         if !has_work {
-            return Ok(());
+            return Ok(true);
         }
-        let Some(_claim) = self.stored.try_claim(now)? else { return Ok(()) };
+        let Some(_claim) = self.stored.try_claim(now)? else { return Ok(false) };
         // `sweep` deletes old suggestions, but these show who has received signed exits. So record those recipients first.
         self.record_exits();
         self.stored.sweep(now);
@@ -177,7 +200,20 @@ impl Changes<'_> {
         // The actions may have released signatures of further exits.
         self.record_exits();
         self.delete_consents_of_closed_suggestions(now);
-        Ok(())
+        Ok(true)
+    }
+
+    /// Whether a change is under way. Its state can then move on with time alone.
+    fn is_active(&self) -> bool {
+        let now = unix_now();
+        self.ceremony.suggestion().is_some()
+            || self.progress().is_some()
+            || self
+                .stored
+                .board
+                .entries()
+                .iter()
+                .any(|entry| matches!(entry.state(now), State::Open | State::Agreed))
     }
 
     /// Closes the suggestions that have taken effect, and those that no longer can.

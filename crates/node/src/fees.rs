@@ -28,7 +28,7 @@ pub(crate) use state::FeeState;
 use state::Now;
 use store::clock::{Clock, unix_now};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use crate::status::Status;
 
@@ -87,14 +87,16 @@ pub(crate) struct FeeChanges {
 impl FeeChanges {
     /// Follows the file and the peers until the task is aborted.
     pub(crate) async fn follow(self, mut state: FeeState, mut news: News) {
-        let mut file_check = tokio::time::interval(FILE_CHECK);
-        file_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut file_check = Box::pin(tokio::time::sleep(Duration::ZERO));
         // Wrong signatures cost much time, so a peer that sends one is not heard for the rest of that epoch.
         let mut forged_in: BTreeMap<PeerIndex, Epoch> = BTreeMap::new();
         loop {
             let news = tokio::select! {
                 Some(news) = news.next() => Some(news),
-                _ = file_check.tick() => None,
+                () = &mut file_check => {
+                    file_check.set(store::clock::next_tick(FILE_CHECK));
+                    None
+                }
             };
             let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0));
             let now = Now { epoch, unix_s: unix_now() };

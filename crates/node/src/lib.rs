@@ -29,6 +29,7 @@ mod chain_watch;
 mod changes;
 mod client_evidence;
 mod config;
+mod directory_watch;
 mod earnings;
 mod error;
 mod exit_record;

@@ -161,7 +161,7 @@ impl Runtime {
         mut events: mpsc::Receiver<net::Event>,
         (leave, shutdown): (CancellationToken, CancellationToken),
     ) {
-        let mut clock_check = tokio::time::interval(upkeep::CLOCK_CHECK);
+        let mut clock_check = Box::pin(tokio::time::sleep(std::time::Duration::ZERO));
         self.step(Input::Tick);
         let brake = self.parts.brake.borrow().clone();
         if brake != duty::BrakeRecord::default() {
@@ -213,7 +213,8 @@ impl Runtime {
                         self.tasks.spawn(chain.clone().search_block(slot, open, self.input_sender()));
                     }
                 }
-                _ = clock_check.tick() => {
+                () = &mut clock_check => {
+                    clock_check.set(store::clock::next_tick(upkeep::CLOCK_CHECK));
                     self.check_clock();
                     self.report_ability();
                 }

@@ -35,7 +35,7 @@ const FILES: usize = 2;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// How long the writer lets inputs gather. Waking for each input would take the processor from the duty that the input belongs to.
-const GATHERING: Duration = Duration::from_millis(100);
+const GATHERING: Duration = Duration::from_millis(250);
 
 /// The compression level of zstd. Higher ones gain nothing, because the lines consist of signatures and of repeats far apart.
 const LEVEL: i32 = 1;
@@ -118,7 +118,7 @@ impl Recorder {
         let writer = sender.downgrade();
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(PAUSE).await;
+                store::clock::next_tick(PAUSE).await;
                 let Some(writer) = writer.upgrade() else { return };
                 // A full channel is flushed the next time.
                 let _ = writer.try_send(Message::Flush);

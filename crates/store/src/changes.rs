@@ -43,6 +43,11 @@ pub struct StoredBoard {
 #[derive(Debug)]
 pub struct Claim(#[allow(dead_code, reason = "closing the file ends the claim")] File);
 
+/// Returns the directory with the suggestions for the lock with this hash.
+pub fn directory_of(data: &DataDirectory, lock_hash: eth::Root) -> PathBuf {
+    data.path(names::CHANGES).join(Id(lock_hash).hex())
+}
+
 impl StoredBoard {
     /// Reads the *board* from the node's data directory, and writes nothing. The board holds the suggested changes to the cluster, and the
     /// operators' statements about them.
@@ -50,7 +55,7 @@ impl StoredBoard {
     /// # Errors
     /// The key belongs to no operator of the lock, or the directory cannot be read.
     pub fn open(data: &DataDirectory, lock: Arc<Lock>, key: NodeKey, now: u64) -> Result<StoredBoard, Error> {
-        let directory = data.path(names::CHANGES).join(Id(lock.lock_hash).hex());
+        let directory = directory_of(data, lock.lock_hash);
         let invalid =
             |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.explain() };
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
@@ -129,7 +134,7 @@ impl StoredBoard {
         }
 
         let path = self.directory.join(name);
-        tracing::warn!(topic = "change", file = %path.display(), "Saved decline is corrupt at line 1, ignoring your approval");
+        tracing::warn!(topic = "change", file = %path.display(), "The file that records your decline is corrupt at line 1, so your approval is ignored");
         self.board.drop_consent(id);
     }
 

@@ -1,7 +1,7 @@
 //! The node's monotonic clock. It counts time from genesis, and is anchored to wall time.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub use custody::EpochClock;
@@ -12,6 +12,15 @@ const MAX_CORRECTION_NS: i64 = 50_000_000;
 
 /// A warning is logged once the node's clock and wall time differ by this many nanoseconds.
 pub const WARN_DRIFT_NS: i64 = 100_000_000;
+
+/// Waits for the next multiple of `period` on a schedule that the whole process shares, so that periodic tasks wake it up together.
+pub fn next_tick(period: Duration) -> tokio::time::Sleep {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+    let (origin, now) = (*ORIGIN, tokio::time::Instant::now());
+    let phase_ns = now.into_std().saturating_duration_since(origin).as_nanos() % period.as_nanos().max(1);
+    tokio::time::sleep_until(now + (period - Duration::from_nanos_u128(phase_ns)))
+}
 
 /// A clock that measures the time since genesis and never runs backwards. The clock is corrected towards wall time in small steps, and each
 /// correction applies to all clones.
@@ -95,6 +104,15 @@ pub fn unix_now() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn ticks_coincide_however_far_apart_their_tasks_began() {
+        let day = Duration::from_secs(86_400);
+        let first = next_tick(day).deadline();
+
+        next_tick(Duration::from_millis(1)).await;
+        assert_eq!([next_tick(day).deadline(), next_tick(day / 2).deadline() + day / 2], [first; 2]);
+    }
 
     #[test]
     fn a_clock_counts_from_genesis() {

@@ -34,6 +34,11 @@ impl DataDirectory {
         &self.ledger
     }
 
+    /// Returns the directory of the slashing ledger, which has the files that the node and the operator's commands write.
+    pub fn state_directory(&self) -> PathBuf {
+        self.ledger.with_file_name(".")
+    }
+
     /// Returns the path of a file that [`TABLE`] lists, or of a file inside a listed directory.
     ///
     /// The lock and the ledger are at their configured paths. For every other file, the result is a path next to the lock or next to the

@@ -134,7 +134,7 @@ impl Alerts {
         let mut sent = 0;
         let mut blind_until = Slot(0);
         loop {
-            sleep(BETWEEN_STEPS).await;
+            store::clock::next_tick(BETWEEN_STEPS).await;
             self.note_failed_receivers(&outboxes);
             // A step of the wall clock must neither end a trouble nor hold a message back.
             let now = began_s + began.elapsed().as_secs();
@@ -189,7 +189,7 @@ impl Alerts {
     async fn beat(self, url: Url, pause: Duration) {
         loop {
             while !self.0.is_working.load(Ordering::Relaxed) {
-                sleep(BETWEEN_STEPS).await;
+                store::clock::next_tick(BETWEEN_STEPS).await;
             }
             let next = sleep(pause);
             if let Err(why) = heartbeat(&url).await {

@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use change::lifecycle::{Action, Facts, KeyAction, Lifecycle, Step, StoredBrake};
 use duty::{BrakeRecord, Input};
-use store::clock::unix_now;
+use futures::FutureExt;
+use futures::future::{BoxFuture, Fuse, FusedFuture};
+use store::clock::{next_tick, unix_now};
 use tokio::sync::{mpsc, watch};
 
 use self::jobs::Jobs;
@@ -21,13 +23,15 @@ use self::texts::Texts;
 use super::context::Context;
 use super::recovery::RecoveryProtocol;
 use crate::RestartReason;
+use crate::directory_watch::DirectoryWatch;
 
-/// The pause between two readings of the data directory. The node has to poll, because the operator's commands only write files.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The longest time between two steps of the lifecycle, and between two reads of the data directory while a change is under way.
+const TICK: Duration = Duration::from_secs(1);
 
 /// Drives the node lifecycle until the task is aborted. `brake` lists the slashed validators; the engine stops signing if there are any.
 pub(super) async fn run(
     recovery: Arc<RecoveryProtocol>,
+    mut files: DirectoryWatch,
     mut brake: watch::Receiver<BrakeRecord>,
     engine: mpsc::Sender<Input>,
 ) {
@@ -42,10 +46,10 @@ pub(super) async fn run(
     let mut texts = Texts::new(Arc::clone(&recovery));
     // `ends` holds the proofs that locks were replaced.
     let mut ends = context.ends.watch();
-    let snapshot_after = |pause| Box::pin(Snapshot::after(pause, Arc::clone(&recovery)));
     let mut other_shares = context.host.other_shares();
-    let mut snapshot = snapshot_after(Duration::ZERO).await;
-    let mut next_snapshot = snapshot_after(PAUSE);
+    let mut snapshot = Snapshot::read(Arc::clone(&recovery)).await;
+    let mut next_snapshot = Fuse::<BoxFuture<'_, Snapshot>>::terminated();
+    let mut tick = Box::pin(next_tick(TICK));
     loop {
         let Step { actions, wake, doubts_shares, findings } = lifecycle.step(&Facts {
             now: context.clock.now(),
@@ -68,6 +72,7 @@ pub(super) async fn run(
         context.host.set_next_lock(snapshot.disk.next.as_ref().map(|next| next.lock.summary.hash.0));
         // Forget the earlier attempts at actions that are no longer due.
         jobs.keep_only(&actions);
+        let is_changing = !actions.is_empty() || do_shares_expire || doubts_shares || snapshot.is_changing();
         for action in actions {
             carry_out(action, &context, &mut jobs, &engine).await;
         }
@@ -78,7 +83,12 @@ pub(super) async fn run(
             fresh = &mut next_snapshot => {
                 // If the ledger did not answer, keep the expiry epoch from the previous snapshot.
                 snapshot = fresh.with_last_epoch_fallback(&snapshot);
-                next_snapshot = snapshot_after(PAUSE);
+            }
+            () = &mut tick => {
+                tick.set(next_tick(TICK));
+                if next_snapshot.is_terminated() && (files.should_read() || is_changing || has_open_change(&context)) {
+                    next_snapshot = Snapshot::read(Arc::clone(&recovery)).boxed().fuse();
+                }
             }
             () = sleep_until_wake(&context, wake) => {}
             () = jobs.finish_one() => {
@@ -93,6 +103,11 @@ pub(super) async fn run(
             Ok(()) = brake.changed() => {}
         }
     }
+}
+
+/// The approval of a ceremony makes the node leave its sandbox, and the files of a ceremony are in directories that are not watched.
+fn has_open_change(context: &Context) -> bool {
+    context.status.read(|state| state.changes.iter().any(|change| !change.is_closed))
 }
 
 /// Sleeps until `wake`, the time that a lifecycle step has requested. Sleeps forever if `wake` is `None`.

@@ -67,7 +67,7 @@ async fn follow_files(status: Arc<Status>, data: DataDirectory) {
     let mut stored = status.read(open_faults);
     let mut has_warned = false;
     loop {
-        tokio::time::sleep(BETWEEN_LOOKS).await;
+        store::clock::next_tick(BETWEEN_LOOKS).await;
         if status.read(|state| state.attempts.failures().next().is_some()) {
             let data = data.clone();
             let dismissed =

@@ -42,6 +42,6 @@ pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: b
             chain.config.status.update(|observed| observed.proposer_config = state);
         }
 
-        tokio::time::sleep(POLL_INTERVAL).await;
+        store::clock::next_tick(POLL_INTERVAL).await;
     }
 }

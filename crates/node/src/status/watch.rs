@@ -10,7 +10,7 @@ use diagnosis::{Facts, Identity};
 use duty::Reason;
 use eth::Spec;
 use qbft::PeerIndex;
-use store::clock::Clock;
+use store::clock::{Clock, next_tick};
 use tokio::time::sleep;
 
 use super::Status;
@@ -34,12 +34,15 @@ pub(crate) async fn peers(
     spec: Arc<Spec>,
 ) {
     for look in 1.. {
-        sleep(BETWEEN_LOOKS).await;
+        next_tick(BETWEEN_LOOKS).await;
         let connected = host.connected();
         let others = (0..=u8::MAX).map(PeerIndex).filter(|peer| *peer != me);
-        let answers = others.zip(host.peer_readings()).map(|(peer, read)| (peer, read.round_trips));
+        let readings: Vec<_> =
+            others.zip(host.peer_readings()).filter(|(peer, _)| connected.contains(peer)).collect();
         let awaits_recovery = status.update(|state| {
-            state.liveness.look(answers.filter(|(peer, _)| connected.contains(peer)), clock.now());
+            state.liveness.look(readings.iter().map(|(peer, read)| (*peer, read.signs_of_life)), clock.now());
+            state.pings =
+                readings.iter().filter_map(|(peer, read)| Some((*peer, read.last_round_trip?))).collect();
             // The brake mostly stops the peers too, and they are released one by one.
             state.withheld == Some(Reason::Brake)
                 || connected.iter().any(|peer| state.peers.says_unable(*peer))

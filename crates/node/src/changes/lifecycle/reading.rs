@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use change::lifecycle::{Disk, Exit, StoredBrake};
 use duty::BrakeRecord;
@@ -28,9 +27,8 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Waits for `pause`. Then asks the ledger for the last epoch of the key shares, and reads the data directory.
-    pub(super) async fn after(pause: Duration, recovery: Arc<RecoveryProtocol>) -> Snapshot {
-        tokio::time::sleep(pause).await;
+    /// Asks the ledger for the last epoch of the key shares, and reads the data directory.
+    pub(super) async fn read(recovery: Arc<RecoveryProtocol>) -> Snapshot {
         let handover = recovery.context.ledger.promised_handover().await;
         let Ok(mut snapshot) = tokio::task::spawn_blocking(move || Snapshot::of_directory(&recovery)).await
         else {
@@ -44,6 +42,18 @@ impl Snapshot {
         snapshot
     }
 
+    /// Whether a ceremony, a switch of the lock or a recovery is under way. Those move on without any write to the data directory itself.
+    pub(super) fn is_changing(&self) -> bool {
+        let Disk { next, is_ceremony_over, has_secret, needs_restart, .. } = &self.disk;
+        next.is_some()
+            || !is_ceremony_over
+            || *has_secret
+            || *needs_restart
+            || self.recovery.is_some()
+            || self.next_failure.is_some()
+            || self.has_ledger_query_failed
+    }
+
     /// If the ledger query has failed, copies `disk.promised` from the `earlier` snapshot. That field is the last epoch in which the key
     /// shares may sign.
     pub(super) fn with_last_epoch_fallback(mut self, earlier: &Snapshot) -> Snapshot {
@@ -54,7 +64,7 @@ impl Snapshot {
     }
 
     /// Reads the data directory. Two fields come from the ledger instead: `disk.promised` and `has_ledger_query_failed`.
-    /// [`Snapshot::after`] sets them later.
+    /// [`Snapshot::read`] sets them later.
     fn of_directory(protocol: &RecoveryProtocol) -> Snapshot {
         let data = &protocol.context.config.data;
         let lock_hash = protocol.context.lock.lock_hash;

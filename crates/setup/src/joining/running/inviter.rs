@@ -86,7 +86,7 @@ impl Inviter {
             if file.exists() {
                 self.serve_one(&mut open()?, rendezvous).await?;
             }
-            tokio::time::sleep(TICK).await;
+            store::clock::next_tick(TICK).await;
         }
     }
 
