@@ -3,12 +3,16 @@
     home.py HOME_CHAIN PHALANX [EPOCHS]
 
 HOME_CHAIN is the program `home_chain` of testing/tools, and PHALANX is a release build. The run settles for three minutes, and then
-measures EPOCHS epochs of 6.4 minutes (default: 2). It needs root, `ss` of iproute2, and a temporary directory on a real disk.
+measures EPOCHS epochs of 6.4 minutes (default: 2). It needs root, iproute2, and a temporary directory on a real disk. It runs in
+a network namespace of its own, where the nodes get a non-loopback address: only then do they use QUIC, as real nodes do.
 """
 
 import json
+import os
 import re
+import socket
 import statistics
+import struct
 import subprocess
 import sys
 import tempfile
@@ -23,14 +27,14 @@ ADDRESS = "0x" + "12" * 20
 SETTLING_S = 180
 EPOCH_S = 384
 DAY_S = 86_400
-# The headers of IPv4 and of TCP with timestamps.
-HEADER_BYTES = 52
+P2P_HOST = "192.168.77.1"
+IPV4 = 0x800
 
 
 @dataclass
 class Used:
     processor_ns: int
-    sent_bytes: int
+    wake_ups: int
     written_bytes: int
 
 
@@ -50,31 +54,40 @@ def processor_ns(process: int) -> int:
     return time.clock_gettime_ns((~process << 3) | 2)
 
 
-def sent_to_peers(process: int) -> int:
-    ports = " or ".join(f"{side} = :{FIRST_PORT + node}" for side in ("sport", "dport") for node in NODES)
-    sockets = subprocess.run(["ss", "-tinpOH", f"( {ports} )"], capture_output=True, text=True, check=True).stdout
-    own = "\n".join(line for line in sockets.splitlines() if f"pid={process}," in line)
+def wake_ups(process: int) -> int:
+    threads = Path(f"/proc/{process}/task").iterdir()
+    return sum(number(process, f"task/{thread.name}/status", "voluntary_ctxt_switches") for thread in threads)
 
-    content = sum(map(int, re.findall(r"\bbytes_sent:(\d+)", own)))
-    packets = sum(map(int, re.findall(r"\bsegs_out:(\d+)", own)))
-    return content + packets * HEADER_BYTES
+
+def sent_to_peers(seconds: int) -> int:
+    """The bytes of all TCP and UDP packets between the nodes in the next seconds, with their IP headers."""
+    sent = 0
+    with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(IPV4)) as tap:
+        tap.bind(("lo", IPV4))
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            packet, (_, _, direction, *_) = tap.recvfrom(24)
+            ports = struct.unpack_from("!HH", packet, 20)
+            if direction == socket.PACKET_HOST and any(port - FIRST_PORT in NODES for port in ports):
+                sent += struct.unpack_from("!H", packet, 2)[0]
+    return sent
 
 
 def used(keeper: int) -> Used:
     both = processes(keeper)
     return Used(
         processor_ns=sum(map(processor_ns, both)),
-        sent_bytes=sum(map(sent_to_peers, both)),
+        wake_ups=sum(map(wake_ups, both)),
         written_bytes=sum(number(process, "io", "write_bytes") for process in both),
     )
 
 
 def start_node(phalanx: str, place: Path, chain: str, node: int) -> subprocess.Popen[bytes]:
     directory = place / f"cluster/node{node}"
-    peers = ",".join(f"{peer}=127.0.0.1:{FIRST_PORT + peer}" for peer in NODES if peer != node)
+    peers = ",".join(f"{peer}={P2P_HOST}:{FIRST_PORT + peer}" for peer in NODES if peer != node)
     command = [phalanx, "run", f"--data-dir={directory}", f"--validator-keys-dir={directory}/validator_keys"]
     command += [f"--beacon-node-endpoints=http://{chain}", "--no-validator-api", "--p2p-port-mapping=false"]
-    command += [f"--p2p-tcp-address=127.0.0.1:{FIRST_PORT + node}", f"--p2p-peers={peers}"]
+    command += [f"--p2p-tcp-address={P2P_HOST}:{FIRST_PORT + node}", f"--p2p-peers={peers}"]
     command += [f"--monitoring-address=127.0.0.1:{FIRST_PORT + 10 + node}"]
     with (place / f"node{node}.log").open("w") as log:
         return subprocess.Popen(command, stderr=log)
@@ -98,19 +111,20 @@ def activate_validator(phalanx: str, place: Path, chain: subprocess.Popen[str]) 
 
 def print_table(keepers: list[int], seconds: int) -> None:
     before = [used(keeper) for keeper in keepers]
-    time.sleep(seconds)
+    sent = sent_to_peers(seconds) / len(keepers) / seconds
     pairs = list(zip(before, map(used, keepers), strict=True))
 
     processor = statistics.mean(end.processor_ns - start.processor_ns for start, end in pairs) / 1e9 / seconds
-    sent = statistics.mean(end.sent_bytes - start.sent_bytes for start, end in pairs) / seconds
+    woken = statistics.mean(end.wake_ups - start.wake_ups for start, end in pairs) / seconds
     written = statistics.mean(end.written_bytes - start.written_bytes for start, end in pairs) / seconds
-    memory_kib = max(sum(number(process, "status", "VmRSS") for process in processes(keeper)) for keeper in keepers)
+    memory_kib = max(sum(number(process, "status", "RssAnon") for process in processes(keeper)) for keeper in keepers)
 
     print("| a node with one validator | uses |\n|---|---|")
-    print(f"| of one processor | {processor * 100:.2f} % |")
-    print(f"| memory | {memory_kib / 1024:.0f} MiB |")
-    print(f"| sent to the peers | {sent * 8 / 1000:.1f} kbit/s, {sent * 30 * DAY_S / 1e9:.1f} GB a month |")
-    print(f"| written to the disk | {written * DAY_S / 1e6:.0f} MB a day |", flush=True)
+    print(f"| CPU, of one core | {processor * 100:.3f}% |")
+    print(f"| wake-ups | {woken:.0f} a second |")
+    print(f"| private memory | {memory_kib / 1024:.0f} MiB |")
+    print(f"| sent to peers | {sent * 8 / 1000:.1f} kbit/s, {sent * 30 * DAY_S / 1e9:.1f} GB a month |")
+    print(f"| written to disk | {written * DAY_S / 1e6:.0f} MB a day |", flush=True)
 
 
 def attestations_done(phalanx: str) -> int:
@@ -120,9 +134,17 @@ def attestations_done(phalanx: str) -> int:
     return sum(duty["kind"] == "attester" and duty["outcome"] == "done" for duty in status["duties"])
 
 
+def enter_own_network() -> None:
+    if "IN_OWN_NETWORK" not in os.environ:
+        os.execvp("unshare", ["unshare", "--net", "env", "IN_OWN_NETWORK=1", sys.executable, *sys.argv])
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    subprocess.run(["ip", "address", "add", f"{P2P_HOST}/32", "dev", "lo"], check=True)
+
+
 def main() -> None:
     if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
+    enter_own_network()
     home_chain, phalanx = sys.argv[1:3]
     epochs = int(sys.argv[3]) if len(sys.argv) == 4 else 2
 
