@@ -64,10 +64,9 @@ pub(crate) async fn start_and_run(
         }
     }));
     let _ends_all_parts = shutdown.clone().drop_guard();
-    let membership = Membership::load(&config.membership());
-    log_start(&config, membership.as_ref().ok());
     log_sandbox(unconfined_reason.as_ref());
-    let membership = membership?;
+    let membership = Membership::load(&config.membership())?;
+    log_cluster(&membership);
     let preloaded = PreloadedFiles(Some((Arc::clone(&membership.lock), membership.key.clone())));
     keeper.tell(Request::Prepare(preloaded)).await?;
     let mut setup = Setup::prepare(&config, membership, false, &shutdown).await?;
@@ -142,17 +141,14 @@ pub(crate) async fn start_and_run(
     Err(Error::RestartNeeded { reason })
 }
 
-/// The version is logged even if the cluster's files cannot be read.
-fn log_start(config: &Config, membership: Option<&Membership>) {
+fn log_cluster(Membership { lock, me, .. }: &Membership) {
+    let network = settings::network_name(lock.definition.fork_version);
     tracing::info!(
         topic = "app",
-        version = config.version,
-        commit = config.git_hash,
-        network =
-            membership.map(|membership| settings::network_name(membership.lock.definition.fork_version)),
-        operator = membership.map(|membership| membership.me.0),
-        validators = membership.map(|membership| membership.lock.validators.len()),
-        "Starting Phalanx"
+        network,
+        operator = me.0,
+        validators = lock.validators.len(),
+        "Cluster loaded"
     );
 }
 
@@ -356,7 +352,6 @@ mod tests {
             beacon_node_endpoints: vec![url],
             beacon_node_timeout: Some(Duration::from_millis(20)),
             is_after_charon: true,
-            version: "1.2.3".to_owned(),
             ..crate::testing::config(place.path(), &cluster, &cluster.lock.to_json())
         };
         let file = tempfile::NamedTempFile::new().expect("a file");
@@ -377,13 +372,9 @@ mod tests {
         }
 
         let text = logged();
-        let first = text.lines().next().expect("a line");
         let network = settings::network_name(cluster.lock.definition.fork_version);
         let of_cluster = format!("network={network} operator=1 validators={}", cluster.lock.validators.len());
-        assert!(
-            first.contains("Starting Phalanx topic=app version=1.2.3 ") && first.ends_with(&of_cluster),
-            "{text}"
-        );
+        assert!(text.contains(&format!("Cluster loaded topic=app {of_cluster}\n")), "{text}");
         assert!(text.contains("Sandbox disabled") && !text.contains("Dashboard available"), "{text}");
     }
 

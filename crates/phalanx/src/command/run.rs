@@ -36,6 +36,7 @@ pub(crate) fn run(arguments: Run, settings: &mut Settings) -> anyhow::Result<Exi
     // Read now: an update may replace the file while the node runs.
     let program = std::env::current_exe().context("cannot locate the Phalanx executable")?;
     let log_counters = start_log(&arguments.log)?;
+    version::log();
     for warning in settings.warnings.drain(..) {
         tracing::warn!(topic = "cmd", "{}", terminal::one_line(&warning));
     }
