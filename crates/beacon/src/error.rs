@@ -363,7 +363,9 @@ impl fmt::Display for Problem {
                 write!(f, "is syncing, {} behind", cluster::words::count(*distance, "slot"))
             }
             Problem::Demoted => write!(f, "is less healthy than another beacon node"),
-            Problem::SecondBest => write!(f, "sent a response that another beacon node may improve on"),
+            Problem::SecondBest => {
+                write!(f, "sent a usable response, but another beacon node may have a better one")
+            }
             Problem::AcceptedInReserve => {
                 write!(f, "accepted the submission, but is only a standby or is missing the head block")
             }

@@ -251,5 +251,5 @@ fn read_kind<'de, D: Deserializer<'de>>(deserializer: D) -> Result<DutyKind, D::
     DutyKind::ALL
         .into_iter()
         .find(|kind| kind.name() == name)
-        .ok_or_else(|| D::Error::custom("no kind of duty"))
+        .ok_or_else(|| D::Error::custom("unknown duty type"))
 }

@@ -101,7 +101,7 @@ impl Explain for Error {
                 if *is_required {
                     "--require-confinement is set"
                 } else {
-                    "this node previously ran in the sandbox"
+                    "this node's network code was sandboxed on its last start"
                 }
             ))
             .help(format!(

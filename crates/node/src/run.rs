@@ -66,13 +66,13 @@ async fn run_node(
     }
     // A directory that cannot take the marker has no ledger either, and the node's own error says more about that.
     if let Err(error) = note_confinement(&config.data) {
-        tracing::debug!(topic = "keeper", %error, "Failed to write the sandbox marker");
+        tracing::debug!(topic = "keeper", %error, "Failed to record that the node runs sandboxed");
     }
     if crate::process::is_root() {
         tracing::info!(
             topic = "keeper",
             help = "run the node as another user",
-            "Running as root, so the sandbox guarantees nothing"
+            "Running as root, so the sandbox offers no protection"
         );
     }
     let how = child::run(&config, program, keeper.link(), &stop).await.map_err(Error::Confinement)?;

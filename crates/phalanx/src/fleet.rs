@@ -117,8 +117,8 @@ impl Fleet {
     pub(crate) fn members(&self, named: &[String]) -> anyhow::Result<Vec<Member>> {
         let ports = self.ports()?;
         let mut members = Vec::new();
-        for entry in
-            fs::read_dir(&self.0).with_context(|| format!("cannot read the fleet {}", self.0.display()))?
+        for entry in fs::read_dir(&self.0)
+            .with_context(|| format!("cannot read the fleet directory {}", self.0.display()))?
         {
             let (name, directory) =
                 entry.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path()))?;
@@ -193,8 +193,8 @@ impl Fleet {
 
     /// Keeps other commands from changing the list of ports, until the file is closed.
     pub(crate) fn claim(&self) -> anyhow::Result<File> {
-        let claim =
-            File::open(&self.0).with_context(|| format!("cannot read the fleet {}", self.0.display()))?;
+        let claim = File::open(&self.0)
+            .with_context(|| format!("cannot read the fleet directory {}", self.0.display()))?;
         // Some file systems have no locks.
         let _ = claim.lock();
         Ok(claim)

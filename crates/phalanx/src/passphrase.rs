@@ -136,7 +136,7 @@ pub(crate) fn choose_for(what: &str, flag: &str) -> anyhow::Result<Passphrase> {
             eprintln!("The passphrases do not match.");
         }
     }
-    bail!("no passphrase was set, so nothing was done")
+    bail!("no passphrase was set, so nothing was changed")
 }
 
 /// Asks for a passphrase until `open` takes one. `None` if it takes none of a few.

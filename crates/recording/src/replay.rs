@@ -195,7 +195,9 @@ impl Actor {
         };
         let has_several_beacon_nodes = config.beacon_nodes.roles.len() > 1;
         if config.threshold < qbft::minimum_threshold(config.peers) {
-            return Err("its cluster lock has a threshold below the quorum".to_owned());
+            return Err(
+                "its cluster lock has a signing threshold that is too low for the number of nodes".to_owned()
+            );
         }
         let engine = Engine::new(config, Time(header.began_ns)).numbering_jobs_from(JobId(header.next_job));
         let engine = engine.restored(header.is_restored);

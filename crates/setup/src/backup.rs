@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The archive has the files under the names of a node's directory, wherever the settings had put them. Of the slashing ledger it
-//! has the highest signatures and a promised handover. docs/operate/backup.md lists the content.
+//! has the highest signatures and a promised handover. docs/operate/restore.md lists the content.
 
 mod archive;
 mod collect;

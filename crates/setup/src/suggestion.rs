@@ -269,8 +269,7 @@ pub fn whole_keys(before: &Definition, after: &Definition) -> Vec<String> {
     };
     if keepers.len() as u64 >= before.threshold {
         warnings.push(format!(
-            "the old key shares and backups of {} can be combined into the FULL KEYS of all validators, forever. Nobody can verify \
-             that they were destroyed, and only exiting the validators ends this risk",
+            "the old key shares held by {}, including those in backups, can still be combined into the FULL KEYS of all validators. Nobody can verify that those shares have been destroyed, so the risk remains until the validators exit",
             names(&keepers)
         ));
     }

@@ -32,7 +32,11 @@ impl ExecutionNode {
         let digits = found.trim_start_matches("0x");
         match u64::from_str_radix(digits, 16) {
             Ok(found) if found == chain_id => Ok(ExecutionNode { rpc }),
-            _ => Err(rpc.failed(format!("it is on chain ID {found}, expected {chain_id:#x}")).into()),
+            _ => Err(rpc
+                .failed(format!(
+                    "it is on the wrong network: its chain ID is {found}, expected {chain_id:#x} ({chain_id})"
+                ))
+                .into()),
         }
     }
 

@@ -101,7 +101,7 @@ impl WatermarkFile {
             Ok(_) => PeerMemory::default(),
             Err(why) => {
                 let path = self.path.display();
-                tracing::warn!(topic = "witness", %path, why, "Failed to read peer watermarks, starting without them");
+                tracing::warn!(topic = "witness", %path, why, "Failed to read the record of peers' latest signatures, starting without it");
                 PeerMemory::default()
             }
         }
@@ -174,7 +174,7 @@ impl WatermarkFile {
                     && !has_warned
                 {
                     has_warned = true;
-                    tracing::warn!(topic = "witness", %error, "Failed to save peer watermarks, so they will be lost on restart");
+                    tracing::warn!(topic = "witness", %error, "Failed to save the record of peers' latest signatures, so it will be lost on restart");
                 }
             }
         })

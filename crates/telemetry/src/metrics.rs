@@ -456,7 +456,7 @@ struct PriorityMetrics(Family<OfPriority, Gauge>);
 
 impl PriorityMetrics {
     fn register(&self, registry: &mut Registry) {
-        let help = "Rank of a preference shared by enough nodes";
+        let help = "Rank of each protocol preference that enough nodes share";
         registry.register("phalanx_cluster_preferences", help, self.0.clone());
     }
 

@@ -50,11 +50,18 @@ pub fn log(
             rollback::log_after_restore(notice);
         }
         Notice::Brake(slashed) if slashed.is_empty() => {
-            tracing::info!(topic = "ledger", "Slashing brake released: all slashings are acknowledged");
+            tracing::info!(
+                topic = "ledger",
+                "Slashing brake released: all slashings are acknowledged, so signing can resume"
+            );
         }
         Notice::Brake(slashed) => {
             let text = diagnosis::explanation::brake(slashed).text();
-            tracing::error!(topic = "ledger", text, "Slashing brake engaged");
+            tracing::error!(
+                topic = "ledger",
+                text,
+                "Slashing brake engaged: signing halted because a validator was slashed"
+            );
         }
         // A slashing is logged once, when the chain shows it.
         Notice::SigningRefused { duty, refusal: Refusal::ValidatorSlashed, .. }
@@ -70,7 +77,7 @@ pub fn log(
             tracing::debug!(topic = "tracker", %duty, reason = reason.code(), "Skipped duty: no beacon node available");
         }
         Notice::BlockChosen { duty, leader } => {
-            tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "Leader chose the decided block");
+            tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "Cluster agreed on the leader's block");
         }
         Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "Duty started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
@@ -108,9 +115,9 @@ pub fn log(
         Notice::ValueRefused { duty, round, leader, reason, refusal } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
             let what = if leader.is_some() {
-                "the leader's consensus value"
+                "the leader's proposal"
             } else {
-                "a consensus value in a leaderless round"
+                "a proposal in a leaderless consensus round"
             };
             // Beacon nodes hear different votes, and the next leader's aggregate takes the place of this one.
             let is_routine = matches!(duty.kind, DutyKind::Aggregator | DutyKind::SyncContribution)
@@ -136,10 +143,10 @@ pub fn log(
         Notice::ValueMissing { duty, senders, .. } => {
             let peers: Vec<String> = senders.iter().map(|peer| peer_name(*peer)).collect();
             if peers.is_empty() {
-                tracing::warn!(topic = "qbft", %duty, "Consensus value missing, and no peer that voted for it is available");
+                tracing::warn!(topic = "qbft", %duty, "Duty data is missing, and no peer that voted for it is available");
             } else {
                 // That blames nobody: after a start, this node may have asked too late. A duty that is lost has its own line.
-                tracing::debug!(topic = "qbft", %duty, ?peers, "Requested consensus value not received");
+                tracing::debug!(topic = "qbft", %duty, ?peers, "Peer did not send the requested duty data");
             }
         }
         Notice::BlockLed { .. } => {}

@@ -178,7 +178,7 @@ fn lost_fees(&Failure { slot, position, .. }: &Failure, loss: &FeeLoss, facts: &
         FeeLoss::Underpaid => {
             format!("The block in slot {slot} paid much less than a locally built block would have")
         }
-        FeeLoss::Missing => format!("The block in slot {slot} got no transactions on chain"),
+        FeeLoss::Missing => format!("The block in slot {slot} added no transactions to the chain"),
         FeeLoss::BrokenPromise(builder) => broken_promise(builder, slot),
     };
     let step = match (loss, position) {
@@ -206,7 +206,7 @@ fn lost_bids(lost: &LostBids) -> Finding {
             "Ask each operator to run `phalanx check`. Every validator client must list the same builders as the cluster.".into(),
         ),
         LostBids::Spoiled => (
-            "The beacon node only returned a usable block when builders were left out".to_owned(),
+            "The beacon node only returned a usable block when asked to ignore builders".to_owned(),
             Step::suggest_builders(
                 "Find the failing builder with `phalanx check` or in the beacon node's log, and remove it with `phalanx suggest builders`.",
             ),

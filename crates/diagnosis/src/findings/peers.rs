@@ -58,7 +58,7 @@ fn own_failure(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
 
 pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let consequence = if nodes.are_too_few() {
-        "The cluster needs that node."
+        "The cluster cannot sign without that node."
     } else if nodes.able + nodes.starting == facts.needed {
         "One more failure will stop the cluster."
     } else {

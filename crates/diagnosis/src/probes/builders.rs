@@ -127,7 +127,7 @@ impl Builders {
             Ok(_) if has_broken_promise => Finding::probed(
                 title,
                 Level::Poor,
-                format!("{}, although it has failed to pay before", trust(builder)),
+                format!("{}, although this builder has missed a promised payment before", trust(builder)),
             )
             .with_step("run `phalanx status` for the command to stop trusting it"),
             Ok(took) => {

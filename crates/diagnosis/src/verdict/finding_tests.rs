@@ -39,7 +39,7 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
             "bids",
             "requests to a.example",
         ),
-        (|facts| fail(facts, Fault::Bids(LostBids::Spoiled)), "bids", "builders were left out"),
+        (|facts| fail(facts, Fault::Bids(LostBids::Spoiled)), "bids", "asked to ignore builders"),
         (|facts| facts.nodes[2].blocks_builders = true, "bids", "Builders are disabled by operator 2"),
         (broken_promise, "fees", "a.example did not pay"),
         (

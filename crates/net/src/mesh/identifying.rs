@@ -90,7 +90,7 @@ impl Driver {
             let avoid_for = if self.is_eager() {
                 EAGER_AVOID_FOR
             } else {
-                tracing::info!(peer = name, %address, "Peer address is served by a different program, trying others");
+                tracing::info!(peer = name, %address, "Peer address belongs to a different program, trying its other addresses");
                 AVOID_FOR
             };
             self.addresses.avoid(peer, &address, Instant::now() + avoid_for);

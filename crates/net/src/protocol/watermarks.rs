@@ -79,7 +79,7 @@ impl WatermarkClient {
                 Err(WatermarkQueryError::Unsupported)
             }
             Err(RequestError::Network(error)) => {
-                tracing::debug!(peer = requester.name, %error, "No response from peer to rollback check");
+                tracing::debug!(peer = requester.name, %error, "Peer did not respond to the startup slashing protection check");
                 Err(WatermarkQueryError::Failed)
             }
         }

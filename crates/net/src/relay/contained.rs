@@ -102,7 +102,7 @@ impl<B: NetworkBehaviour> NetworkBehaviour for Contained<B> {
         event: THandlerOutEvent<Self>,
     ) {
         if contain(|| self.0.on_connection_handler_event(peer, connection, event)).is_none() {
-            tracing::debug!(%peer, "Lost an event on a relayed connection");
+            tracing::debug!(%peer, "Dropped an event on a relayed connection");
         }
     }
 

@@ -164,7 +164,7 @@ impl ChainClient {
             Outcome::Dropped => tracing::warn!(
                 topic = "exit",
                 validator,
-                "An exit that you dropped is now fully signed; this node will not publish it, but other nodes may"
+                "An exit that you cancelled with `phalanx exit drop` is now fully signed; another node may publish it, so the validator can still exit"
             ),
             Outcome::Refused => tracing::warn!(
                 topic = "exit",

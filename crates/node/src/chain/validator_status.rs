@@ -90,7 +90,7 @@ impl ChainClient {
                 }
             }
             Err(error) => {
-                tracing::debug!(topic = "sched", %error, "Sync committee after the exits not available yet");
+                tracing::debug!(topic = "sched", %error, "Next sync committee is not known yet for exiting validators");
             }
         }
     }
@@ -130,7 +130,7 @@ impl ChainClient {
             facts.problems.push(why.to_string());
         }
         for problem in facts.problems.drain(..) {
-            tracing::debug!(topic = "sched", problem, "Failed to determine validator status or its timing");
+            tracing::debug!(topic = "sched", problem, "Failed to fetch validator status or queue times");
         }
     }
 }

@@ -39,7 +39,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// peers.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's forged proof that a cluster lock was replaced";
+const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's invalid proof that a cluster lock was replaced";
 
 /// The state of the recovery protocol.
 pub(super) struct RecoveryProtocol {

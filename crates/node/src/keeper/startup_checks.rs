@@ -74,7 +74,7 @@ fn set_up_doppelganger_check(config: &Config, spec: &Spec, precautions: Precauti
             if precautions.is_restored {
                 tracing::warn!(
                     topic = "backup",
-                    "--doppelganger-epochs is 0, so this restored node will not check whether its key shares have expired"
+                    "--doppelganger-epochs is 0, so this restored node will sign without checking whether the cluster has replaced its key shares since the backup"
                 );
             }
             // Ignore a failed removal: a leftover marker only causes one extra check when checks are turned on again.

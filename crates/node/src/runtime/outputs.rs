@@ -121,7 +121,7 @@ impl Runtime {
         if let Err(error) = ledger_setup::remove_doppelganger_marker(&self.parts.data) {
             tracing::warn!(
                 topic = "ledger", %error,
-                "Failed to delete the doppelganger marker, so the check will run again on the next start"
+                "Failed to delete the doppelganger check's marker file, so the check will run again on the next start"
             );
         }
         self.end_restore();

@@ -76,7 +76,7 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
         result?;
     }
     causes.lines().iter().chain(&lost_blocks).try_for_each(|line| terminal::say(line))?;
-    eprintln!("{steps} steps");
+    eprintln!("Replayed {steps} steps");
     Ok(ExitCode::SUCCESS)
 }
 

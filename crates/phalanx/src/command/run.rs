@@ -125,7 +125,7 @@ fn restart(
         return error;
     }
     // An upgrade may have removed the program's file. The kernel still has the program that runs.
-    tracing::warn!(topic = "cmd", error = %crate::errors::in_full(&error), "Restarting with the currently running release");
+    tracing::warn!(topic = "cmd", error = %crate::errors::in_full(&error), "Restarting with the same Phalanx version");
     replace_process(Path::new("/proc/self/exe"), &program, reason, verified)
 }
 

@@ -38,7 +38,10 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     if let Some((file, declared)) = &declared
         && directory::is_empty_history(declared)
     {
-        bail!("{} already declares this, and will be imported at the next start", file.display());
+        bail!(
+            "{} already marks these validators as never having signed, and will be imported at the next start",
+            file.display()
+        );
     }
     let lock = arguments.node.lock()?;
     let mut undeclared = undeclared(&arguments.node, &lock)?;
@@ -48,7 +51,7 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
     }
     if undeclared.is_empty() {
         bail!(
-            "nothing to declare: {} or the declared signing history already covers every validator in the cluster lock. A slashing \
+            "nothing to do: {} or the declared signing history already covers every validator in the cluster lock. A slashing \
              protection database is never overwritten",
             data.ledger().display()
         );
@@ -61,7 +64,7 @@ pub(crate) fn init(arguments: &SlashingInit) -> anyhow::Result<ExitCode> {
         whole.add_never_signed(undeclared.into_iter().map(|key| key.0));
     }
     ledger_setup::declare(&data, &whole)?;
-    terminal::say(&format!("Declared {count} as never having signed. This takes effect at the next start"))?;
+    terminal::say(&format!("Marked {count} as never having signed. This takes effect at the next start"))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -81,7 +84,7 @@ fn init_after_charon(file: &NodeFiles) -> anyhow::Result<ExitCode> {
     }
     ledger_setup::declare_after_charon(&file.data())?;
     terminal::say(&format!(
-        "Declared {} as previously run by Charon. The next start will create the slashing protection database. The node will sign \
+        "Marked {} as previously run by Charon. The next start will create the slashing protection database. The node will sign \
          blocks after a slot or two, and attestations from the next epoch. In a cluster of two or three nodes, it will wait two epochs",
         count(lock.validators.len(), "validator")
     ))?;

@@ -202,7 +202,7 @@ fn only_its_contract_verifies_a_smart_contract_wallet() {
     let elsewhere = serve(|_| Answer::good(r#"{"jsonrpc":"2.0","id":1,"result":"0x1"}"#));
     let elsewhere = format!("--execution-client-rpc-endpoint={elsewhere}");
     let said = cluster("verify", &scene.file(), &[&elsewhere]);
-    assert!(said.code == Some(1) && said.stdout.contains("it is on chain ID 0x1"), "{}", said.stdout);
+    assert!(said.code == Some(1) && said.stdout.contains("its chain ID is 0x1"), "{}", said.stdout);
 }
 
 #[test]

@@ -224,7 +224,7 @@ fn a_validator_the_ledger_does_not_know() {
         run_with(place.path(), &url, &[]).refused(&[&unknown, "slashing import", "slashing init"]);
     }
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.starts_with("Declared 1 validator "), "{}", said.stdout);
+    assert!(said.stdout.starts_with("Marked 1 validator "), "{}", said.stdout);
 }
 
 #[test]

@@ -221,7 +221,7 @@ fn an_export_and_a_declaration_create_a_ledger_together() {
     let said = slashing(place.path(), &["import", &path]).well();
     assert!(said.stderr.contains(&other) && said.stderr.contains("--no-signing-history"), "{}", said.stderr);
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.contains("Declared 1 validator "), "{}", said.stdout);
+    assert!(said.stdout.contains("Marked 1 validator "), "{}", said.stdout);
     let mut running =
         Running::start(&mut run_in(place.path(), &crate::beacon_node::start(crate::beacon_node::HOODI)));
     running.wait_for("Node started");
@@ -241,8 +241,8 @@ fn a_declaration_of_some_validators_can_be_completed() {
     let declaration = place.path().join("signing-history.json");
     fs::write(&declaration, of_new.to_string()).expect("a file");
     let said = slashing(place.path(), &["init", "--no-signing-history"]).well();
-    assert!(said.stdout.contains("Declared 1 validator "), "{}", said.stdout);
-    slashing(place.path(), &["init", "--no-signing-history"]).refused(&["nothing to declare"]);
+    assert!(said.stdout.contains("Marked 1 validator "), "{}", said.stdout);
+    slashing(place.path(), &["init", "--no-signing-history"]).refused(&["nothing to do"]);
     fs::write(&declaration, of_new.to_string()).expect("a file");
     let path = write(place.path(), &history(&[&group], &GENESIS_VALIDATORS_ROOT.to_string()));
     slashing(place.path(), &["import", &path]).well();
@@ -308,7 +308,7 @@ fn validators_are_declared_as_never_signed_once() {
     assert_eq!(slashing(place.path(), &["init"]).code, Some(2), "it must be said in words");
     slashing(place.path(), &["init", "--no-signing-history"]).well();
     slashing(place.path(), &["init", "--no-signing-history"])
-        .refused(&["signing-history.json already declares this"]);
+        .refused(&["signing-history.json already marks these validators"]);
     fs::remove_file(place.path().join("signing-history.json")).expect("it was there");
     let path = write(place.path(), &by_share_keys(place.path()));
     slashing(place.path(), &["import", &path]).well();
@@ -367,7 +367,7 @@ fn a_ledger_begins_after_charon_only_once_and_is_not_vouched_for() {
     let place = undeclared_directory();
     assert_eq!(slashing(place.path(), &["init", "--after-charon", "--no-signing-history"]).code, Some(2));
     let said = slashing(place.path(), &["init", "--after-charon"]).well();
-    assert!(said.stdout.starts_with("Declared 2 validators"), "{}", said.stdout);
+    assert!(said.stdout.starts_with("Marked 2 validators"), "{}", said.stdout);
     let beacon_node = crate::beacon_node::start(crate::beacon_node::HOODI);
     let mut running = Running::start(run_in(place.path(), &beacon_node).arg("--trust-ledger"));
     running.wait_for("Ignoring --trust-ledger");

@@ -64,10 +64,10 @@ fn the_list_shows_stages_balances_and_addresses_without_a_running_node() {
         scene.run("").well().stdout,
         format!(
             "Withdrawal address: {OWNER} (0x01, balance above 32 ETH is withdrawn)\nFee recipient:      {OWNER}\n\x20   index  \
-             key            stage               ETH  next\n\x20    1001  {second}…  active          32.0000\n\x20       -  {third}…  \
-             unpaid           0.0000\n\nWithdrawal address: {OWNER} (0x02, compounding)\nFee recipient:      {OWNER}\n\x20   index  \
-             key            stage               ETH  next\n\x20    1000  {first}…  active          40.1234\n\n3 validators with \
-             72.1234 ETH: 1 unpaid, 2 active.\nBefore anyone deposits, run `phalanx deposit check` to see whether it is safe and which \
+             key            stage                         ETH  next\n\x20    1001  {second}…  active                    32.0000\n\x20       -  {third}…  \
+             awaiting deposit           0.0000\n\nWithdrawal address: {OWNER} (0x02, compounding)\nFee recipient:      {OWNER}\n\x20   index  \
+             key            stage                         ETH  next\n\x20    1000  {first}…  active                    40.1234\n\n3 validators with \
+             72.1234 ETH: 1 awaiting deposit, 2 active.\nBefore anyone deposits, run `phalanx deposit check` to see whether it is safe and which \
              deposits are missing.\n"
         )
     );
@@ -112,7 +112,10 @@ fn a_beacon_node_that_is_behind_makes_nobody_unpaid_and_allows_no_transaction() 
     let scene = Scene::new();
     let behind = format!("{}{BEHIND}", scene.beacon_node());
     let said = scene.run_with(&behind, "list").well().stdout;
-    assert!(said.contains("1 unknown, 2 active") && said.contains("but the current slot is"), "{said}");
+    assert!(
+        said.contains("1 in an unknown state, 2 active") && said.contains("but the current slot is"),
+        "{said}"
+    );
     assert_eq!(scene.run_with(&behind, "compound 1001").refused(&["no beacon node has a recent"]).stdout, "");
 }
 

@@ -134,8 +134,8 @@ pub(super) async fn send(to: &Receiver, message: &Message, sender: &str) -> Resu
 fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Value) -> Failure {
     let remedy = match (status.as_u16(), service) {
         (300..400, _) => "redirects are not followed, because the URL is a secret. Use the final URL",
-        (408 | 500.., _) => "the service is having problems",
-        (429, _) => "too many messages were sent",
+        (408 | 500.., _) => "the service returned a server error",
+        (429, _) => "the service is rate limiting this node",
         (401 | 403, Service::Ntfy) => "the topic needs an access token, as in https://:TOKEN@HOST/TOPIC",
         (401 | 404, Service::Telegram) => "check the bot's token",
         (400 | 403, Service::Telegram) => "check chat_id, and message the bot first or add it to the group",

@@ -244,10 +244,12 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
     let key = String::from(trouble.key);
     let operator = |position: usize| capitalized(&facts.nodes[position].operator);
     Some(match (trouble.key, facts.readiness) {
-        (Subject::Brake, _) => with(&key, "The slashing brake has been released on this node").after(0),
+        (Subject::Brake, _) => {
+            with(&key, "The slashing was acknowledged, so this node can sign again").after(0)
+        }
         (Subject::Slashed, _) => with(&format!("{key}/{}", facts.slashed), "").after(0),
         (Subject::OwnLock, _) => with(&key, "This node's cluster lock matches its peers' again"),
-        (Subject::SharesEnd, _) => with(&key, "This node's key shares are no longer about to expire"),
+        (Subject::SharesEnd, _) => with(&key, "This node's key shares are no longer set to expire"),
         (Subject::Standstill, _) => with(&key, ENOUGH_NODES),
         // These waits belong to a start, and may still end by themselves.
         (Subject::NotReady, Readiness::LedgerUnwitnessed | Readiness::DoppelgangerCheck) => {
@@ -315,14 +317,12 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::Lapse(Lapse::Liveness), _) => {
             // Peers that attest end the check within an epoch.
             let patience_s = if trouble.level == Level::Wrong { PATIENCE_S } else { 2 * epoch_s };
-            with(&key, "Rejected liveness requests no longer block this node").after(patience_s)
+            with(&key, "The doppelganger check is no longer stuck").after(patience_s)
         }
         (Subject::Lapse(Lapse::Registrations), _) => {
             with(&key, "Builder registrations are being accepted again")
         }
-        (Subject::BuilderSetting, _) => {
-            with(&key, "The builder setting is no longer a problem on this node").after(epoch_s)
-        }
+        (Subject::BuilderSetting, _) => with(&key, "This node's builder setting is OK again").after(epoch_s),
         (Subject::Disk, _) => with(&key, "Disk space is sufficient again"),
         (Subject::Stall, _) => with(&key, "The beacon nodes are receiving blocks again"),
         (Subject::Finality, _) => with(&key, "The chain is finalizing again"),

@@ -112,7 +112,8 @@ impl ConsensusMetrics {
         );
         let withheld = "Values that a peer voted for but did not send when requested";
         registry.register("phalanx_values_withheld", withheld, metrics.values_withheld.clone());
-        let skewed = "Blocks that a node led out of turn while already leading clearly more than its share";
+        let skewed =
+            "Block proposals that a node led out of turn while already leading far more than its share";
         registry.register("phalanx_blocks_beyond_turns", skewed, metrics.skewed_shares.clone());
         let fast = "1 while the cluster uses the fast protocol";
         registry.register("phalanx_fast_protocol", fast, metrics.is_fast.clone());

@@ -14,7 +14,7 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
             tracing::warn!(
                 topic = "witness",
                 ground = ?reason,
-                "Trusting the slashing DB without confirmation: no peer reported its watermarks within two epochs"
+                "Trusting the slashing DB without confirmation: no peer reported this node's latest signatures within two epochs"
             );
         }
         Notice::LedgerBehind { validators, ledger, seen, peers } => {
@@ -73,19 +73,19 @@ pub(super) fn log_after_restore(notice: &Notice) {
         Notice::DoppelgangerFound { epoch, validators, .. } => tracing::warn!(
             topic = "backup", %epoch, validators = validators.len(),
             help = "this is normal just after a restore. If it persists, check the peer connections. If the cluster has reshared since \
-                    the backup, stop this node: see docs/operate/backup.md",
+                    the backup, stop this node: see docs/operate/restore.md",
             "Restored node is waiting: the validators are active, but too few peers have been seen signing with the same key share set"
         ),
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
                 topic = "backup",
-                "Restored key shares are current, signing resumes once the slashing DB is confirmed"
+                "Restored key shares are current; signing resumes once the slashing DB is confirmed"
             );
         }
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
                 topic = "backup",
-                "No other key shares are attesting, signing resumes once the slashing DB is confirmed"
+                "No newer key shares were seen attesting; signing resumes once the slashing DB is confirmed"
             );
         }
         _ => {}

@@ -96,7 +96,7 @@ fn a_trusted_builder_is_shown_with_its_limit_its_unverified_keys_and_a_broken_pr
     trusted(|probes| probes.node().status.promise_broken_by = Some("b".to_owned())).assert(
         "builder b",
         POOR,
-        "has failed to pay",
+        "has missed a promised payment",
     );
     trusted(|probes| probes.node().status.promise_broken_by = Some("c".to_owned())).assert(
         "builder b",

@@ -39,8 +39,7 @@ const LOSES_EXITS: &str = "Your pending exits will be lost with the old key shar
 
 const DO_NOT_DEPOSIT_YET: &str = "Do not make their deposits until `phalanx deposit check` says it is safe";
 
-const CANNOT_READ_OR_WRITE_SLASHED_LIST: &str =
-    "Failed to save the slashing brake, retrying; its state is unchanged";
+const CANNOT_READ_OR_WRITE_SLASHED_LIST: &str = "Failed to save the list of slashed validators, retrying";
 
 const KEEP_ORIGINALS: &str = "Leave the originals in place";
 

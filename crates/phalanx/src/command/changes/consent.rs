@@ -533,7 +533,7 @@ fn ask_for_confirmation(
         (Some(_), None) if given.yes => {
             bail!(
                 Explanation::new("to approve a joining operator with --yes, you need the verification code that all operators compared")
-                    .help("pass the code with --number")
+                    .help("pass the verification code with --number")
             )
         }
         _ => {}

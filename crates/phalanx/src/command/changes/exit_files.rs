@@ -162,7 +162,7 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
     }
     // The others must not sign for a directory that then cannot be written.
     std::fs::remove_file(exit::write_file(directory, ".trial", &())?)
-        .context("cannot delete a file in that directory")?;
+        .context("cannot delete a test file in the output directory")?;
     let content = Content::ExitFiles {
         epoch: chain.epoch(),
         validators,

@@ -60,7 +60,7 @@ pub(in crate::command) fn draft(arguments: &Suggest) -> anyhow::Result<Draft<'_>
         Suggest::ReplaceOperator { .. } | Suggest::AddOperator(_) => {
             bail!("the joining operator must use an invitation first")
         }
-        Suggest::ExitFiles(_) => bail!("exit files may not need a new suggestion"),
+        Suggest::ExitFiles(_) => bail!("exit files must be requested with `phalanx suggest exit-files`"),
         Suggest::RemoveOperator { leaving, helping, common } => checked(common, |pending_changes| {
             Ok(fewer_operators(
                 pending_changes,

@@ -141,9 +141,10 @@ fn refuse_shares(path: &Path, keys: &BTreeMap<PublicKeyBytes, &Path>) -> anyhow:
         return Ok(());
     }
     // The keystores might hold key shares of this cluster lock. Only the lock can rule that out, so an unreadable lock is an error.
-    let lock = cluster_files::load_lock(path)
-        .context("these keystores may be key shares from a cluster")
-        .help("If they are full validator keys, move them away from this cluster lock")?;
+    let lock =
+        cluster_files::load_lock(path).context("these keystores may be key shares from a cluster").help(
+            "If they are full validator keys, move them to a directory with no cluster lock in or above it",
+        )?;
     for validator in &lock.validators {
         // Skip a share that equals the whole key, as in a single-operator cluster. Such a key may be split.
         let mut shares = validator.shares.iter().filter(|share| share.0 != validator.group_key.0);

@@ -33,7 +33,7 @@ pub(in crate::command) fn able(
     }
     if able.is_empty() {
         eprintln!("{}", left_out.join("\n"));
-        bail!("there is nothing to sign");
+        bail!("none of these validators can exit now, so there is nothing to sign");
     }
     if !left_out.is_empty() {
         eprintln!("{} cannot exit now:\n{}", count(left_out.len(), "validator"), left_out.join("\n"));

@@ -393,7 +393,7 @@ fn decide(
         (None, Some(_)) if yes => {
             bail!(
                 Explanation::new("to approve a joining operator with --yes, you need the verification code that all operators compared")
-                    .help("pass the code with --number")
+                    .help("pass the verification code with --number")
             )
         }
         _ => {}

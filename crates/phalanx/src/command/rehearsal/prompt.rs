@@ -126,7 +126,7 @@ impl Prompt {
                 self.until(PAUSE, |prompt| {
                     Ok(prompt.status(position)?.is_some() || began.elapsed() > WARM_UP)
                 })?;
-                terminal::say(&format!("Operator {operator}'s node is running in the background."))
+                terminal::say(&format!("Node {operator} is running in the background."))
             }
             Line::Stop(operator) => {
                 let position = self.scene.find(operator)?;

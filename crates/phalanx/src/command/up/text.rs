@@ -52,7 +52,7 @@ pub(super) fn invitations(
         invitations.iter().map(|(operator, invitation)| format!("Operator {operator}:\n{invitation}")),
     );
     lines.push(format!(
-        "\nYou are operator 0 in a cluster of {summary}.\nSend each operator their own invitation over a private channel.\nThe \
+        "\nYou are operator 0. The cluster will run {summary}.\nSend each operator their own invitation over a private channel.\nThe \
          invitations expire at {}.\nKeep this node running. Each operator pastes their invitation into:\n  phalanx up --beacon-node \
          http://…",
         expiry(invitations)

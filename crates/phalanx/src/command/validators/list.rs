@@ -75,12 +75,12 @@ fn table(facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
             }
         });
         lines.push(format!("Fee recipient:      {}", shown_address(fee_recipient)));
-        lines.push(format!("{:>9}  {:<13}  {:<10}  {:>11}  next", "index", "key", "stage", "ETH"));
+        lines.push(format!("{:>9}  {:<13}  {:<STAGE_WIDTH$}  {:>11}  next", "index", "key", "stage", "ETH"));
         lines.extend(group.into_iter().map(|summary| row(facts, summary)));
         lines.push(String::new());
     }
     let stages: Vec<String> =
-        stages.iter().map(|(stage, number)| format!("{number} {}", stage.name())).collect();
+        stages.iter().map(|(stage, number)| format!("{number} {}", stage.label())).collect();
     let total = summaries.iter().fold(0, |sum: u64, summary| sum.saturating_add(summary.balance));
     lines.push(format!(
         "{} with {} ETH: {}.",
@@ -91,6 +91,9 @@ fn table(facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<String> {
     lines
 }
 
+/// The length of the longest stage label.
+const STAGE_WIDTH: usize = 20;
+
 /// ETH with four decimals, rounded down.
 fn rounded(gwei: u64) -> String {
     format!("{}.{:04}", gwei / 1_000_000_000, gwei % 1_000_000_000 / 100_000)
@@ -99,10 +102,10 @@ fn rounded(gwei: u64) -> String {
 fn row(facts: &Facts, summary: &ValidatorSummary) -> String {
     let index = summary.index.map_or_else(|| "-".to_owned(), |index| index.to_string());
     let next = summary.next.map(|next| match (next.time.map(|time| facts.shown_time(time)), next.stage) {
-        (None, stage) => format!("{}, time unknown", stage.name()),
-        (Some(time), stage) if next.is_fixed => format!("{} at {time}", stage.name()),
+        (None, stage) => format!("{}, time unknown", stage.label()),
+        (Some(time), stage) if next.is_fixed => format!("{} at {time}", stage.label()),
         (Some(time), Stage::Withdrawn) => format!("withdrawn by about {time}"),
-        (Some(time), stage) => format!("{} at about {time}", stage.name()),
+        (Some(time), stage) => format!("{} at about {time}", stage.label()),
     });
     let queued = if summary.queued > 0 {
         Some(format!("{} ETH in the deposit queue", eth(summary.queued)))
@@ -116,9 +119,9 @@ fn row(facts: &Facts, summary: &ValidatorSummary) -> String {
     });
     let remarks: Vec<String> = [next, queued, withdrawal, target].into_iter().flatten().collect();
     let key = summary.key.0.to_string();
-    let stage = summary.stage.name();
+    let stage = summary.stage.label();
     let balance = rounded(summary.balance);
-    format!("{index:>9}  {key:.12}…  {stage:<10}  {balance:>11}  {}", remarks.join("; "))
+    format!("{index:>9}  {key:.12}…  {stage:<STAGE_WIDTH$}  {balance:>11}  {}", remarks.join("; "))
         .trim_end()
         .to_owned()
 }

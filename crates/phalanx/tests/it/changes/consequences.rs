@@ -13,7 +13,7 @@ fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
             &scene.typed(0, "suggest remove-operator 1 2 3", answer),
             &[
                 "operator 0 alone will hold the FULL KEYS",
-                "backups of operators 1, 2 and 3 can be combined into the FULL KEYS",
+                "operators 1, 2 and 3, including those in backups, can still be combined into the FULL KEYS",
             ],
         );
         assert_eq!(scene.listed(0).len(), stored);

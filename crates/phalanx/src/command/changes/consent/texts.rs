@@ -70,7 +70,7 @@ pub(in crate::command::changes) fn describe_next_steps(
     let approvers = if still_needed >= missing.len() {
         screen::names(&missing)
     } else {
-        format!("{still_needed} more of {}", screen::names(&missing))
+        format!("any {still_needed} of {}", screen::names(&missing))
     };
     let instruction = if missing.contains(&pending_changes.board().me()) {
         "Run this here, and ask the others to run it"
