@@ -429,7 +429,10 @@ fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
 }
 
 fn too_many_or_empty_fee_groups() -> Refusal {
-    impossible(format!("a suggestion can have at most {GROUPS} different values, and all must be used"))
+    impossible(format!(
+        "a suggestion can have at most {GROUPS} different fee recipient and gas limit combinations, and each must apply to \
+        a validator"
+    ))
 }
 
 /// Checks the groups of new validators, and returns the addresses of each new validator.

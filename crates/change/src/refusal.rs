@@ -33,7 +33,7 @@ pub enum Refusal {
 impl Explain for Refusal {
     fn explain(&self) -> Explanation {
         match self {
-            Refusal::Forged => Explanation::new("it is not signed by an operator of this cluster lock"),
+            Refusal::Forged => Explanation::new("it is not signed by an operator in this cluster lock"),
             Refusal::Impossible(why) => Explanation::new(why),
             Refusal::Time => Explanation::new(format!(
                 "it is dated in the future, has expired, or would stay open for more than {} days",

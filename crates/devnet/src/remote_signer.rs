@@ -147,7 +147,7 @@ impl Shared {
             return Err(Refusal::bad_request("unknown type AGGREGATE_AND_PROOF_V2"));
         }
         let public =
-            identifier.parse().map_err(|_| Refusal::bad_request("the identifier is no BLS public key"))?;
+            identifier.parse().map_err(|_| Refusal::bad_request("the identifier is not a BLS public key"))?;
         let secret = self.keys.get(&public).filter(|_| !faults.no_keys);
         let secret = secret
             .ok_or(Refusal { status: StatusCode::NOT_FOUND, why: format!("there is no key {public}") })?;

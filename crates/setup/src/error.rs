@@ -88,9 +88,9 @@ impl Explain for Error {
                 "If another operator has the cluster lock, get a copy and run the same command with --finished-lock-file",
             )
             .help(format!(
-                "If nobody has it, all operators must delete their journals (yours is {}) and start over. First, operators with old \
-                 key shares of this cluster must stop their nodes and run `phalanx slashing resume --no-new-shares`, or those key \
-                 shares will expire within the hour",
+                "If nobody has it, all operators must delete their journals (yours is {}) and start over. Before that, operators with old \
+                 key shares for this cluster must stop their nodes and run `phalanx slashing resume --no-new-shares`, or those key shares \
+                 will expire within the hour",
                 journal.display()
             )),
             Error::Joining { why } => why.clone(),

@@ -164,7 +164,7 @@ pub fn cost_of_trust(builder: &Builder) -> Option<String> {
         return None;
     }
     Some(format!(
-        "anyone with a key of {} can win every block by promising a payment and then paying nothing. This can cost up to {} ETH in \
+        "anyone with a key for {} can win every block by promising a payment and then paying nothing. This can cost up to {} ETH in \
          EACH BLOCK until the cluster changes the builder list. Compare the key with the one that the builder publishes",
         builder.name(),
         eth(builder.trusted_gwei)
@@ -224,7 +224,7 @@ pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> 
     let liars = qbft::faults(new);
     if new > old && liars > 0 && liars == qbft::faults(old) {
         text.push_str(&format!(
-            " That is no more malicious nodes than {old} nodes tolerate. It takes {} nodes to tolerate {}.",
+            " That is the same number of malicious nodes as with {old} nodes. It takes {} nodes to tolerate {}.",
             3 * (liars + 1) + 1,
             liars + 1
         ));
@@ -237,7 +237,7 @@ pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
     let spare = |terms: &Definition| (terms.operators.len() as u64).saturating_sub(terms.threshold);
     let afterwards = match spare(after) {
         0 => "after this change a single failure will stop it".to_owned(),
-        fewer => format!("after this change only {fewer}"),
+        fewer => format!("after this change it will tolerate only {fewer}"),
     };
     if spare(after) >= spare(before) {
         return None;

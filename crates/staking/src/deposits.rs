@@ -143,7 +143,7 @@ impl ClusterView {
         }
         // A deposit that has left the queue between the two requests would be in neither answer.
         if client.stakes(&keys).await? != observed.validators {
-            return Ok((None, Some(format!("{name} processed a deposit during the query"))));
+            return Ok((None, Some(format!("{name} processed a deposit while this check was running"))));
         }
         Ok((Some(observed), None))
     }

@@ -286,7 +286,7 @@ impl Options {
             at.nodes.iter().flatten().try_for_each(|node| self.check_node(*node))?;
             if let Some(endpoint) = at.endpoints.iter().flatten().find(|endpoint| **endpoint >= count) {
                 return Err(Error::Options(format!(
-                    "beacon node {endpoint} does not exist; the highest is {}, and --beacon-nodes adds more",
+                    "beacon node {endpoint} does not exist; the highest is {}. Add more with --beacon-nodes",
                     count - 1
                 )));
             }
@@ -319,7 +319,7 @@ impl Options {
             let killed_before = kills.range((*node, Slot(0))..(*node, *slot)).next().is_some();
             if !killed_before {
                 return Err(Error::Options(format!(
-                    "node {node} is set to restart at slot {slot}, but is not stopped then"
+                    "node {node} is set to restart at slot {slot}, but is not stopped before that slot"
                 )));
             }
         }

@@ -120,7 +120,7 @@ pub(crate) fn backup(arguments: &Backup, settings: &Settings) -> anyhow::Result<
     let lifetime = if collected.backup.has_next_lock() {
         "It includes the new key shares, so it stays valid after the key rotation"
     } else if has_recovery_key {
-        "It also works after the cluster changes, with help from one other operator"
+        "It can still be restored after a cluster change, with help from one other operator"
     } else {
         "It stays valid until the cluster reshares its keys or adds validators"
     };

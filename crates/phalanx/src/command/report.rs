@@ -46,8 +46,8 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     let in_words = |error: FileError| {
         if error.is_damage() {
             anyhow!(
-                "the file is empty or corrupt. The node will start a new history when it next starts; ask another operator for a \
-                 report that covers the time before"
+                "the file is empty or corrupt. The node will start a new history when it next starts; ask another operator for a report \
+                 that covers the earlier period"
             )
         } else {
             error.into()

@@ -71,7 +71,7 @@ fn dismiss(node: &NodeFiles, slot: eth::Slot) -> anyhow::Result<ExitCode> {
 
     store::attempts::dismiss(&data, slot)?;
     terminal::say(&format!(
-        "Dismissed the failures in slot {slot}. Only the next duty of that kind can confirm that the cause is fixed."
+        "Dismissed the failures in slot {slot}. Only the next duty of that kind will show whether the cause is fixed."
     ))?;
     Ok(ExitCode::SUCCESS)
 }

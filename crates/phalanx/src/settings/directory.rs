@@ -187,7 +187,7 @@ impl Settings {
             let parent = parent.map_or_else(current, |parent| Ok(parent.to_owned()))?;
             if let Some(named) = named.filter(|named| !is_same(named.value.as_ref(), &parent)) {
                 self.warnings.push(format!(
-                    "{named} is not used as the data directory, because {lock} points to another one"
+                    "{named} is not used as the data directory, because {lock} points to a different directory"
                 ));
             }
             return Ok(parent);

@@ -57,7 +57,7 @@ impl Settings {
         let (own, common): (Vec<_>, Vec<_>) =
             common.partition(|setting| OF_ONE_NODE.contains(&setting.name.as_str()));
         self.warnings.extend(
-            own.iter().map(|setting| format!("ignoring {setting}, because nodes cannot share this setting")),
+            own.iter().map(|setting| format!("ignoring {setting}, because each node needs its own value")),
         );
         self.offer(common)?;
         let addresses = ports.into_iter().flat_map(|ports| {

@@ -43,7 +43,7 @@ impl Place {
         // A node has its ports before it has its ledger.
         if self.directory.join(names::LAST_START).exists() {
             return error.help(
-                "The other program may be this same node, which must never run twice. Check with `phalanx status`",
+                "The other program may be another instance of this node, which must never run twice. Check with `phalanx status`",
             );
         }
         error

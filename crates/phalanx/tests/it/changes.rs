@@ -332,7 +332,10 @@ fn leaving_operators_help_only_if_they_must_and_a_lost_margin_is_named() {
     let screen = Scene { place, cluster }.at(6, "suggest remove-operator 4 5 6 --yes").well().stdout;
     assert_has(
         &screen,
-        &["operators 0, 1, 2, 3 and 6", "tolerates 2 nodes offline, but after this change only 1"],
+        &[
+            "operators 0, 1, 2, 3 and 6",
+            "tolerates 2 nodes offline, but after this change it will tolerate only 1",
+        ],
     );
 }
 

@@ -46,7 +46,7 @@ fn a_node_takes_the_settings_and_its_ports_from_the_fleet_unless_it_has_its_own(
     for part in ["http://a:1", "--nickname own", "0.0.0.0:21907", "127.0.0.1:22907", "127.0.0.1:23907"] {
         assert!(said.stdout.contains(part), "{part} in {}{}", said.stdout, said.stderr);
     }
-    assert!(said.stderr.contains("fleet.toml, because nodes cannot share this setting"), "{}", said.stderr);
+    assert!(said.stderr.contains("fleet.toml, because each node needs its own value"), "{}", said.stderr);
     let targets: Value = serde_json::from_str(&typed(&fleet, "fleet targets").well().stdout).expect("JSON");
     assert_eq!(targets, json!([{ "targets": ["127.0.0.1:22907"], "labels": { "fleet_cluster": "node0" } }]));
     for _ in 0..2 {

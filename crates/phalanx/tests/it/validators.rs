@@ -67,8 +67,8 @@ fn the_list_shows_stages_balances_and_addresses_without_a_running_node() {
              key            stage                         ETH  next\n\x20    1001  {second}…  active                    32.0000\n\x20       -  {third}…  \
              awaiting deposit           0.0000\n\nWithdrawal address: {OWNER} (0x02, compounding)\nFee recipient:      {OWNER}\n\x20   index  \
              key            stage                         ETH  next\n\x20    1000  {first}…  active                    40.1234\n\n3 validators with \
-             72.1234 ETH: 1 awaiting deposit, 2 active.\nBefore anyone deposits, run `phalanx deposit check` to see whether it is safe and which \
-             deposits are missing.\n"
+             72.1234 ETH: 1 awaiting deposit, 2 active.\nBefore anyone deposits, run `phalanx deposit check` to see whether \
+             depositing is safe and which deposits are missing.\n"
         )
     );
     let listed: Value = serde_json::from_str(&scene.run("--json").well().stdout).expect("JSON");

@@ -130,7 +130,9 @@ impl Recovering<'_> {
         let shares_in_lock = new_lock.validators.iter().map(own_share_of);
         let shares_in_parcel = content.shares.public_keys().map(Some);
         if !shares_in_lock.eq(shares_in_parcel) {
-            return Err(Error::Parcel("its key shares do not match this node's in the cluster lock".into()));
+            return Err(Error::Parcel(
+                "its key shares do not match those listed for this node in the cluster lock".into(),
+            ));
         }
         Ok(content)
     }

@@ -78,8 +78,8 @@ fn leaving_with_exit_files(lock: &Lock, content: &Content, record: &ExitRecord) 
         if has_files && content.removes(PeerIndex(position)) {
             // An ejector publishes exit files on request, so whoever takes it over needs exit files of their own.
             warnings.push(format!(
-                "{} is leaving with EXIT FILES and can still exit those validators at any time. If that operator runs your ejector, \
-                 another operator must collect exit files now",
+                "{} is leaving with EXIT FILES and can still exit those validators at any time. If that operator runs your validator \
+                 ejector, another operator must collect exit files now",
                 OperatorName::at(position)
             ));
         }

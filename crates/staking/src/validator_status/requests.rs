@@ -279,7 +279,7 @@ impl Request {
                 ));
             }
             notes.push(format!(
-                "Validator {index} will receive {} ETH after the deposit queue. It can only be withdrawn to {}.",
+                "Validator {index} will receive {} ETH once the deposit clears the queue. The funds can only be withdrawn to {}.",
                 eth(gwei),
                 shown_address(one.address)
             ));

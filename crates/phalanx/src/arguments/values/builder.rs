@@ -102,7 +102,7 @@ pub(crate) fn builder_address_mistake(url: &Url) -> Option<&'static str> {
     let data = url.fragment().unwrap_or_default();
     if data.contains('=') {
         return Some(
-            "only the MEV relay's host name belongs after #. Put a comma before key and trust in `phalanx suggest builders`",
+            "only the MEV relay's host name belongs after #. Put a comma before key= and trust= in `phalanx suggest builders`",
         );
     }
 

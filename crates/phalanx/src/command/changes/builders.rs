@@ -93,7 +93,7 @@ mod tests {
             )
         );
         assert!(
-            matches!(&warnings[..], [only] if only.contains("key of b") && only.contains("up to 0.5 ETH in EACH BLOCK"))
+            matches!(&warnings[..], [only] if only.contains("key for b") && only.contains("up to 0.5 ETH in EACH BLOCK"))
         );
     }
 }

@@ -265,7 +265,9 @@ impl CheckedChange {
         let holds_exit_files = !exit_file_record.validators_of(me).is_empty();
         if holds_exit_files {
             self.notes.push(
-                "You hold exit files. Run `phalanx suggest exit-files` again after the deposits.".to_owned(),
+                "You hold exit files. Run `phalanx suggest exit-files` again after the deposits to get files for the new \
+                 validators."
+                    .to_owned(),
             );
         }
         self.notes
@@ -306,7 +308,8 @@ impl CheckedChange {
         self.warnings.extend(signed_exits(lock, content, me, &record, || partial_exits.by_validator()));
 
         if matches!(content, Content::NewShares) {
-            let caveat = "Resharing does not protect against a stolen disk or backup. In that case, run `phalanx suggest replace-operator`.";
+            let caveat = "Resharing does not protect against a stolen disk or backup. If one has been stolen, run `phalanx suggest \
+                replace-operator`.";
             self.notes.push(caveat.to_owned());
         }
         let delay = describe_notice_period(pending_changes);

@@ -159,7 +159,7 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
                 continue;
             }
             None => {
-                "the node has not picked up the invitation. If it is running an older version, restart it with this one"
+                "the node has not picked up the invitation. If it is running an older version, restart it with this version"
             }
         };
         let _claim = pending_changes.claim()?;

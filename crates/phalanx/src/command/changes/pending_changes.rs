@@ -249,7 +249,7 @@ fn number_of(name: &str, by_keys: &[String], lines: &[String]) -> anyhow::Result
 pub(in crate::command) fn before_first_epoch(node: &NodeFiles) -> Option<String> {
     let shares = node.data().node_state().unused_shares(node.lock().ok()?.lock_hash)?;
     Some(format!(
-        "This node's key shares take effect at epoch {}, and it is idle until then. Keep it running. The log shows the exact time",
+        "This node's key shares take effect at epoch {}, and the node is idle until then. Keep it running. The log shows the exact time",
         shares.first_epoch
     ))
 }

@@ -53,8 +53,8 @@ fn warn_of_unseen(lock: &Lock, ledgers: usize) -> anyhow::Result<()> {
     if missing > 0 {
         eprintln!(
             "WARNING: found slashing protection databases for only {ledgers} of {nodes} nodes, so the signing history may be \
-             incomplete. Unless no node has ever started, add the directories of {missing} more nodes that ran, or wait two epochs \
-             after the last node stopped before you sign anything with these keys."
+             incomplete. If any node has ever started, add the directories of {missing} more nodes that ran, or wait two epochs after the \
+             last node stopped before you sign anything with these keys."
         );
     }
     Ok(())

@@ -19,7 +19,7 @@ use crate::errors::Help;
 /// The instructions that are printed after a split.
 pub(super) const AFTERWARDS: &str = "Splitting a key does not change the validator's withdrawal address. The on-chain address applies, whatever the cluster lock \
      says.\nNever run the original keys anywhere again. Once `phalanx validators` shows the validators on chain, delete the keystores \
-     listed after \"from\" above and all copies, except for a backup that nothing can run from. Keep any keystores that were \
+     listed after \"from\" above and all copies, except for a backup that no validator client can load. Keep any keystores that were \
      skipped.\nWait until the keys have been offline for two epochs before you start this cluster. If you start over, delete this \
      cluster's directory first: running one key in two clusters gets it slashed.";
 
@@ -37,8 +37,8 @@ const FRESH_EPOCHS: u64 = 225;
 /// Returns the warning that a keystore was skipped because of its file name or location.
 fn not_split_warning(keystore: &Path) -> String {
     format!(
-        "skipped {} because of its file name or location. Keep this keystore, or move it next to the others, name it like them and \
-         start over",
+        "skipped {} because of its file name or location. Keep this keystore, or move it next to the other keystores, rename it to match \
+         them and start over",
         keystore.display()
     )
 }

@@ -242,7 +242,7 @@ fn problems_text(problems: &[String]) -> Option<String> {
         return None;
     }
     Some(format!(
-        "Not all beacon nodes confirmed this ({}). Unless you trust the remaining ones, fix the problem and check again.",
+        "Not all beacon nodes confirmed this ({}). Unless you trust the ones that did, fix the problem and check again.",
         terminal::one_line(&problems.join("; "))
     ))
 }

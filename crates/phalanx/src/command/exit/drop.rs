@@ -59,8 +59,8 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     if !partial.is_empty() {
         lines.push(
             "Your peers keep the signatures they have received and can still use them to complete the exit. Signatures from new key \
-             shares cannot be combined with those, so consider `phalanx suggest new-shares`. If this node is running, restart it to \
-             clear the signatures from memory too."
+             shares cannot be combined with the old signatures, so consider `phalanx suggest new-shares`. If this node is running, restart \
+             it to clear the signatures from memory too."
                 .to_owned(),
         );
     }

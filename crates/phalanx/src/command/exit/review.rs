@@ -61,7 +61,7 @@ pub(in crate::command) fn require_indices(
         ensure!(
             chain.validators.get(key).is_some_and(|known| known.index == *validator_index),
             Explanation::new(format!(
-                "the suggestion gives {key} index {validator_index}, but your beacon node disagrees"
+                "the suggestion says that {key} has index {validator_index}, but your beacon node disagrees"
             ))
             .help("If your beacon node is synced, decline the suggestion")
         );

@@ -147,7 +147,7 @@ pub(super) fn restore(
         parse_fleet_file(&plain).with_context(cannot_restore)?
     } else {
         terminal::warn([format!(
-            "these backups do not include the fleet's settings. Add them to {} again",
+            "these backups do not include the fleet's settings. Add the settings to {} again",
             fleet::SETTINGS
         )]);
         FleetFile {

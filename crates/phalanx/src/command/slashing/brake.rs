@@ -55,7 +55,7 @@ pub(super) fn release(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
     let left: BTreeSet<ValidatorIndex> = record.open().collect();
     store::brake::write_acknowledged(&data, record.acknowledged)?;
     terminal::say(&if left.is_empty() {
-        "Slashing brake released on this node. The cluster will resume signing once a threshold of operators have done the same.".to_owned()
+        "Slashing brake released on this node. The cluster will resume signing once enough operators have done the same.".to_owned()
     } else {
         format!(
             "The slashing brake is still engaged for {}: {}.",

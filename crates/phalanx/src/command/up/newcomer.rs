@@ -52,8 +52,8 @@ pub(super) fn join(
     runtime.shutdown_background();
     made?;
     terminal::say(
-        "This node has received its key shares and is starting now. It will log when they take effect, and sign from then on.\nBack it \
-         up with `phalanx backup`.",
+        "This node has received its key shares and is starting now. It will log when the key shares take effect, and start signing \
+         then.\nBack it up with `phalanx backup`.",
     )
 }
 

@@ -178,7 +178,7 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
     let next = if withdrawals().all(lido::is_vault) {
         "It will tell you when to upload the keys to Lido."
     } else {
-        "Do not deposit until it tells you to."
+        "Do not deposit until the node tells you to."
     };
     lines.push(format!("Starting the node. {next}"));
     lines.extend(lido::deposit_notice(withdrawals()).map(str::to_owned));

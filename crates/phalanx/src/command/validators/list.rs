@@ -146,7 +146,7 @@ fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<Stri
     notes.extend(lido::deposit_notice(unfunded.clone()).map(str::to_owned));
     if !unfunded.clone().all(lido::is_vault) {
         notes.push(
-            "Before anyone deposits, run `phalanx deposit check` to see whether it is safe and which deposits are missing."
+            "Before anyone deposits, run `phalanx deposit check` to see whether depositing is safe and which deposits are missing."
                 .to_owned(),
         );
     }

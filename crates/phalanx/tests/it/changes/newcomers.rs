@@ -10,8 +10,8 @@ use super::{OLD, Scene, assert_has};
 use crate::beacon_node::{HOODI, nowhere, start};
 use crate::program::{Running, finish, phalanx, run_in};
 
-const NO_GAIN: &str = "A cluster of 5 tolerates 1 offline node, and is safe from slashing with up to 1 malicious node. That is no more malicious nodes \
-     than 4 nodes tolerate. It takes 7 nodes to tolerate 2";
+const NO_GAIN: &str = "A cluster of 5 tolerates 1 offline node, and is safe from slashing with up to 1 malicious node. That is the same \
+     number of malicious nodes as with 4 nodes. It takes 7 nodes to tolerate 2";
 
 fn free_address() -> String {
     nowhere().replace("http://", "").replace('/', "")
@@ -104,7 +104,7 @@ fn an_invitation_serves_one_node_and_can_be_withdrawn() {
     finish(&mut up(&scene, "other", &beacon, &line))
         .refused(&["another node has already used this invitation"]);
     assert_eq!(scene.listed(0)[0]["state"], "withdrawn");
-    late.wait_for("not withdrawn?");
+    late.wait_for("may also have been withdrawn");
 }
 
 #[test]

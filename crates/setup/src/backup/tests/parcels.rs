@@ -49,7 +49,7 @@ async fn a_foreign_old_or_damaged_parcel_is_refused_with_its_cause() {
         (&seal(1, 2, 9, &recipients), next, "another operator"),
         (&seal(2, 2, 5, &recipients), next, "outdated"),
         (&seal(2, 2, 9, &recipients[..1]), next, "not encrypted for this backup"),
-        (&seal(2, 1, 9, &recipients), next, "do not match this node's"),
+        (&seal(2, 1, 9, &recipients), next, "do not match those listed for this node"),
         (&good, &Lock { lock_hash: Root::ZERO, ..next.clone() }, "a different cluster lock"),
         (&good, &unsigned, "lock is corrupt"),
     ] {

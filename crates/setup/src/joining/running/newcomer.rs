@@ -446,7 +446,9 @@ impl Call {
         };
         if self.heard.elapsed() >= SILENCE {
             let question = match why {
-                Unanswered::Refused => "Is it running, and is this its latest invitation and not withdrawn?",
+                Unanswered::Refused => {
+                    "Is it running? The invitation may also have been withdrawn or replaced by a newer one."
+                }
                 Unanswered::Unreachable => {
                     "Is it running, and is its port reachable? If not, another operator can invite you."
                 }
