@@ -369,7 +369,7 @@ impl fmt::Display for Problem {
             Problem::AcceptedInReserve => {
                 write!(f, "accepted the submission, but is only a standby or is missing the head block")
             }
-            Problem::Reorganised => write!(f, "reorged between parts of the query"),
+            Problem::Reorganised => write!(f, "had a chain reorg while duties were being fetched"),
             Problem::NoBlock => write!(f, "has not seen a block for the slot"),
             Problem::WrongNetwork { expected, found } => {
                 write!(

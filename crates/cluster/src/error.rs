@@ -288,7 +288,7 @@ impl Explain for Error {
                 let amount = crate::words::eth(*gwei);
                 let error = Explanation::new(format!("invalid deposit amount {amount} ETH; each deposit must be between 1 and {maximum_eth} ETH"));
                 if *maximum_eth == 32 && *gwei > 32_000_000_000 {
-                    return error.help("Only validators created with --compounding can hold more");
+                    return error.help("Only validators created with --compounding can take larger deposits");
                 }
                 error
             }

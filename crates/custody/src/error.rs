@@ -246,8 +246,8 @@ impl Explain for Error {
             Error::LedgerMissing { path } => {
                 Explanation::new(format!("no slashing protection database found at {}", path.display()))
                     .help(
-                        "If it is somewhere else, pass its path with --slashing-ledger-file, or the cluster lock next to it with \
-                         --lock-file",
+                        "If the database is somewhere else, pass its path with --slashing-ledger-file, or pass the cluster lock in the \
+                         same directory with --lock-file",
                     )
                     .help(
                         "If this node has ever signed, restore the database; never start without it. A node that has never signed \
@@ -280,9 +280,9 @@ impl Explain for Error {
             Error::LedgerCorrupt { path, what } => {
                 Explanation::new(format!("the slashing DB {} is corrupt: {what}", path.display()))
                     .help(
-                        "Do not continue with an older copy or without a slashing DB. Move it away together with its -wal file, keep \
-                         this node stopped for at least two epochs, then create a new database and import this node's latest EIP-3076 \
-                         history",
+                        "Do not continue with an older copy or without a slashing DB. Move the corrupt database and its -wal file to \
+                         another directory, keep this node stopped for at least two epochs, then create a new database and import this \
+                         node's latest EIP-3076 history",
                     )
                     .about_file(path)
             }
@@ -299,7 +299,7 @@ impl Explain for Error {
                 path.display()
             ))
             .help(
-                "shut its node down cleanly, or copy the database and its -wal file to a writable disk",
+                "cleanly shut down the node that uses this database, or copy the database and its -wal file to a writable disk",
             )
             .about_file(path),
             Error::UnknownSchema { path, found, known } => Explanation::new(format!(

@@ -169,7 +169,7 @@ pub fn split(overview: &Overview, name: impl Fn(PeerIndex) -> String) -> Vec<Str
         endpoints.dedup();
         let endpoints = listed(endpoints.into_iter());
         let seen = match endpoints.is_empty() {
-            true => ", reported by beacon nodes that are behind or failing, so it may just be missing the latest blocks"
+            true => ", reported by beacon nodes that are behind or failing, so this side may just be missing the latest blocks"
                 .to_owned(),
             false => format!(", reported by the beacon nodes of {endpoints}"),
         };

@@ -65,12 +65,12 @@ fn details(facts: &Facts) -> Option<Advice> {
         Obstacle::Unsigned(by_signer) => unsigned(by_signer),
         Obstacle::RestoredShares(_) if facts.wait.is_some() => Advice::new(
             WAITS_AFTER_RESTORE,
-            "keep it running. The check takes one epoch, or three if the cluster is down",
+            "keep the node running. The check takes one epoch, or three if the cluster is down",
         ),
         Obstacle::RestoredShares(Some(peers)) => Advice::new(WAITS_AFTER_RESTORE, whom_to_ask(facts, peers)),
         Obstacle::RestoredShares(None) => Advice::new(
             WAITS_AFTER_RESTORE,
-            "connect it to every attesting peer: open its P2P port, and send those operators its address for --p2p-peers",
+            "connect this node to every attesting peer: open its P2P port, and send those operators its address for --p2p-peers",
         ),
     })
 }
@@ -132,13 +132,13 @@ pub fn rollback_check(check: &StartCheck) -> Advice {
     );
     if !is_time_confirmed {
         let step = format!(
-            "connect it to {} and a synced beacon node, which must confirm the current time",
+            "connect this node to {} and a synced beacon node, which must confirm the current time",
             count(needed, "peer")
         );
         return Advice::new(cause, step);
     }
     let mut step = format!(
-        "keep it running. It will sign blocks from slot {blocks_from} and attestations from epoch {votes_from}"
+        "keep the node running. It will sign blocks from slot {blocks_from} and attestations from epoch {votes_from}"
     );
     if all_from > votes_from {
         step.push_str(&format!(", or from epoch {all_from} if the chain is not finalizing"));

@@ -98,7 +98,7 @@ pub enum Cause {
     /// At least `threshold` members have complained about the same dealer. So at least one honest member got no valid share from that
     /// dealer.
     #[error(
-        "too many operators reported a missing key share from it for validator {0} for all of them to be lying"
+        "it did not send valid key shares for validator {0}, according to so many operators that they cannot all be lying"
     )]
     TooManyComplaints(u32),
     /// A dealer answered a complaint by revealing the share, but the revealed share is also wrong.

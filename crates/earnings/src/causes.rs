@@ -27,7 +27,7 @@ pub fn reason_text(code: &str) -> &'static str {
         }
         FEES_DIVERTED => "the block's fees went to a different address",
         FEES_MISSING => "the block added no transactions to the chain",
-        SEVERAL => "other minor losses in an epoch with many different causes",
+        SEVERAL => "other minor losses, grouped together because the epoch had many different causes",
         _ => Reason::with_code(code).map_or("a reason recorded by a different Phalanx release", Reason::text),
     }
 }

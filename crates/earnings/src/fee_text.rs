@@ -70,8 +70,8 @@ impl Fee {
             return "Compare with the other operators' `phalanx report`, and ask where the block came from.";
         }
         if self.trusted_gwei.unwrap_or(0) == 0 {
-            return "The cluster does not trust this builder, so its promised payment was not counted. If the builder is on the list, you \
-                 can run `phalanx suggest builders` without it (docs/operate/mev-boost.md#list-the-builders).";
+            return "The cluster does not trust this builder, so its promised payment was not counted. If it is on the cluster's builder \
+                list, you can remove it with `phalanx suggest builders` (docs/operate/mev-boost.md#list-the-builders).";
         }
         "Compare with the other operators' `phalanx report`. Then run `phalanx suggest builders` to lower your trust in this builder \
          or remove it (docs/operate/mev-boost.md#list-the-builders)."

@@ -192,7 +192,7 @@ impl Table {
             self.warned_at = Some(Instant::now());
             tracing::warn!(
                 topic = "p2p", %latest,
-                help = "peers can still connect. To stop this, allow only their addresses in your firewall",
+                help = "peers can still connect. To block the other connections, allow only your peers' addresses in your firewall",
                 "Too many unauthenticated connections on the P2P port, dropping the oldest"
             );
         }

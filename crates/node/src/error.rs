@@ -105,8 +105,8 @@ impl Explain for Error {
                 }
             ))
             .help(format!(
-                "Fix the cause. The network code runs in the same process as the key shares only if you set --confine=false{}, or \
-                 during a key ceremony that you approved",
+                "Fix the problem that blocks the sandbox. The network code runs in the same process as the key shares only if you set \
+                 --confine=false{}, or during a key ceremony that you approved",
                 if *is_required { " instead" } else { "" }
             )),
             Error::ProcessEnded(why) => {

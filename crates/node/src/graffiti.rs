@@ -24,7 +24,7 @@ pub(crate) fn of_validators(text: Option<&str>, lock: &Lock) -> Result<BTreeMap<
         let so = if is_list {
             "the remaining validators use the default"
         } else {
-            "all validators use the whole text"
+            "the whole text is used as every validator's graffiti"
         };
         tracing::warn!(topic = "app", "--graffiti has {count} entries for {validators} validators, so {so}");
     }

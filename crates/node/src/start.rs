@@ -82,7 +82,7 @@ pub(crate) async fn start_and_run(
         tracing::warn!(
             topic = "app",
             help = "add an operator with `phalanx suggest add-operator`, or exit with `phalanx suggest exit --all`",
-            "Single-node cluster: this node holds the full validator keys and signs alone, with no peers to protect them"
+            "Single-node cluster: this node holds the full validator keys and signs alone, with no peers as a safeguard"
         );
     }
     let _imports = keymanager::start(&config, membership, setup.failed_imports.clone());

@@ -134,7 +134,8 @@ impl StoredBoard {
         }
 
         let path = self.directory.join(name);
-        tracing::warn!(topic = "change", file = %path.display(), "The file that records your decline is corrupt at line 1, so your approval is ignored");
+        tracing::warn!(topic = "change", file = %path.display(), "The file recording that you declined a suggestion is corrupt at line \
+            1, so any approval you gave it is ignored");
         self.board.drop_consent(id);
     }
 

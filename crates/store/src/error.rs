@@ -186,8 +186,8 @@ impl Explain for Error {
             .help("use the private key and cluster lock that were created together")
             .about_file(key),
             Error::UnsafeThreshold { threshold, quorum, operators } => Explanation::new(format!(
-                "the cluster lock's threshold of {threshold} is below the quorum of {quorum} for {operators} operators, so a malicious \
-                 operator could complete two conflicting signatures"
+                "the cluster lock's threshold of {threshold} is below the safe minimum of {quorum} for {operators} operators, so a \
+                 malicious operator could make the cluster sign two conflicting messages"
             ))
             .help(format!("Create the cluster with a threshold of {quorum}")),
             Error::Setting { flag, why } => why.within(flag),

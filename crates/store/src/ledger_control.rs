@@ -170,8 +170,10 @@ impl LedgerControl {
             // `Command::Unchanged` needs no clock, because it only checks that the key shares have no expiry.
             (None, Command::Unchanged) => Ok(handover::require_no_promise(&ledger)),
             (None, _) => Err(self.error(
-                Explanation::new("the node must be running, because only it has this chain's epoch timing")
-                    .help("Start the node"),
+                Explanation::new(
+                    "the node must be running, because this command gets the chain's epoch timing from it",
+                )
+                .help("Start the node"),
             )),
         }
     }

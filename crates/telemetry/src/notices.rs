@@ -152,7 +152,7 @@ pub fn log(
         Notice::BlockLed { .. } => {}
         Notice::BlockCopied { duty, to } => tracing::info!(
             topic = "bcast", %duty, peer = %peer_name(*to),
-            help = "if frequent, check beacon node peers and uplink",
+            help = "if this happens often, check the beacon node's peers and your upload bandwidth",
             "Sent block to a peer to publish"
         ),
         Notice::DoppelgangerFound { epoch, validators, epochs } => {
@@ -418,8 +418,8 @@ mod tests {
             [
                 "INFO Requested consensus round skip topic=qbft duty=5/proposer round=1 leader=node-2 cause=patience_over",
                 "INFO Consensus round timed out topic=qbft duty=5/attester round=1 missing=Prepares",
-                "INFO Sent block to a peer to publish topic=bcast duty=5/proposer peer=node-2 help=if frequent, check beacon node peers \
-                 and uplink",
+                "INFO Sent block to a peer to publish topic=bcast duty=5/proposer peer=node-2 help=if this happens often, check the \
+                 beacon node's peers and your upload bandwidth",
             ]
         );
         let mixed = ClusterProtocol { old_peers: vec![PeerIndex(3)], full_block_nodes: Vec::new() };

@@ -395,7 +395,7 @@ impl Client {
 
         tracing::warn!(
             topic = "bcast", level, %problem,
-            "Beacon node failed with the validator client's broadcast validation level, using the default"
+            "Publishing failed with the validator client's broadcast validation level, retrying with the default"
         );
         let usual = Call { path: path.to_owned(), ..call.clone() };
         self.exchange_within(limit, endpoint, &usual, &accepted).await

@@ -49,7 +49,8 @@ impl Client {
         match is_skipped {
             Ok(true) => AtSlot::Empty,
             Ok(false) => AtSlot::CannotTell(
-                "the beacon node has neither the block nor a later block that skips its slot".to_owned(),
+                "the beacon node does not have the block and cannot confirm that the slot was empty"
+                    .to_owned(),
             ),
             Err(error) => AtSlot::CannotTell(error.to_string()),
         }

@@ -196,8 +196,7 @@ impl<B: Backend> Table<B> {
 
 /// An endpoint of an older version.
 async fn old_version(uri: Uri) -> ApiError {
-    let message = "is not supported; use the newest version of the endpoint, which the validator client's \
-                   distributed mode does";
+    let message = "is not supported; use the newest version of the endpoint by enabling the validator client's distributed mode";
     ApiError::not_found(format!("{:.128} {message}", uri.path()))
 }
 

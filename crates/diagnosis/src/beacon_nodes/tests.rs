@@ -101,6 +101,6 @@ fn a_side_without_a_beacon_node_that_is_abreast_may_only_lag() {
     assert_eq!(
         split(&overview, name)[2],
         "Side 2 has source epoch 8 (0x02020202) and target epoch 9 (0x02020202), reported by beacon nodes that are behind or failing, \
-         so it may just be missing the latest blocks. Followed by: d."
+         so this side may just be missing the latest blocks. Followed by: d."
     );
 }

@@ -111,7 +111,8 @@ pub(super) fn no_finality(facts: &Facts) -> Option<Finding> {
     if facts.epochs_without_finality <= LEAK_AFTER_EPOCHS {
         return None;
     }
-    let consequence = "Attestations earn no rewards until it does, and downtime costs more with every epoch.";
+    let consequence =
+        "Attestations earn no rewards until the chain finalizes, and downtime costs more with every epoch.";
     let step = Step::AwaitFinality;
     let finding =
         Finding::new(Subject::Finality, Level::Poor, "The chain is not finalizing", consequence, step);

@@ -84,7 +84,7 @@ fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
     }
     if let Some(operators) = facts.operators(|node| node.has_other_builders && node.is_connected) {
         causes.push(Advice::new(
-            format!("the builder list of {operators} differs from this node's, and a builder is only used if a threshold of nodes list it"),
+            format!("the builder list of {operators} differs from this node's, and a builder is only used if enough nodes list it"),
             Step::suggest_builders("upgrade all nodes, and replace any --builder-urls with one shared list using `phalanx suggest builders`"),
         ));
     }

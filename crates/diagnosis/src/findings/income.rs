@@ -104,7 +104,8 @@ pub(super) fn broken_promise(builder: &str, slot: Slot) -> String {
 pub(super) fn builders_off(facts: &Facts) -> Option<Finding> {
     let operators = facts.operators(|node| node.blocks_builders)?;
     let title = "The cluster is not using builders, because the nodes' settings differ";
-    let step = "Ask them to set `builder-api = true`. To run without builders, set `builder-api = false` on all nodes.";
+    let step = "Ask the operators who have builders disabled to set `builder-api = true`. To run without builders, set `builder-api = \
+        false` on all nodes.";
     Some(
         Finding::new(Subject::Bids, Level::Poor, title, WITHOUT_BUILDERS, step)
             .because(&format!("Builders are disabled by {operators}")),

@@ -58,7 +58,7 @@ pub(super) fn outdated_lock(facts: &Facts) -> Option<Finding> {
     if others <= qbft::faults(facts.nodes.len()) {
         return None;
     }
-    let title = format!("This node's cluster lock does not match that of {}", count(others, "peer"));
+    let title = format!("This node's cluster lock differs from the one used by {}", count(others, "peer"));
     let consequence =
         "A node with an outdated cluster lock is missing key shares and does not receive suggested changes.";
     let step = "Ask the other operators which cluster lock is newer. If theirs is, and `phalanx edit` did not give you that lock, stop this \

@@ -34,7 +34,7 @@ fn finding(risk: Risk, level: Level, facts: &Facts) -> Finding {
     match risk {
         Risk::OtherClient => with(
             "Another validator client is attesting with the full validator keys",
-            "This node will not sign until it stops, because the validators would be slashed.",
+            "This node will not sign until that client stops, because signing now would get the validators slashed.",
             "Stop that client permanently, and delete the keys from it.",
         ),
         Risk::ForeignBlock => with(

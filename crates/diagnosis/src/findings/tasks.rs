@@ -40,12 +40,12 @@ pub(crate) fn tasks(facts: &Facts) -> Vec<Finding> {
     if facts.active == 0 && facts.is_in_sync_committee && facts.stages.has([Stage::Exited, Stage::Withdrawn])
     {
         let title = "An exited validator is still in a sync committee";
-        let step = "Keep the node running. `phalanx validators` shows until when.";
+        let step = "Keep the node running. `phalanx validators` shows how long it is still needed.";
         tasks.push(Finding::new(
             Subject::SyncCommittee,
             Level::Poor,
             title,
-            "It will be penalised if it goes offline.",
+            "The validator will be penalised if it goes offline.",
             step,
         ));
     }
@@ -98,7 +98,7 @@ pub fn backup_advice(need: BackupNeed) -> Advice {
             Advice::new("the cluster has changed since this node's last backup", keep_older)
         }
         BackupNeed::NoRecoveryKey => Advice::new(
-            "this node's backup could not be restored after a cluster change",
+            "this node's backup would not be restorable after a cluster change",
             "run `phalanx backup` again",
         ),
     }

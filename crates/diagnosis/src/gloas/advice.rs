@@ -24,7 +24,8 @@ impl Gap {
             ),
             Gap::ClientGasLimit(sent, wanted) => Advice::new(
                 format!(
-                    "the validator client uses gas limit {sent} instead of the cluster's {wanted}. After the Gloas fork, a threshold of nodes must sign the same gas limit"
+                    "the validator client uses gas limit {sent} instead of the cluster's {wanted}. After the Gloas fork, enough nodes \
+                     must sign the same gas limit to reach the signing threshold"
                 ),
                 format!(
                     "remove the client's gas limit setting so that it follows the network default. Set it to {wanted} only if it still \

@@ -115,7 +115,11 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String)
         }
         Protocol::Charon(names) => {
             let what = format!("with Charon's protocol, a locally built block of {} KiB", demands.full_kib);
-            (charon_kib, what, Some(format!("ask {names} to upgrade from Charon or their older Phalanx")))
+            (
+                charon_kib,
+                what,
+                Some(format!("ask {names} to upgrade from Charon or their older Phalanx release")),
+            )
         }
     };
     let needed = needed_mbit(kib);
@@ -123,7 +127,7 @@ fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String)
         Some(mbit) => {
             let takes_ms = 2 * trip_ms + kilobits(kib).div_ceil(mbit.max(1).into());
             let takes = format!(
-                "{what} takes about {takes_ms} of the available {time_ms} ms at {mbit} Mbit/s and a round trip of {trip_ms} ms"
+                "{what} takes about {takes_ms} ms of the available {time_ms} ms at {mbit} Mbit/s and a round trip of {trip_ms} ms"
             );
             if takes_ms <= time_ms {
                 (true, format!("fast enough: {takes}"))
@@ -162,11 +166,13 @@ mod tests {
 
     #[test]
     fn a_home_line_carries_blinded_blocks_but_not_those_of_charons_protocol() {
-        let text = "fast enough: with the fast protocol, a block takes about 219 of the available 2500 ms at 25 Mbit/s and a round trip of 80 ms";
+        let text = "fast enough: with the fast protocol, a block takes about 219 ms of the available 2500 ms at 25 Mbit/s \
+            and a round trip of 80 ms";
         assert_eq!(of_four(80, Some(25), &Protocol::Fast), (Level::Good, text.to_owned()));
         let charon = Protocol::Charon("eve".to_owned());
-        let text = "too slow: with Charon's protocol, a locally built block of 2048 KiB takes about 6200 of the available 2500 ms at 25 \
-             Mbit/s and a round trip of 80 ms. Upgrade the uplink to 65 Mbit/s, or ask eve to upgrade from Charon or their older Phalanx";
+        let text = "too slow: with Charon's protocol, a locally built block of 2048 KiB takes about 6200 ms of the available 2500 ms \
+            at 25 Mbit/s and a round trip of 80 ms. Upgrade the uplink to 65 Mbit/s, or ask eve to upgrade from Charon or their older \
+            Phalanx release";
         assert_eq!(of_four(80, Some(25), &charon), (Level::Poor, text.to_owned()));
         assert_eq!([64, 65].map(|mbit| of_four(80, Some(mbit), &charon).0), [Level::Poor, Level::Good]);
     }

@@ -129,7 +129,7 @@ impl Builders {
                 Level::Poor,
                 format!("{}, although this builder has missed a promised payment before", trust(builder)),
             )
-            .with_step("run `phalanx status` for the command to stop trusting it"),
+            .with_step("run `phalanx status` to see how to stop trusting this builder"),
             Ok(took) => {
                 let mut seen = format!("latency {} ms; {}", took.as_millis(), trust(builder));
                 if self.is_before_keys && !builder.keys.is_empty() {

@@ -163,9 +163,10 @@ impl Member {
                 "networking code is running unsandboxed, in the same process as the key shares. The startup log shows why. A systemd \
                  service must allow the Landlock and seccomp system calls",
             ),
-            (None, Confinement::Confined { .. }) => {
-                (Level::Good, "this machine can sandbox the networking code away from the key shares")
-            }
+            (None, Confinement::Confined { .. }) => (
+                Level::Good,
+                "this machine can sandbox the networking code so that it cannot read the key shares",
+            ),
         };
         let is_off = is_confined != Some(true) && matches!(self.confinement, Confinement::Open { .. });
         Finding::probed("confinement", level, text).in_brief(if is_off {

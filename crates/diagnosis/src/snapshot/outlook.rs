@@ -59,7 +59,7 @@ impl Outlook {
         lines.extend(restart.map(|restart| match (restart, quiet_slots) {
             (Restart::Stops, _) => "Do not restart: the cluster would stop".to_owned(),
             (Restart::AlwaysStops, 0) => {
-                "Restarting stops this cluster and may miss a duty right now".to_owned()
+                "Restarting stops this cluster, so a duty may be missed if you restart now".to_owned()
             }
             (Restart::AlwaysStops, slots) => {
                 format!("Restarting stops this cluster, but no duty is due for {}", time(slots))

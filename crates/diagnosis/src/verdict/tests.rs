@@ -173,7 +173,7 @@ fn a_peer_with_another_lock_counts_as_failed_on_both_sides() {
         assert_eq!(verdict["troubles"][0]["title"], "Operator 2 is using a different cluster lock");
     }
     let outdated = shown(4, |facts| facts.nodes[1..].iter_mut().for_each(|node| node.has_other_lock = true));
-    assert_eq!(outdated, "Wrong, working: This node's cluster lock does not match that of 3 peers");
+    assert_eq!(outdated, "Wrong, working: This node's cluster lock differs from the one used by 3 peers");
 }
 
 #[test]

@@ -14,7 +14,7 @@ impl ChainClient {
             return;
         }
 
-        tracing::info!(topic = "app", "Fork schedule changed, restart scheduled away from block proposals");
+        tracing::info!(topic = "app", "Fork schedule changed, will restart when no block proposal is due");
         loop {
             let slot = self.quiet_moment().await;
             if restart.is_due(slot, &self.state.proposals.lock()) {

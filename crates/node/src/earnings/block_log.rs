@@ -67,9 +67,9 @@ impl BlockLog {
         let peer = (self.names)().into_iter().nth(leader.0.into()).unwrap_or_default();
         tracing::warn!(
             topic = "qbft", %peer, led, turns, blocks,
-            help = "the beacon nodes of earlier leaders may be slow, or it may be withholding votes from them. Compare the operators' \
-                    builder settings and check the logs for skipped rounds",
-            "One node is leading more than its share of blocks, and so chooses their builders"
+            help = "the beacon nodes of earlier leaders may be slow, or this peer may be withholding its votes for their blocks. Compare \
+                the operators' builder settings and check the logs for skipped rounds",
+            "One node is leading more than its share of block proposals, which lets it choose the builders"
         );
     }
 }

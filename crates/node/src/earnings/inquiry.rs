@@ -21,7 +21,7 @@ pub(super) enum Untold {
     Withheld(#[from] Withheld),
     #[error("the beacon node is missing the blocks around epoch {0}")]
     Blocks(Epoch),
-    #[error("the chain reorged during the query")]
+    #[error("a chain reorg happened while the data was being fetched")]
     Reorganised,
 }
 

@@ -39,7 +39,8 @@ impl ChainClient {
         {
             tracing::warn!(
                 topic = "bcast", slot = %one.proposal_slot, gas_limit = one.target_gas_limit, expected,
-                help = "unless it was just changed, update all nodes and beacon nodes, and check the gas limit in the validator clients",
+                help = "unless the gas limit was just changed, update all nodes and beacon nodes, and check the gas limit in the \
+                    validator clients",
                 "Unexpected gas limit in the cluster's proposer preferences"
             );
         }

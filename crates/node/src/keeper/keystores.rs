@@ -27,7 +27,7 @@ const OTHERS_HAVE_TO_SIGN: &str =
 const PASSPHRASE_WRONG: &str =
     "the passphrase is missing or wrong: pass its file with --validator-keys-password-file";
 
-const LACKS_SOME_SHARES: &str = "Key shares loaded, but some validators have none";
+const LACKS_SOME_SHARES: &str = "Key shares loaded, but some validators have no keystore";
 
 const ALREADY_SIGNING_WHILE_DECRYPTING: &str = "Decrypting keystores, signing with those that are ready";
 

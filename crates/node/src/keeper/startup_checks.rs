@@ -12,7 +12,8 @@ use store::ledger_setup;
 
 use crate::{Config, Error};
 
-const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "Running doppelganger check for split keys: duties start once no other client has attested with them for --doppelganger-epochs";
+const DUTIES_WAIT_FOR_DOPPELGANGER_CHECK: &str = "Running doppelganger check for split keys: duties start once no other client has \
+    attested with them for the period set by --doppelganger-epochs";
 
 /// The startup checks that the engine must complete before it signs.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]

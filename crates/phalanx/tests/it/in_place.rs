@@ -292,7 +292,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     // A backup of release 0.2.0 has no such key.
     std::fs::remove_dir_all(cluster.directory(3).join("recovery")).expect("it was there");
     let outdated = cluster.start(3);
-    cluster.status_with(3, "This node's cluster lock does not match that of 3 peers");
+    cluster.status_with(3, "This node's cluster lock differs from the one used by 3 peers");
     cluster.status_with(0, "WRONG LOCK");
 
     drop(outdated);

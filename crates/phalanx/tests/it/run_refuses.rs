@@ -94,7 +94,9 @@ fn a_threshold_below_the_quorum_even_unverified() {
     let place = node_directory();
     let path = place.path().join("cluster-lock.json");
     let mut lock = read_json(&path);
-    for (threshold, part) in [(2, "below the quorum of 3 for 4 operators"), (260, "260 for 4 operators")] {
+    for (threshold, part) in
+        [(2, "below the safe minimum of 3 for 4 operators"), (260, "260 for 4 operators")]
+    {
         lock["cluster_definition"]["threshold"] = json!(threshold);
         fs::write(&path, lock.to_string()).expect("a file");
         run_here(place.path(), &["--no-verify"]).refused(&[part]);

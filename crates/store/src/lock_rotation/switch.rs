@@ -245,7 +245,10 @@ fn move_keystores(from: &Path, to: &Path, shares: &BTreeSet<PublicKeyBytes>) -> 
         let why = Explanation::new(format!(
             "the keystore for this node's new key share {share} is missing or corrupt"
         ))
-        .help(format!("Restore it there or in {}, then start the node again", to.display()));
+        .help(format!(
+            "Restore the keystore to that directory or to {}, then start the node again",
+            to.display()
+        ));
         return Err(Error::Invalid { what: "new keystore directory", path: from.to_owned(), why });
     }
     crate::directory::sync_directory(to)?;

@@ -85,7 +85,7 @@ pub(super) fn log_after_restore(notice: &Notice) {
         Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
                 topic = "backup",
-                "No newer key shares were seen attesting; signing resumes once the slashing DB is confirmed"
+                "No attestations from newer key shares were seen; signing resumes once the slashing DB is confirmed"
             );
         }
         _ => {}

@@ -130,13 +130,13 @@ fn a_blocks_time_and_size_follow_the_protocol_and_the_fork() {
     blocks(&[], &[], EPOCH_10 - 1).assert(
         "blocks",
         GOOD,
-        "with the fast protocol, a block takes about 175 of the available 2499 ms",
+        "with the fast protocol, a block takes about 175 ms of the available 2499 ms",
     );
     blocks(&[], &["bob"], EPOCH_10 - 1).assert("blocks", GOOD, "a full block of 2048 KiB");
     blocks(&[], &["bob"], EPOCH_10).assert(
         "blocks",
         GOOD,
-        "a full block of 256 KiB takes about 223 of the available 1500 ms",
+        "a full block of 256 KiB takes about 223 ms of the available 1500 ms",
     );
     blocks(&["bob"], &["bob"], EPOCH_10).assert("blocks", GOOD, "with Charon's protocol");
 }
