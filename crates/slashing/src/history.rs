@@ -136,8 +136,8 @@ impl History {
             self.votes.len() <= RETAINED_VOTES && self.blocks.len() <= RETAINED_BLOCKS,
             "records were not pruned"
         );
-        assert!(self.votes.is_empty() || self.floor.vote.is_some(), "attestations have no floor");
-        assert!(self.blocks.is_empty() || self.floor.block.is_some(), "blocks have no floor");
+        assert!(self.votes.is_empty() || self.floor.vote.is_some(), "attestations have no low watermark");
+        assert!(self.blocks.is_empty() || self.floor.block.is_some(), "blocks have no low watermark");
     }
 
     /// Removes the oldest attestations beyond the limit, and raises the floor to cover them.
@@ -289,7 +289,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[should_panic = "blocks have no floor"]
+    #[should_panic = "blocks have no low watermark"]
     fn a_history_that_has_lost_its_floor_takes_no_record() {
         let mut history = History::default();
         history.record(Record { what: Signable::Block { slot: Slot(1) }, signing_root: None });

@@ -263,7 +263,9 @@ fn gwei<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let value = Value::deserialize(deserializer)?;
     let amount = value.as_i64().or_else(|| value.as_str()?.parse().ok());
     let amount = amount.filter(|amount| (-LARGEST_AMOUNT..=LARGEST_AMOUNT).contains(amount));
-    amount.ok_or_else(|| D::Error::custom("an amount is not a whole number of Gwei up to 2048 ETH"))
+    amount.ok_or_else(|| {
+        D::Error::custom("invalid reward: expected a whole number of Gwei, no more than 2048 ETH")
+    })
 }
 
 fn gwei_or_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {

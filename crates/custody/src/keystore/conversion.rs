@@ -195,7 +195,7 @@ fn install_converted(directory: &Path) -> Result<(), Error> {
 
     // Copy the new files to the scratch directory. Do not move them: if this function has to run again, it needs all the files in
     // `.converted`.
-    let failed = |error| Error::io(&converted, "copy the files of", error);
+    let failed = |error| Error::io(&converted, "copy the converted keystores from", error);
     fs::create_dir(&scratch).map_err(failed)?;
     let mut files = Vec::new();
     let mut copies = Vec::new();

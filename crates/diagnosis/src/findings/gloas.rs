@@ -24,7 +24,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let title = if facts.now < begins {
         format!("The cluster may lose fees after the Gloas fork at {}", utc_time(begins))
     } else {
-        "The cluster may be losing fees since the Gloas fork".to_owned()
+        "The cluster may have been losing fees since the Gloas fork".to_owned()
     };
     let consequence = "After the Gloas fork, this can cost blocks or fees.";
     let finding = |advice: &Advice| {

@@ -61,8 +61,7 @@ pub(super) fn outdated_lock(facts: &Facts) -> Option<Finding> {
     let title = format!("This node's cluster lock differs from the one used by {}", count(others, "peer"));
     let consequence =
         "A node with an outdated cluster lock is missing key shares and does not receive suggested changes.";
-    let step = "Ask the other operators which cluster lock is newer. If theirs is, and `phalanx edit` did not give you that lock, stop this \
-         node and restore your latest backup. Do not delete any backups.";
+    let step = "Ask the other operators which cluster lock is newer. If theirs is newer, switch to the copy that `phalanx edit` gave you. If you have none, stop this node and restore your latest backup. Do not delete any backups.";
     Some(Finding::new(Subject::OwnLock, Level::Wrong, &title, consequence, step))
 }
 

@@ -144,7 +144,9 @@ impl Builders {
 
 fn trust(builder: &Builder) -> String {
     match builder.trusted_gwei {
-        0 => "promised payments are not trusted".to_owned(),
+        0 => {
+            "only bids paid from its stake count, because the cluster does not trust its promises".to_owned()
+        }
         gwei => format!("promised payments are trusted up to {} ETH", eth(gwei)),
     }
 }

@@ -92,7 +92,7 @@ fn each_cause_of_a_loss_under_gloas_is_told_from_the_day_on_which_the_fork_is_sc
         format!("The cluster may lose fees after the Gloas fork at {}", utc_time(FORK_S))
     );
     with_all.now = FORK_S;
-    assert_eq!(diagnose(&with_all).title, "The cluster may be losing fees since the Gloas fork");
+    assert_eq!(diagnose(&with_all).title, "The cluster may have been losing fees since the Gloas fork");
 }
 
 #[test]

@@ -40,9 +40,9 @@ fn of_beacon_node(step: &Step) -> Repair<fn(&mut Beacon)> {
         Step::FillTransactionPool => ("transaction pool", |beacon| beacon.builds = Beacon::default().builds),
         Step::CorrectFeeRecipient => ("fee recipient", |beacon| beacon.fee_recipient = FEE_RECIPIENT),
         Step::EndReason(Reason::WrongFeeRecipient, _) => {
-            ("the one set at", |beacon| beacon.fee_recipient = FEE_RECIPIENT)
+            ("Check the fee recipient", |beacon| beacon.fee_recipient = FEE_RECIPIENT)
         }
-        Step::EndReason(Reason::BeaconNodeSilent, _) => ("fast enough", |beacon| {
+        Step::EndReason(Reason::BeaconNodeSilent, _) => ("synced and responsive", |beacon| {
             beacon.build_ms = 0;
             beacon.aggregates = true;
         }),

@@ -23,9 +23,9 @@ const AT_AN_OPERATOR: [(Fault, &str); 12] = [
     (Fault::Client(Client::Absent), "validator client"),
     (Fault::Client(Client::WrongShare), "validator client"),
     (Fault::Client(Client::SignsSomethingElse), "validator client"),
-    (Fault::Disk(Disk::Full), "ledger cannot be written"),
-    (Fault::Disk(Disk::Unsynced), "ledger cannot be written"),
-    (Fault::Disk(Disk::Unreadable), "ledger cannot be written"),
+    (Fault::Disk(Disk::Full), "write to the slashing protection database"),
+    (Fault::Disk(Disk::Unsynced), "write to the slashing protection database"),
+    (Fault::Disk(Disk::Unreadable), "write to the slashing protection database"),
 ];
 
 struct Situation {
@@ -126,8 +126,8 @@ fn faults_of_machines_and_connections_are_named() {
         of_peers(Fault::Isolated, &[1], "is offline"),
         own(Fault::Isolated, &[0], "is offline"),
         own(Fault::ReceivesNothing, &[0], "is not responding"),
-        own(Fault::ClockJump(5_000), &[0], "clocks"),
-        of_peers(Fault::ClockJump(-5_000), &[1], "clocks"),
+        own(Fault::ClockJump(5_000), &[0], "clock differs"),
+        of_peers(Fault::ClockJump(-5_000), &[1], "clock differs"),
     ]);
 }
 
@@ -146,7 +146,7 @@ fn faults_of_beacon_nodes_and_of_the_chain_are_named() {
         own(Fault::OtherFork, &[0, 1], "split"),
         own(Fault::BuildsSlowly(13_000), ALL, "beacon node"),
         own(Fault::NoAggregates, ALL, "beacon node"),
-        own(Fault::ReportsSlashing, ALL, "is slashed"),
+        own(Fault::ReportsSlashing, ALL, "has been slashed"),
         Situation { epochs: 6, ..own(Fault::LosesFinality, &[0], "has not finalized") },
     ]);
 }
@@ -167,7 +167,7 @@ fn wrong_settings_are_named() {
         setup.rules.two_clients = true;
         let mut trial = Trial::new(Settings { beacon_nodes: vec![setup; at.len()], ..usual() });
         trial.run(4 * EPOCH)?;
-        trial.require_remedy(at, "two-client rule", "no second client")
+        trial.require_remedy(at, "two-client rule", "requires a second client")
     };
     let results = [
         ("a second node with the own key", second_node(0, "A second node")),

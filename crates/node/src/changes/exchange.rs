@@ -132,7 +132,7 @@ impl Exchange {
                 Ok(true) => stored.store(&statement)?,
                 Ok(false) => {}
                 Err(why) => {
-                    tracing::debug!(topic = "change", peer = %from, %why, "Rejected change message from peer");
+                    tracing::debug!(topic = "change", peer = %from, %why, "Rejected a peer's message about a suggested cluster change");
                     // An honest peer never sends a forged or impossible statement. After one such statement, skip the peer's remaining
                     // statements.
                     if matches!(why, Refusal::Forged | Refusal::Impossible(_)) {

@@ -304,7 +304,7 @@ fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
         }
         Notice::SkipAsked { duty, round, leader, cause } => {
             format!(
-                "{duty}: round {round} {} should be skipped: {}",
+                "{duty}: asked peers to skip round {round} {}: {}",
                 led(duty, round, leader, true),
                 cause.name()
             )
@@ -459,7 +459,7 @@ mod tests {
             outputs.iter().filter_map(|output| line(output, true)).collect::<Vec<_>>(),
             [
                 "the cluster uses the fast protocol.",
-                "12/attester: round 1 (no leader) should be skipped: views_differ",
+                "12/attester: asked peers to skip round 1 (no leader): views_differ",
                 "12/attester: request to skip to round 2 to all",
                 "12/attester: decided in round 1 (no leader)",
                 "12/attester: request for value 01010101 to all",

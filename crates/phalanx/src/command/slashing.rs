@@ -316,8 +316,9 @@ fn as_table(ledger: &LedgerContents, validators: &[(GroupKey, Watermark)]) -> St
         let [source, target, block] = columns(watermark);
         format!("{:<98}  {source:>8}  {target:>8}  {block:>10}", key.to_string())
     };
-    let end =
-        ledger.handover.map(|handover| format!("key shares expire after epoch {}", handover.last_epoch));
+    let end = ledger.handover.map(|handover| {
+        format!("key shares expire after epoch {} and will not sign in later epochs", handover.last_epoch)
+    });
     let lines: Vec<String> =
         [root].into_iter().chain(end).chain([heading]).chain(validators.iter().map(row)).collect();
     lines.join("\n")

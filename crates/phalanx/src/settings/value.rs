@@ -129,8 +129,7 @@ impl Settings {
                     Explanation::new(format!("{setting} is empty")).help("set a value, or remove the flag");
                 if name == CLIENT_CA_FILE {
                     error = error.help(format!(
-                        "if the flag is reused from the last start, delete its line in {}. Any client that can reach the node will \
-                         then be able to use the validator API",
+                        "if this flag was saved by an earlier start, delete its line in {}. Warning: without it, any client that can reach the node can use the validator API",
                         names::LAST_START
                     ));
                 }

@@ -41,7 +41,7 @@ impl Inbox {
 
     /// The bodies about the cluster. Whether the disk of this machine is full is no matter of a test.
     fn messages(&self) -> Vec<String> {
-        self.bodies().into_iter().filter(|body| !body.contains("Make room")).collect()
+        self.bodies().into_iter().filter(|body| !body.contains("Free up disk space")).collect()
     }
 }
 
@@ -86,7 +86,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
         command.args(["--beacon-node", &format!("http://{chain}"), "--validator-keys-dir=validator_keys"]);
         command.args(["--p2p-tcp-address", &peers[node], "--monitoring-address", &free_address()]);
         let mut running = Running::start(command.arg(format!("--nickname=@node{node}")));
-        running.wait_for("the node is running");
+        running.wait_for("Node started");
         running
     };
     let ask = |command| finish(&mut in_directory(&directory(0), &[command]));

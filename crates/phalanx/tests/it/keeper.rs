@@ -120,7 +120,7 @@ fn the_log_the_metrics_and_the_check_say_whether_a_node_is_confined() {
     refusing.arg("--confine=true");
     // SAFETY: the function makes only system calls.
     finish(unsafe { refusing.pre_exec(|| refuse(libc::SYS_seccomp)) })
-        .refused(&["previously ran in the sandbox", "--confine=false"]);
+        .refused(&["was sandboxed on its last start", "--confine=false"]);
     fs::remove_file(place.path().join("ran-confined")).expect("a confined start has made it");
     for (call, named) in [
         (libc::SYS_landlock_create_ruleset, "not support Landlock"),

@@ -54,7 +54,7 @@ fn heads_are_compared_up_to_their_limits() {
 fn a_builder_that_fails_is_a_warning() {
     let of = |asked: AskedBuilder| after(|probes| probes.builders.asked = vec![asked]);
 
-    of(asked_builder()).assert("builder b", GOOD, "latency 999 ms; promised payments are not trusted");
+    of(asked_builder()).assert("builder b", GOOD, "latency 999 ms; only bids paid from its stake count, because the cluster does not trust its promises");
     of(AskedBuilder { answer: Ok(ms(1_000)), ..asked_builder() }).assert(
         "builder b",
         POOR,

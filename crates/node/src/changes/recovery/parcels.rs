@@ -214,7 +214,7 @@ impl Parcels {
         tracing::info!(
             topic = "backup",
             backups = recipients.len(),
-            "Encrypting current key shares so that older backups can still be restored"
+            "Saving an encrypted copy of the current key shares, so that a node restored from an older backup can recover them"
         );
         let position = self.own_position_in(hash).ok_or("this node is not part of that cluster lock")?;
         self.store.lock().put(position, &parcel)?;

@@ -207,7 +207,7 @@ async fn deliver_exit(
     if exit_store.is_dropped(&key, partial.signed_exit.message.epoch) {
         exit_store.store_newly_signed(&key, partial.signed_exit)?;
         eprintln!(
-            "warning: this exit was dropped earlier. If it is not broadcast once enough operators have signed, restart the node"
+            "warning: you dropped this exit earlier. If enough operators sign it and it is still not broadcast, restart the node"
         );
     }
     let index = partial.signed_exit.message.validator_index;
