@@ -224,11 +224,11 @@ impl Links {
 
         let mut changes = Vec::new();
         for link in self.all.iter_mut().filter(|link| link.heard.is_some()) {
-            // TCP and QUIC stall unless both directions work. A relay may pass on only one.
-            let evidence = match (link.is_used, link.is_relayed()) {
+            // Only TCP stalls as soon as one direction fails. Over QUIC or a relay, arriving messages say nothing about the way out.
+            let evidence = match (link.is_used, link.route) {
                 (false, _) => on_any_connection,
-                (true, false) => link.last_message,
-                (true, true) => None,
+                (true, Route::Direct(Transport::Tcp)) => link.last_message,
+                (true, _) => None,
             };
             let evidence = evidence.filter(|at| now <= *at + limits.ping_interval * 3 / 2);
 
@@ -335,6 +335,7 @@ mod tests {
         for (routes, talking, pings) in [
             ([TCP, QUIC], Some(0), [4, 4]),
             ([TCP, QUIC], Some(1), [60, 4]),
+            ([QUIC, QUIC], Some(0), [60, 4]),
             ([relay(), relay()], Some(0), [60, 4]),
             // Charon sends no statuses.
             ([TCP, QUIC], None, [60, 60]),
@@ -353,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_only_receives_is_left_after_the_next_quiet_ping() {
+    fn a_tcp_connection_that_only_receives_is_left_after_the_next_quiet_ping() {
         let mut peer = connected([TCP, QUIC]);
         run(&mut peer, 2, Some(0), &[0, 1]);
         assert_eq!(run(&mut peer, 30, Some(0), &[1]).1, Some(17_500));

@@ -125,6 +125,9 @@ impl ConnectionHandler for Handler {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ConnectionHandlerEvent<Upgrade, (), Outcome>> {
         // The responder asks once for a stream of its own. It never gets one, and so never sends a ping.
         while self.responder.poll(cx).is_ready() {}
+        // After it has answered a ping, libp2p's handler does not poll for the next one, and so registers no waker.
+        while self.responder.poll(cx).is_ready() {}
+
         if self.is_held {
             return Poll::Pending;
         }
@@ -141,5 +144,55 @@ impl ConnectionHandler for Handler {
             ConnectionEvent::FullyNegotiatedInbound(_) => self.responder.on_connection_event(event),
             _ => self.sender.on_connection_event(event),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::StreamExt;
+    use libp2p::core::muxing::StreamMuxerBox;
+    use libp2p::identity::{Keypair, secp256k1};
+    use libp2p::swarm::{self, Swarm, SwarmEvent};
+    use libp2p::{Transport, quic};
+
+    use super::*;
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    fn quic_swarm<B: NetworkBehaviour>(seed: u8, behaviour: B) -> Swarm<B> {
+        let secret = secp256k1::SecretKey::try_from_bytes([seed; 32]).expect("a valid key");
+        let key = Keypair::from(secp256k1::Keypair::from(secret));
+        let transport = quic::tokio::Transport::new(quic::Config::new(&key))
+            .map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
+        let config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(HOUR);
+        Swarm::new(transport.boxed(), behaviour, key.public().to_peer_id(), config)
+    }
+
+    /// On QUIC, nothing else wakes the task of a quiet connection.
+    #[tokio::test]
+    async fn a_connection_that_holds_its_own_pings_answers_every_ping() {
+        let config = |interval| ping::Config::new().with_interval(interval).with_timeout(HOUR);
+        let mut holder = quic_swarm(1, Behaviour::new(config(HOUR)));
+        let mut pinger = quic_swarm(2, ping::Behaviour::new(config(Duration::from_millis(10))));
+        holder.listen_on("/ip4/127.0.0.1/udp/0/quic-v1".parse().expect("an address")).expect("a port");
+
+        let mut answered = 0;
+        let exchange = async {
+            while answered < 50 {
+                tokio::select! {
+                    event = holder.select_next_some() => match event {
+                        SwarmEvent::NewListenAddr { address, .. } => pinger.dial(address).expect("a dial"),
+                        SwarmEvent::ConnectionEstablished { peer_id, connection_id, .. } => {
+                            holder.behaviour_mut().set_pace(peer_id, connection_id, Pace::Once);
+                        }
+                        _ => {}
+                    },
+                    event = pinger.select_next_some() => {
+                        answered += u32::from(matches!(event, SwarmEvent::Behaviour(ping::Event { result: Ok(_), .. })));
+                    }
+                }
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("every ping is answered");
     }
 }
