@@ -155,8 +155,11 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
             late: delays.iter().filter(|delay| **delay > (slot_ms / LATE_PART) as i64).count(),
             ..Peer::default()
         };
-        peer.ping_ms =
-            observed.pings.get(&index).filter(|_| peer.is_connected).map(|ping| ping.as_millis() as u64);
+        let ping = observed
+            .pings
+            .get(&index)
+            .filter(|_| peer.is_connected && observed.liveness.is_responding(index));
+        peer.ping_ms = ping.map(|ping| (ping.as_secs_f64() * 1_000.0).round() as u64);
         peer.trouble = trouble(&peer).map(str::to_owned);
         if let Some(report) = observed.peers.get(index) {
             let awaits_our_lock =

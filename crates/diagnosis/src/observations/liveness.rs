@@ -44,6 +44,11 @@ impl Liveness {
         self.0 = connected.map(link).collect();
     }
 
+    /// Whether the peer is connected and gives signs of life.
+    pub(crate) fn is_responding(&self, peer: PeerIndex) -> bool {
+        self.0.get(&peer).is_some_and(|link| link.quiet_looks < SILENT_AFTER)
+    }
+
     /// Since when a connected peer has answered without a break. `None` if it is silent.
     pub(crate) fn answers_since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         match self.0.get(&peer) {
@@ -64,6 +69,18 @@ mod tests {
             liveness.look([(peer, *answers)].into_iter(), Time(second));
         }
         liveness.answers_since(peer, Time(99)).map(|since| since.0)
+    }
+
+    #[test]
+    fn a_silent_or_disconnected_peer_is_not_responding() {
+        let (mut liveness, peer) = (Liveness::default(), PeerIndex(1));
+        assert!(!liveness.is_responding(peer));
+
+        let mut look = |answers| {
+            liveness.look([(peer, answers)].into_iter(), Time(0));
+            liveness.is_responding(peer)
+        };
+        assert_eq!([1, 1, 1, 1, 1, 1, 2].map(&mut look), [true, true, true, true, true, false, true]);
     }
 
     #[test]
