@@ -92,7 +92,9 @@ impl PlainerForm {
             }
             PlainerForm::FullBlock(_) => match problem {
                 Problem::Status { code, retry_after, .. } => *code != 429 && retry_after.is_none(),
-                problem => matches!(problem, Problem::Malformed(_)),
+                problem => {
+                    matches!(problem, Problem::Malformed(_) | Problem::Broke(_) | Problem::TimedOut(_))
+                }
             },
         }
     }
