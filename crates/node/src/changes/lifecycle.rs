@@ -26,7 +26,7 @@ use crate::RestartReason;
 use crate::directory_watch::DirectoryWatch;
 
 /// The longest time between two steps of the lifecycle, and between two reads of the data directory while a change is under way.
-const TICK: Duration = Duration::from_secs(1);
+const TICK: Duration = Duration::from_millis(500);
 
 /// Drives the node lifecycle until the task is aborted. `brake` lists the slashed validators; the engine stops signing if there are any.
 pub(super) async fn run(
