@@ -91,7 +91,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
     };
     let ask = |command| finish(&mut in_directory(&directory(0), &[command]));
     let [first, _second, third, fourth] = [0, 1, 2, 3].map(start);
-    wait_until(|| ask("status").stdout.contains("4 of 4 nodes:") && !heartbeats.bodies().is_empty());
+    wait_until(|| ask("status").stdout.contains("4 of 4 nodes online") && !heartbeats.bodies().is_empty());
     let all_have = |count: usize| {
         let began = Instant::now();
         wait_until(|| inboxes.iter().all(|inbox| inbox.messages().len() >= count));

@@ -49,7 +49,7 @@ fn a_running_node_is_backed_up_and_two_commands_start_it_elsewhere() {
     let mut running = Running::start(phalanx().current_dir(new.path()).args(["up", "--trust-ledger"]));
     running.wait_for("Key shares loaded");
     let (code, said) = running.end("TERM");
-    assert!(code == Some(0) && said.contains("was restored from a backup"), "{said}");
+    assert!(code == Some(0) && said.contains("Restored from backup"), "{said}");
     assert!(said.contains("Ignoring --trust-ledger") && !said.contains("New backup needed"), "{said}");
 }
 

@@ -55,7 +55,7 @@ impl Subscriber for ErrorLog {
 
     fn event(&self, event: &Event<'_>) {
         event.record(&mut |_: &Field, value: &dyn Debug| {
-            if format!("{value:?}").starts_with("Failed to save the slashing brake") {
+            if format!("{value:?}").starts_with("Failed to save the list of slashed validators") {
                 HAS_FAILED.store(true, Ordering::SeqCst);
             }
         });
