@@ -43,8 +43,8 @@ pub use calendar::Date;
 pub use causes::reason_text;
 pub use fees::{BidPayload, Fee, FeeOutcome};
 pub use figures::{
-    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
-    ValidatorEarnings,
+    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary,
+    Totals, ValidatorEarnings,
 };
 pub use file::{FileError, HistoryFile, Progress, files};
 pub use journal::{Journal, Seen, Signatures};

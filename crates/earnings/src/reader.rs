@@ -13,8 +13,8 @@ use rusqlite::{Connection, Params, Row};
 use super::calendar::{Calendar, Date};
 use super::fees::Fee;
 use super::figures::{
-    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary, Totals,
-    ValidatorEarnings,
+    Day, EpochEarnings, Gap, LastDay, Loss, PaidDuty, Participation, Period, Proposal, Report, Summary,
+    Totals, ValidatorEarnings,
 };
 use super::file::{CLUSTER, FileError, INCLUSION_EPOCHS, KEPT_DAYS, connect, signed};
 use super::income::Block;
