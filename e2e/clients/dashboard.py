@@ -205,6 +205,8 @@ class Examination:
         self.expect("#tiles", "Next duty .* Restart .* Gloas fork")
         if not self.devnet.is_brief:
             self.expect("#earned", r"^[\d.,]*[1-9][\d.,]* (ETH|Gwei) Reward efficiency [\d.]+%.* \d\d:\d\d")
+            if self.manual:
+                self.manual.write_bytes(self.browser.picture("#validators"))
             self.require("the strip is empty", "document.querySelector('.strip .included')")
             self.require("the timing charts are not collapsed", "!document.getElementById('timing').open")
             self.browser.press("#timing summary", ENTER)
@@ -224,8 +226,6 @@ class Examination:
     def one_dead(self) -> None:
         self.expect("#state.poor", r"^Degraded: 3 of 4 nodes online.* is offline.* Since \d\d:\d\d")
         self.expect("#peers tbody tr:last-child", r"^[^%]* offline [^%]*–( [\d.]+% in 30 days)?$")
-        if self.manual:
-            self.manual.write_bytes(self.browser.picture("#validators"))
         self.look("one-dead")
 
     def two_dead(self) -> None:
