@@ -237,7 +237,9 @@ class Examination:
 
     def ended(self) -> None:
         self.expect(".stale #state.wrong", "^Node not responding")
-        self.require("the page of a lost node advises on a restart", "document.getElementById('tiles').innerText === ''")
+        self.require(
+            "the page of a lost node advises on a restart", "document.getElementById('tiles').innerText === ''"
+        )
         self.look("ended")
         self.browser.run(WITH_MARKUP)
         self.require("markup does not stay text", "!document.querySelector('u')")

@@ -5,8 +5,8 @@
 WRITER makes the cluster. Each PROGRAM then starts a copy of one node several times. It needs an idle machine.
 """
 
-import shutil
 import re
+import shutil
 import signal
 import statistics
 import subprocess
