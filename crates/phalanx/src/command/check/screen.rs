@@ -86,7 +86,7 @@ fn text(finding: &Finding) -> String {
         "building" => "Block production",
         "confinement" => "Sandbox",
         "disk sync" => "Disk write latency",
-        "passwords" => "Keystore passwords",
+        "passwords" => "Passwords",
         "port" => "P2P port",
         "spec" => "Chain config",
         title => &capitalized(title),
