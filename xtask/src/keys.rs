@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::sources::sources;
+use crate::sources::{is_test, sources};
 use crate::{name, packages, read};
 
 /// Names that only some files of the program may use. Tests may use all.
@@ -138,11 +138,6 @@ impl Rule {
         }));
         complaints
     }
-}
-
-/// Whether a file is by its name compiled only for tests.
-fn is_test(path: &str) -> bool {
-    path.trim_end_matches(".rs").split('/').any(|part| ["tests", "testing", "fixtures"].contains(&part))
 }
 
 /// The words of a file, without its comment lines and its module of tests.

@@ -4,6 +4,7 @@
 //! - `cargo xtask release-check` runs the checks that are too slow for every commit (`docs/develop/testing.md`);
 //! - `cargo xtask reasons` writes `docs/operate/reasons.md`;
 //! - `cargo xtask flags` writes `docs/operate/flags.md`;
+//! - `cargo xtask external-names` writes `xtask/external-names.txt`;
 //! - `cargo xtask crash-sweep` kills nodes at their system calls (`docs/develop/crash-sweep.md`);
 //! - `cargo xtask known-bugs` has tests fail with bugs that other clients had (`docs/protocol/known-bugs.md`);
 //! - `cargo xtask mutants` has tests notice changes of the safety code (`docs/develop/testing.md`);
@@ -16,6 +17,7 @@ mod coverage;
 mod crash_sweep;
 mod cycles;
 mod dist;
+mod external_names;
 mod flags;
 mod keys;
 mod known_bugs;
@@ -41,6 +43,7 @@ fn main() -> ExitCode {
         Some("release-check") => release_check::run(&root, std::env::args().skip(2)),
         Some("reasons") => write_reasons(&root),
         Some("flags") => flags::write(&root),
+        Some("external-names") => external_names::write(&root),
         Some("crash-sweep") => crash_sweep::run(&root, std::env::args().skip(2)),
         Some("known-bugs") => known_bugs::run(&root, std::env::args().skip(2)),
         Some("mutants") => mutants::run(&root, std::env::args().skip(2)),
@@ -48,7 +51,7 @@ fn main() -> ExitCode {
         Some("coverage") => coverage::run(&root, std::env::args().skip(2)),
         _ => {
             eprintln!(
-                "usage: cargo xtask tidy | release-check [--again | --status] [STEP…] | reasons | flags | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
+                "usage: cargo xtask tidy | release-check [--again | --status] [STEP…] | reasons | flags | external-names | crash-sweep [--every N] [--help] | known-bugs [NAME] | mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N] | coverage [--seeds N] | dist [--target TRIPLE] [--program FILE]"
             );
             ExitCode::from(2)
         }
@@ -59,6 +62,7 @@ fn main() -> ExitCode {
 fn tidy(root: &Path) -> ExitCode {
     let mut complaints = Vec::new();
     layers::check(root, &mut complaints);
+    external_names::check(root, &mut complaints);
     keys::check(root, &mut complaints);
     cycles::check(root, &mut complaints);
     known_bugs::check(root, &mut complaints);

@@ -130,6 +130,11 @@ fn refusing_null(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
+/// Whether a file is by its name compiled only for tests.
+pub(crate) fn is_test(path: &str) -> bool {
+    path.trim_end_matches(".rs").split('/').any(|part| ["tests", "testing", "fixtures"].contains(&part))
+}
+
 /// All source files below a directory.
 pub(crate) fn sources(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
