@@ -1,4 +1,4 @@
-"""Makes test vectors for crates/eth with the executable specification; called by ssz-vectors.
+"""Makes test vectors for crates/basics/eth with the executable specification; called by ssz-vectors.
 
 DIRECTORY/<preset>/<fork>/ssz_static/<container>/<suite>/<case>/
     serialized.ssz_snappy, roots.yaml, value.yaml     the official layout; values are written as JSON, which is YAML
@@ -28,7 +28,7 @@ from ssz.uint import Uint64
 PRESETS = ["minimal", "mainnet"]
 FORKS = ["electra", "fulu", "gloas"]
 
-# Containers of the specification that crates/eth has in every fork.
+# Containers of the specification that crates/basics/eth has in every fork.
 EVERYWHERE = """
     AggregateAndProof Attestation AttestationData AttesterSlashing BLSToExecutionChange BeaconBlock BeaconBlockBody
     BeaconBlockHeader Checkpoint ConsolidationRequest ContributionAndProof Deposit DepositData DepositMessage

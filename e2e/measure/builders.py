@@ -2,7 +2,7 @@
 
 A devnet runs under Gloas with a round trip of 80 ms and one of four nodes dead. Its operators list builders with
 `phalanx suggest builders`: one that pays from its stake, one that only promises, one that promises far more than the
-cluster trusts, and one whose bids have another key than the listed one. See crates/mockchain/src/builders.rs.
+cluster trusts, and one whose bids have another key than the listed one. See crates/program/mockchain/src/builders.rs.
 """
 
 import argparse

@@ -49,7 +49,7 @@ fn report(root: &Path, arguments: &[String]) -> Result<String, String> {
     )?;
     let mut export = Command::new(tools.join("llvm-cov"));
     export.args(["export", "--format=lcov", "--instr-profile"]).arg(&merged).arg(&sim);
-    export.args(CRATES.map(|name| root.join("crates").join(name).join("src")));
+    export.args(CRATES.iter().filter_map(|name| Some(super::package_directory(root, name)?.join("src"))));
     let exported = export.output().map_err(|error| format!("{export:?}: {error}"))?;
     if !exported.status.success() {
         return Err(String::from_utf8_lossy(&exported.stderr).into_owned());

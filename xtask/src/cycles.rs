@@ -19,7 +19,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
             Some((module, read(&file)))
         });
         for cycle in cycles(&files.collect()) {
-            complaints.push(format!("{}: these files need each other: {cycle}", location(&package)));
+            complaints.push(format!("{}: these files need each other: {cycle}", location(root, &package)));
         }
     }
 }

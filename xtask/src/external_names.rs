@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use syn::{Attribute, Item};
 
 use crate::sources::{is_test, sources};
-use crate::{name, packages, read};
+use crate::{location, name, packages, read};
 
 const LIST: &str = "xtask/external-names.txt";
 
@@ -66,7 +66,7 @@ fn collect(root: &Path) -> Lines {
                 "lib" | "main" => crate_name,
                 _ => format!("{crate_name}::{}", module.replace('/', "::")),
             };
-            let shown = file.strip_prefix(root).unwrap_or(&file).display().to_string();
+            let shown = location(root, &file);
             lines.extend(lines_of(&module_path, &read(&file)).into_iter().map(|line| (line, shown.clone())));
         }
     }

@@ -42,7 +42,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
 }
 
 fn is_patched(file: &str) -> bool {
-    ["crates/qbft/", "crates/slashing/", "crates/duty/", "crates/change/"]
+    ["crates/basics/qbft/", "crates/core/slashing/", "crates/core/duty/", "crates/core/change/"]
         .iter()
         .any(|patched| file.starts_with(patched))
 }
@@ -191,7 +191,7 @@ fn manifest_of_copy(manifest: &str) -> String {
     manifest
 }
 
-/// Removes all files but these, and the directories that are empty then: cargo takes each one in `crates` for a package.
+/// Removes all files but these, and the directories that are empty then: cargo takes each one in a layer's folder for a package.
 fn remove_others(directory: &Path, files: &BTreeSet<PathBuf>) -> io::Result<()> {
     for entry in std::fs::read_dir(directory)? {
         let path = entry?.path();

@@ -2,9 +2,40 @@
 
 use std::path::Path;
 
-use crate::{location, name, packages, read};
+use crate::{location, name, package_directory, packages, read};
 
-/// The crates in the order of ARCHITECTURE.md, each with the crates that it may use.
+/// The layers, from the bottom up. A crate's folder decides its layer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Layer {
+    Basics,
+    Core,
+    Io,
+    Program,
+    /// Test tools and experiments, which the program does not link.
+    Unlinked,
+}
+
+impl Layer {
+    /// `location` is a crate's directory relative to the root.
+    fn of(location: &str) -> Option<Layer> {
+        match location.split('/').collect::<Vec<_>>()[..] {
+            ["crates", "basics", _] => Some(Layer::Basics),
+            ["crates", "core", _] => Some(Layer::Core),
+            ["crates", "io", _] => Some(Layer::Io),
+            ["crates", "program", _] | ["crates", "phalanx"] => Some(Layer::Program),
+            ["testing" | "research", _] => Some(Layer::Unlinked),
+            _ => None,
+        }
+    }
+}
+
+/// Whether a crate must do no I/O.
+pub(crate) fn is_pure(root: &Path, package: &Path) -> bool {
+    let location = location(root, package);
+    location.starts_with("research/") || Layer::of(&location).is_some_and(|layer| layer <= Layer::Core)
+}
+
+/// The crates that each crate may use. This is stricter than the layers: it also orders the crates within a layer.
 const ALLOWED: &[(&str, &str)] = &[
     ("eth", ""),
     ("bls", ""),
@@ -61,22 +92,6 @@ const ALLOWED: &[(&str, &str)] = &[
     ("threshold-xmss", "qbft"),
 ];
 
-/// Crates that do no I/O.
-pub(crate) const CORE: &[&str] = &[
-    "eth",
-    "bls",
-    "qbft",
-    "repetition",
-    "cluster",
-    "dkg",
-    "slashing",
-    "change",
-    "duty",
-    "wire",
-    "diagnosis",
-    "threshold-xmss",
-];
-
 /// Dependencies that do I/O, and the protobuf library, which only `wire` may use among these crates.
 const OUTSIDE: &[&str] = &[
     "tokio",
@@ -98,9 +113,15 @@ const CUSTODY_MAY_USE: &str = "tokio futures parking_lot rusqlite serde serde_js
                                unicode-normalization uuid zeroize region libc getrandom subtle tracing saphyr-parser";
 
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
+    let layer_of = |name: &str| Layer::of(&location(root, &package_directory(root, name)?));
+
     for package in packages(root) {
         let name = name(&package);
-        let location = location(&package);
+        let location = location(root, &package);
+        let Some(layer) = Layer::of(&location) else {
+            complaints.push(format!("{location} is not in the folder of a layer (ARCHITECTURE.md)"));
+            continue;
+        };
         let Some((_, allowed)) = ALLOWED.iter().find(|(package, _)| *package == name) else {
             complaints.push(format!(
                 "{location} is not in the table of allowed dependencies (xtask/src/layers.rs)"
@@ -109,10 +130,10 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
         };
         for dependency in dependencies(&read(&package.join("Cargo.toml"))) {
             let is_package = ALLOWED.iter().any(|(package, _)| *package == dependency);
-            if is_package && !allowed.split(' ').any(|allowed| allowed == dependency) {
-                complaints.push(format!(
-                    "{location} may not use {dependency}, which is in the same or a higher layer"
-                ));
+            if layer_of(&dependency).is_some_and(|other| other > layer) {
+                complaints.push(format!("{location} may not use {dependency}, which is in a higher layer"));
+            } else if is_package && !allowed.split(' ').any(|allowed| allowed == dependency) {
+                complaints.push(format!("{location} may not use {dependency} (xtask/src/layers.rs)"));
             }
             if ["custody", "key-derivation"].contains(&name.as_str())
                 && !is_package
@@ -122,7 +143,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
                     .push(format!("{location} runs beside the key shares and may not use {dependency}"));
             }
             let is_encoder = name == "wire" && dependency == "prost";
-            if CORE.contains(&name.as_str()) && OUTSIDE.contains(&dependency.as_str()) && !is_encoder {
+            if is_pure(root, &package) && OUTSIDE.contains(&dependency.as_str()) && !is_encoder {
                 complaints.push(format!("{location} does no I/O and may not use {dependency}"));
             }
         }
@@ -135,4 +156,44 @@ fn dependencies(manifest: &str) -> Vec<String> {
     let entries = table.take_while(|line| !line.starts_with('['));
     let names = entries.filter_map(|line| line.split(['.', '=', ' ']).next());
     names.filter(|name| !name.is_empty() && !name.starts_with('#')).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn complaints(crates: &[(&str, &str)]) -> Vec<String> {
+        let root = tempfile::tempdir().expect("a directory");
+        for directory in ["testing", "research"].into_iter().chain(crates.iter().map(|(path, _)| *path)) {
+            std::fs::create_dir_all(root.path().join(directory)).expect("a directory");
+        }
+        for (path, dependency) in crates {
+            let manifest = format!("[dependencies]\n{dependency}");
+            std::fs::write(root.path().join(path).join("Cargo.toml"), manifest).expect("the disk has room");
+        }
+
+        let mut complaints = Vec::new();
+        check(root.path(), &mut complaints);
+        complaints
+    }
+
+    #[test]
+    fn the_folder_decides_the_layer() {
+        assert_eq!(
+            complaints(&[("crates/basics/eth", ""), ("crates/core/cluster", "eth.workspace")]),
+            [""; 0]
+        );
+        assert_eq!(
+            complaints(&[("crates/io/eth", ""), ("crates/core/cluster", "eth.workspace")]),
+            ["crates/core/cluster may not use eth, which is in a higher layer"]
+        );
+        assert_eq!(
+            complaints(&[("crates/core/net", "tokio.workspace")]),
+            ["crates/core/net does no I/O and may not use tokio"]
+        );
+        assert_eq!(
+            complaints(&[("crates/eth", "")]),
+            ["crates/eth is not in the folder of a layer (ARCHITECTURE.md)"]
+        );
+    }
 }

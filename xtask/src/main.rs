@@ -100,29 +100,42 @@ fn target(root: &Path) -> PathBuf {
 /// The directories of the crates that the architecture's rules cover.
 fn packages(root: &Path) -> Vec<PathBuf> {
     let mut packages = Vec::new();
-    for directory in ["crates", "testing", "research"] {
-        let entries = std::fs::read_dir(root.join(directory)).expect("the workspace has crates");
-        packages.extend(
-            entries.flatten().map(|entry| entry.path()).filter(|path| path.join("Cargo.toml").exists()),
-        );
+    let mut directories = ["crates", "testing", "research"].map(|directory| root.join(directory)).to_vec();
+    directories.extend(subdirectories(&root.join("crates")).filter(|path| !is_package(path)));
+    for directory in directories {
+        packages.extend(subdirectories(&directory).filter(|path| is_package(path)));
     }
     packages.retain(|package| !LOOSE_PROGRAMS.contains(&name(package).as_str()));
     packages.sort();
     packages
 }
 
+fn subdirectories(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = std::fs::read_dir(directory).expect("the workspace has this directory");
+    entries.flatten().map(|entry| entry.path()).filter(|path| path.is_dir())
+}
+
+fn is_package(directory: &Path) -> bool {
+    directory.join("Cargo.toml").exists()
+}
+
+/// The directory of the crate with this name.
+fn package_directory(root: &Path, package: &str) -> Option<PathBuf> {
+    packages(root).into_iter().find(|directory| name(directory) == package)
+}
+
 /// The package that builds a crate's tests.
 fn package_of_tests(root: &Path, name: &str) -> String {
-    if root.join("crates").join(name).join("tests/Cargo.toml").exists() {
+    if package_directory(root, name).is_some_and(|directory| is_package(&directory.join("tests"))) {
         format!("{name}-tests")
     } else {
         name.to_owned()
     }
 }
 
-/// A crate's directory below the root, such as `crates/eth`.
-fn location(package: &Path) -> String {
-    format!("{}/{}", package.parent().map(name).unwrap_or_default(), name(package))
+/// A path relative to the root, such as `crates/basics/eth`.
+fn location(root: &Path, path: &Path) -> String {
+    path.strip_prefix(root).unwrap_or(path).display().to_string()
 }
 
 fn name(path: &Path) -> String {

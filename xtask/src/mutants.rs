@@ -205,8 +205,9 @@ impl Outcome {
     }
 }
 
+/// A mutant's name starts with its file, such as `crates/basics/qbft/src/quorum.rs`.
 fn is_of(mutant: &str, name: &str) -> bool {
-    mutant.starts_with(&format!("crates/{name}/"))
+    mutant.split('/').nth(2) == Some(name)
 }
 
 /// The name of a mutant as it is after edits elsewhere in its file: without line and column.
@@ -263,7 +264,7 @@ fn cargo() -> std::ffi::OsString {
 mod tests {
     use super::*;
 
-    const ONE: &str = "crates/qbft/src/quorum.rs: replace + with - in quorum";
+    const ONE: &str = "crates/basics/qbft/src/quorum.rs: replace + with - in quorum";
 
     fn parse(arguments: &[&str]) -> Option<Asked> {
         Asked::parse(arguments.iter().map(|argument| (*argument).to_owned()))
@@ -293,7 +294,7 @@ mod tests {
 
     #[test]
     fn a_mutant_keeps_its_name_when_its_line_moves() {
-        assert_eq!(without_place("crates/qbft/src/quorum.rs:7:15: replace + with - in quorum"), ONE);
+        assert_eq!(without_place("crates/basics/qbft/src/quorum.rs:7:15: replace + with - in quorum"), ONE);
         assert_eq!(without_place(ONE), ONE);
     }
 

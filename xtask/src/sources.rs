@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::layers::CORE;
+use crate::layers::is_pure;
 use crate::{location, name, packages, read};
 
 /// Longer than this, a file has two subjects.
@@ -27,14 +27,14 @@ const SOCKETS: &[&str] =
 
 /// Where the JSON of other programs is read, below `crates`.
 const READS_OTHERS: &[&str] = &[
-    "beacon/src",
-    "custody/src/keystore",
-    "https/src",
-    "node/src/chain",
-    "setup/src/keymanager.rs",
-    "signer/src",
-    "slashing/src/interchange",
-    "wire/src/charon",
+    "io/beacon/src",
+    "io/custody/src/keystore",
+    "io/https/src",
+    "program/node/src/chain",
+    "program/setup/src/keymanager.rs",
+    "io/signer/src",
+    "core/slashing/src/interchange",
+    "core/wire/src/charon",
 ];
 
 /// The crates that call C libraries. They deny `unsafe` outside the modules that say why they need it; all others forbid it.
@@ -54,8 +54,8 @@ fn unwanted() -> Vec<String> {
 
 pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
     for package in packages(root) {
-        check_crate_docs(&package, complaints);
-        check_unsafe(&package, complaints);
+        check_crate_docs(root, &package, complaints);
+        check_unsafe(root, &package, complaints);
         for file in sources(&package.join("src")) {
             check_source(root, &package, &file, complaints);
         }
@@ -70,26 +70,26 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
 }
 
 /// A crate's `lib.rs` says what the crate is and what is never in it.
-fn check_crate_docs(package: &Path, complaints: &mut Vec<String>) {
+fn check_crate_docs(root: &Path, package: &Path, complaints: &mut Vec<String>) {
     let library = package.join("src/lib.rs");
     if library.exists() && !read(&library).contains("Never here") {
-        complaints.push(format!("{}/src/lib.rs does not say what is never here", location(package)));
+        complaints.push(format!("{}/src/lib.rs does not say what is never here", location(root, package)));
     }
 }
 
-fn check_unsafe(package: &Path, complaints: &mut Vec<String>) {
+fn check_unsafe(root: &Path, package: &Path, complaints: &mut Vec<String>) {
     let name = name(package);
     let level = if WITH_UNSAFE.contains(&name.as_str()) { "deny" } else { "forbid" };
     let file = if package.join("src/lib.rs").exists() { "src/lib.rs" } else { "src/main.rs" };
     let attribute = format!("#![{level}(unsafe_code)]");
     if !read(&package.join(file)).lines().any(|line| line == attribute) {
-        complaints.push(format!("{}/{file} lacks {attribute}", location(package)));
+        complaints.push(format!("{}/{file} lacks {attribute}", location(root, package)));
     }
 }
 
 fn check_source(root: &Path, package: &Path, file: &Path, complaints: &mut Vec<String>) {
     let text = read(file);
-    let shown = file.strip_prefix(root).unwrap_or(file).display().to_string();
+    let shown = location(root, file);
     if !text.starts_with("//!") {
         complaints.push(format!("{shown} does not begin with what it is (`//!`)"));
     }
@@ -107,7 +107,7 @@ fn check_source(root: &Path, package: &Path, file: &Path, complaints: &mut Vec<S
     }
     let (rule, unwanted) = match name(package).as_str() {
         "custody" => ("knows no network", SOCKETS),
-        name if CORE.contains(&name) => ("does no I/O", WORLD),
+        _ if is_pure(root, package) => ("does no I/O", WORLD),
         _ => return,
     };
     let code = text.split("#[cfg(test)]").next().unwrap_or_default();

@@ -79,6 +79,6 @@ mod tests {
         let found = |line| part(line).map(|part| format!("{} {} {}", part.name, part.version, part.licence));
         assert_eq!(found("ring v0.17.14|ISC (*)").as_deref(), Some("ring 0.17.14 ISC"));
         assert_eq!(found("syn v2.0.1 (proc-macro)|MIT").as_deref(), Some("syn 2.0.1 MIT"));
-        assert_eq!(found("eth v0.1.0 (/home/me/phalanx/crates/eth)|MIT"), None);
+        assert_eq!(found("eth v0.1.0 (/home/me/phalanx/crates/basics/eth)|MIT"), None);
     }
 }

@@ -140,7 +140,7 @@ mod tests {
     fn a_program_that_names_its_directory_is_refused() {
         let place = tempfile::tempdir().expect("a place");
         let program = place.path().join("program");
-        std::fs::write(&program, b"panicked at /one/place/crates/eth/src/lib.rs").expect("written");
+        std::fs::write(&program, b"panicked at /one/place/crates/basics/eth/src/lib.rs").expect("written");
         let (here, elsewhere) = (Path::new("/one/place/crates"), Path::new("/another/place/crates"));
         assert_eq!(same_everywhere(&program, &[elsewhere]), Ok(()));
         let refused = same_everywhere(&program, &[elsewhere, here]).expect_err("it names its directory");

@@ -312,7 +312,7 @@ fn a_full_sync_committee_takes_less_than_two_megabytes_a_minute() {
 #[test]
 fn an_older_recording_that_is_recorded_again_replays_the_same() {
     let place = tempfile::tempdir().expect("a directory");
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../phalanx/tests/samples");
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../phalanx/tests/samples");
     for (release, count) in [("b3f0f0c", 110), ("da49d79", 144)] {
         let old = samples.join(release).join("record/00000000000000000000.jsonl");
         let new = record_again(&place.path().join(release), &old);

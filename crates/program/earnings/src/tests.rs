@@ -562,7 +562,7 @@ fn a_block_that_was_never_requested_gets_its_later_reason_and_keeps_it() {
 fn a_node_goes_on_with_the_earnings_of_an_earlier_release() {
     let place = tempfile::tempdir().expect("a directory");
     let path = place.path().join("earnings.sqlite");
-    std::fs::write(&path, include_bytes!("../../phalanx/tests/it/report/with-promises.sqlite"))
+    std::fs::write(&path, include_bytes!("../../../phalanx/tests/it/report/with-promises.sqlite"))
         .expect("written");
     let read_chain = |row: &rusqlite::Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?));
     let (root, time, slot_ms, slots): ([u8; 32], i64, i64, i64) = file::connect(&path)

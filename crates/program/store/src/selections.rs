@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn the_selections_of_a_released_node_are_read() {
-        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../phalanx/tests/samples");
+        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../phalanx/tests/samples");
         let sets = load(&samples.join("8878174").join(names::SELECTIONS), &codec(), Epoch(0));
         assert_eq!(sets.iter().map(|(peer, _)| *peer).collect::<Vec<_>>(), [PeerIndex(1); 4]);
     }

@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn the_file_of_a_released_node_is_read() {
-        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../phalanx/tests/samples");
+        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../phalanx/tests/samples");
         let lock = "0x2cfb30103c81688bc0de79c96fb02a2b02f4ee9f2602a2eb195fb572df9ed847";
         let data = DataDirectory::at(&samples.join("b3f0f0c"));
         let seen = WatermarkFile::of(&data, lock.parse().expect("a root")).load();
