@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eth::{AttestationData, Root};
 use qbft::{Cause, Config, Hash, Instance, Kind, Message, PeerIndex, Role, Round, Time};
-use repetition::Backoff;
+use retry::Backoff;
 use slashing::Refusal;
 
 use crate::judge::{Alternative, OwnBlock};

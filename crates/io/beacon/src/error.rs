@@ -223,7 +223,7 @@ impl Error {
 impl Problem {
     /// The pause before the endpoint is tried again: `own`, or a longer one that it asks for, as far as the time `left` allows.
     pub fn pause(&self, own: Duration, left: Duration) -> Duration {
-        repetition::with_retry_after(own, self.retry_after(), left)
+        retry::with_retry_after(own, self.retry_after(), left)
     }
 
     pub(crate) fn retry_after(&self) -> Option<Duration> {

@@ -1,17 +1,17 @@
-//! Carries out the rule of [`repetition`] with a clock.
+//! Carries out the rule of [`retry`] with a clock.
 
 use std::pin::pin;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use repetition::{Next, RequestId, Terms, Try};
+use retry::{Next, RequestId, Terms, Try};
 use tokio::time::{Instant, sleep_until};
 
 /// A signer or a beacon node, with its open requests and its budget of repetitions.
 #[derive(Debug)]
 pub struct Party {
-    rule: Mutex<repetition::Party>,
+    rule: Mutex<retry::Party>,
     started: Instant,
 }
 
@@ -75,7 +75,7 @@ impl Pursuit<'_> {
                     Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_refused_companion(self.id),
                     Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
                 },
-                next @ (Next::Send | Next::Replace) = self.wait_for(repetition::Party::next_companion) => {
+                next @ (Next::Send | Next::Replace) = self.wait_for(retry::Party::next_companion) => {
                     if next == Next::Replace {
                         companions.clear();
                     }
@@ -93,10 +93,10 @@ impl Pursuit<'_> {
     /// Notes a failure that may pass, and waits until the next try is due. Returns false if there is none.
     pub async fn wait_for_next_try(&self, retry_after: Option<Duration>) -> bool {
         self.party.rule.lock().note_failure(self.id, retry_after, self.now());
-        self.wait_for(repetition::Party::next_try).await != Next::Never
+        self.wait_for(retry::Party::next_try).await != Next::Never
     }
 
-    async fn wait_for(&self, next: fn(&mut repetition::Party, RequestId, Duration) -> Next) -> Next {
+    async fn wait_for(&self, next: fn(&mut retry::Party, RequestId, Duration) -> Next) -> Next {
         loop {
             let next = next(&mut self.party.rule.lock(), self.id, self.now());
             match next {
@@ -121,7 +121,7 @@ impl Drop for Pursuit<'_> {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use repetition::{Backoff, Priority};
+    use retry::{Backoff, Priority};
     use tokio::sync::Notify;
 
     use super::*;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;
 
-use repetition::Backoff;
+use retry::Backoff;
 use tokio::time::Instant;
 
 /// The dial schedule of one host. `K` names a peer or a relay.

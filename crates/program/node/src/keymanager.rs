@@ -9,7 +9,7 @@ use cluster::NodePublicKey;
 use cluster::words::count;
 use custody::Passphrase;
 use eth::PublicKeyBytes;
-use repetition::Backoff;
+use retry::Backoff;
 use setup::keymanager::KeyManager;
 use store::cluster_files::Membership;
 use store::lock_rotation::{LockRotation, own_shares};

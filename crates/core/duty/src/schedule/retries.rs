@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eth::Epoch;
 use qbft::Time;
-use repetition::Backoff;
+use retry::Backoff;
 
 use super::is_since_gloas;
 use crate::window::{Window, time_between};

@@ -96,7 +96,7 @@ impl Client {
             plainer_form: Some(PlainerForm::JsonAnswer),
             // Blobs hardly shrink, so compressing their megabytes would only delay the proposal.
             headers: vec![("accept-encoding", "identity".to_owned())],
-            priority: repetition::Priority::Block,
+            priority: retry::Priority::Block,
             timeout: config.block_timeout,
             // Two beacon nodes should not build in parallel unless the first one seems dead.
             hedge_delay: Some(config.timeout.min(config.block_timeout / 2)),

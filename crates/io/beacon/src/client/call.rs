@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eth::Fork;
-use repetition::{Backoff, Priority, Terms};
 use reqwest::header::HeaderMap;
 use reqwest::{Method, StatusCode};
+use retry::{Backoff, Priority, Terms};
 use serde::Serialize;
 
 use super::config::ClientConfig;

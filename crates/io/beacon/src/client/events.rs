@@ -13,9 +13,9 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::stream::{BoxStream, unfold};
 use futures::{Stream, StreamExt};
-use repetition::Backoff;
 use reqwest::Method;
 use reqwest::header::{ACCEPT, CACHE_CONTROL};
+use retry::Backoff;
 use tokio::time::{sleep, timeout};
 
 use super::Client;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use eth::{Fork, Root, SignedOwnPayload, SignedProposal, Slot};
 use futures::FutureExt;
 use https::pursuit::Pursuit;
-use repetition::{Priority, Terms};
+use retry::{Priority, Terms};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;

@@ -142,7 +142,7 @@ async fn retry_after_is_respected_within_the_remaining_time() {
     let node = Node::start(Router::new().route(PATH, post(busy))).await;
     let error = client([node.url()]).submit_block(&block(), Instant::now()).await.expect_err("it is busy");
     let pause = |own, left| {
-        repetition::with_retry_after(Duration::from_secs(own), error.retry_after(), Duration::from_secs(left))
+        retry::with_retry_after(Duration::from_secs(own), error.retry_after(), Duration::from_secs(left))
             .as_secs()
     };
     assert_eq!((pause(1, 60), pause(1, 10), pause(7, 10), pause(25, 600)), (20, 5, 7, 25));
@@ -153,7 +153,7 @@ async fn retry_after_is_respected_within_the_remaining_time() {
     .await;
     let error = client([later.url()]).submit_block(&block(), Instant::now()).await.expect_err("it is busy");
     assert_eq!(
-        repetition::with_retry_after(Duration::from_secs(1), error.retry_after(), Duration::MAX).as_secs(),
+        retry::with_retry_after(Duration::from_secs(1), error.retry_after(), Duration::MAX).as_secs(),
         30,
         "no submission waits a day"
     );

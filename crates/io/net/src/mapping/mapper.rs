@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use repetition::Backoff;
+use retry::Backoff;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 

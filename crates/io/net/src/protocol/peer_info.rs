@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use libp2p::Stream;
 use parking_lot::Mutex;
 use qbft::PeerIndex;
-use repetition::Backoff;
+use retry::Backoff;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;

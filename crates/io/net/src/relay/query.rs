@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use https::{BodyError, innermost};
-use repetition::Backoff;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
+use retry::Backoff;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;

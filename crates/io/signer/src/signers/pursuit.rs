@@ -1,6 +1,6 @@
 //! Gets one signature from one signer, although requests may be lost or fail for a moment.
 //!
-//! [`repetition`] has the rule. Only the very same message is repeated, which no slashing rule forbids.
+//! [`retry`] has the rule. Only the very same message is repeated, which no slashing rule forbids.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use custody::{Message, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
 use https::pursuit::Party;
 use parking_lot::Mutex;
-use repetition::{Backoff, Priority, Terms};
+use retry::{Backoff, Priority, Terms};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 

@@ -7,7 +7,7 @@ use beacon::{Client, Problem};
 use diagnosis::attempts::Fault;
 use duty::{Duty, DutyKind, Input, Publication, Seat};
 use eth::{SignedVoluntaryExit, Slot};
-use repetition::{Backoff, Priority, Terms};
+use retry::{Backoff, Priority, Terms};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

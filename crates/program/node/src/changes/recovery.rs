@@ -21,7 +21,7 @@ use net::joining::{Host, Question};
 use net::{HostConfig, PeerConfig};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
-use repetition::Backoff;
+use retry::Backoff;
 use tokio::sync::mpsc;
 use tokio::task::block_in_place;
 use tokio::time::sleep;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use duty::{DutyKind, EpochDuties};
 use eth::{Epoch, Slot};
 use parking_lot::Mutex;
-use repetition::Backoff;
+use retry::Backoff;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use validator::Client;

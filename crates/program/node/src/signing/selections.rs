@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use eth::{Epoch, Slot, Spec};
 use parking_lot::Mutex;
-use repetition::Backoff;
+use retry::Backoff;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use validator::Client;

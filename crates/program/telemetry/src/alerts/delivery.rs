@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use https::web;
 use parking_lot::Mutex;
-use repetition::Backoff;
 use reqwest::StatusCode;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
+use retry::Backoff;
 use serde_json::Value;
 use tokio::sync::Notify;
 

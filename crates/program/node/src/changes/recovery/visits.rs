@@ -10,7 +10,7 @@ use futures::future::join_all;
 use net::joining::Host;
 use net::{HostConfig, PeerConfig};
 use qbft::PeerIndex;
-use repetition::Backoff;
+use retry::Backoff;
 use store::learned_addresses::LearnedAddresses;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};

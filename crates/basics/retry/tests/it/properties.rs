@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use repetition::{Backoff, Next, Party, Priority, Terms};
+use retry::{Backoff, Next, Party, Priority, Terms};
 
 use crate::client::{SLOT_MS, TICK_MS, Way, World};
 use crate::server::Habits;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use repetition::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
+use retry::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
 
 use crate::server::{Habits, Reply, Server};
 

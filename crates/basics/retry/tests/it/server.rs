@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
-use repetition::Try;
+use retry::Try;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Habits {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use repetition::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
+use retry::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
