@@ -38,8 +38,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use error_help::Explanation;
 use net::PeerAddress;
-use remedy::Explanation;
 use url::Url;
 
 pub(crate) use backup::{Backup, Restore};

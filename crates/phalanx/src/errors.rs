@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::io;
 
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 
 use crate::terminal::one_line;
 

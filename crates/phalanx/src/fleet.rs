@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use cluster::NodePublicKey;
-use remedy::Explanation;
+use error_help::Explanation;
 use store::{cluster_files, directory, names};
 
 /// The settings of all nodes. This file makes a directory a fleet.

@@ -49,8 +49,8 @@ use std::process::ExitCode;
 
 use arguments::{Cluster, Command, Config, Create, Deposit, Exit, FeeRecipient, Slashing};
 use clap::error::ErrorKind;
+use error_help::Explanation;
 use errors::WrongUsage;
-use remedy::Explanation;
 use settings::Settings;
 use telemetry::logging::{self, Format};
 

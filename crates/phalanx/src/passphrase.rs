@@ -14,7 +14,7 @@ use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail, ensure};
 use custody::{KeystoreDirectory, Passphrase};
-use remedy::Explanation;
+use error_help::Explanation;
 use zeroize::Zeroizing;
 
 use crate::errors::Help;

@@ -6,9 +6,9 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use error_help::Explanation;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
-use remedy::Explanation;
 
 /// How long a command waits without a word.
 const SILENCE: Duration = Duration::from_secs(5);

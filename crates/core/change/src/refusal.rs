@@ -1,6 +1,6 @@
 //! The reasons for which a board refuses a statement.
 
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 
 use crate::limits::{LIFETIME_S, PER_AUTHOR};
 

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use error_help::{Explain, Explanation};
 use eth::{Root, Version};
-use remedy::{Explain, Explanation};
 use thiserror::Error as ThisError;
 
 use crate::text::{NotJson, NotText, shown};

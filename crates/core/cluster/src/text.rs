@@ -11,7 +11,7 @@
 
 use std::borrow::Cow;
 
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 use serde::de::DeserializeOwned;
 
 /// The most characters of foreign text that a message repeats.

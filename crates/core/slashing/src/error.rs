@@ -1,7 +1,7 @@
 //! Errors of a ledger other than refusals.
 
+use error_help::{Explain, Explanation};
 use eth::Root;
-use remedy::{Explain, Explanation};
 
 use crate::Refusal;
 

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use error_help::{Explain, Explanation};
 use eth::{Difference, Version};
-use remedy::{Explain, Explanation};
 
 use crate::api::{IndexedFailure, is_already_known};
 

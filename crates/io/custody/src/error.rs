@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use cluster::{GroupKey, ShareKey};
+use error_help::{About, Explain, Explanation};
 use eth::{Epoch, Root};
-use remedy::{About, Explain, Explanation};
 use rusqlite::ErrorCode;
 use slashing::StoreError;
 

@@ -18,8 +18,8 @@ mod queue;
 mod writing;
 
 use bls::SecretKey;
+use error_help::{Explain, Explanation};
 use eth::PublicKeyBytes;
-use remedy::{Explain, Explanation};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crypto::DerivedKey;

@@ -1,7 +1,7 @@
 //! The errors of signers. Each error message tells the operator what to do.
 
 use cluster::GroupKey;
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 
 /// Why a message was not signed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

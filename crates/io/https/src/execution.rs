@@ -1,6 +1,6 @@
 //! JSON-RPC calls to an execution node.
 
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -5,8 +5,8 @@ use std::io;
 use std::net::SocketAddr;
 
 use cluster::{Enr, Operator, OperatorName};
+use error_help::{About, Explain, Explanation};
 use qbft::PeerIndex;
-use remedy::{About, Explain, Explanation};
 
 /// A flag about peers has an invalid value.
 #[derive(Debug, thiserror::Error)]

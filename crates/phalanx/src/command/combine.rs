@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use bls::{SecretKey, ShareIndex};
 use cluster::{Artefact, GroupKey, Lock, Validator};
-use remedy::Explanation;
+use error_help::Explanation;
 use store::{cluster_files, directory, names};
 use zeroize::Zeroizing;
 

@@ -57,7 +57,7 @@ pub(crate) fn check(arguments: Run, settings: &Settings) -> anyhow::Result<ExitC
             "the node would start, but would ignore {lines} in its settings: {}",
             settings.mistakes.join("; ")
         );
-        let why = remedy::Explanation::new(cause).help("Fix or delete those lines");
+        let why = error_help::Explanation::new(cause).help("Fix or delete those lines");
         crate::errors::print(&why.into());
         return Ok(ExitCode::from(IGNORES_LINES));
     }

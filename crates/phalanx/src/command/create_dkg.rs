@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionOptions, Options};
-use remedy::Explanation;
+use error_help::Explanation;
 use staking::burn;
 use store::{directory, names};
 

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 
+use error_help::Explanation;
 use eth::{PublicKeyBytes, SignedValidatorRegistration, ValidatorRegistration, Version};
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::cluster_files;
 

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::ensure;
-use remedy::Explanation;
+use error_help::Explanation;
 use serde_json::json;
 
 use crate::arguments::Fleet as Arguments;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail};
 use cluster::GroupKey;
-use remedy::Explanation;
+use error_help::Explanation;
 use serde::Deserialize;
 use slashing::{Conflict, Interchange};
 use store::formats::Format;

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use custody::{KeystoreDirectory, Passphrase};
+use error_help::Explanation;
 use indicatif::{ProgressBar, ProgressStyle};
-use remedy::Explanation;
 use store::directory;
 
 use crate::arguments::{Keys, KeysEncrypt, KeysPlace};

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::ensure;
-use remedy::Explanation;
+use error_help::Explanation;
 
 use crate::arguments::NotifyTest;
 use crate::environment::runtime;

@@ -50,7 +50,7 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
             "no recordings found in {}; the node writes them unless --record-minutes is 0",
             path.display()
         );
-        bail!(remedy::Explanation::new(cause).about_file(&path));
+        bail!(error_help::Explanation::new(cause).about_file(&path));
     }
     let mut others = files.len().saturating_sub(1);
     let mut steps = 0_u64;

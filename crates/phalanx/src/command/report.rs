@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow, ensure};
 use cluster::utc_time;
 use cluster::words::{count, eth_cut};
 use earnings::{Csv, Date, Fee, FeeOutcome, FileError, Reader, Report, Totals, by_cause};
-use remedy::Explanation;
+use error_help::Explanation;
 use serde::Serialize;
 use store::names;
 

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use diagnosis::attempts::Attempt;
 use diagnosis::status::NodeStatus;
-use remedy::Explanation;
+use error_help::Explanation;
 use serde::Deserialize;
 use telemetry::starting;
 

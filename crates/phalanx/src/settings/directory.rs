@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use remedy::Explanation;
+use error_help::Explanation;
 use store::names;
 
 use super::file::is_same;

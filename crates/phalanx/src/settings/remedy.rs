@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use clap::error::{ContextKind, ContextValue};
-use remedy::{About, Explanation};
+use error_help::{About, Explanation};
 use store::names;
 
 use super::Settings;

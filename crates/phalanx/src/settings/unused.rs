@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::bail;
 use clap::{Arg, Command};
-use remedy::Explanation;
+use error_help::Explanation;
 
 use super::advice;
 use super::rules::Rule;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use error_help::Explanation;
 use net::RelaySource;
-use remedy::Explanation;
 use store::names;
 use telemetry::alerts::Receiver;
 use url::Url;

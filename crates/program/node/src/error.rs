@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 
 /// Why a node or a relay cannot start, or has stopped.
 #[derive(Debug, thiserror::Error)]

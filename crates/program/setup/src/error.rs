@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 
 /// Why joining, a ceremony or a command failed.
 #[derive(Debug, thiserror::Error)]

@@ -29,9 +29,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use cluster::{Definition, Network, NodePublicKey, OperatorName};
+use error_help::Explanation;
 use net::{PeerAddress, RelaySource};
 use qbft::PeerIndex;
-use remedy::Explanation;
 use tokio::sync::oneshot;
 
 use crate::Error;

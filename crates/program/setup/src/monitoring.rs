@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use cluster::GroupKey;
 use diagnosis::exits::OpenExit;
 use diagnosis::status::STARTING_PATH;
+use error_help::{About, Explain, Explanation};
 use https::web::{self, Failure};
-use remedy::{About, Explain, Explanation};
 use reqwest::StatusCode;
 
 /// Why a running node cannot be observed.

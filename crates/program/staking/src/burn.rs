@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use cluster::{Addresses, Definition, Network, ValidatorAddresses, shown_address};
 use diagnosis::lido;
+use error_help::{Explain, Explanation};
 use eth::{Address, Version};
-use remedy::{Explain, Explanation};
 
 use crate::contracts::{CONSOLIDATION_CONTRACT, DEPOSIT_CONTRACT, WITHDRAWAL_CONTRACT};
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use error_help::Explanation;
 use eth::Slot;
-use remedy::Explanation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

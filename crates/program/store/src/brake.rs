@@ -8,8 +8,8 @@ use std::path::Path;
 
 use cluster::Artefact;
 use duty::BrakeRecord;
+use error_help::Explanation;
 use eth::ValidatorIndex;
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names};

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use cluster::Network;
+use error_help::Explanation;
 use eth::{Announcement, Epoch, Genesis, KnownChain, Spec, Version};
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use change::limits::{AFTER_EXPIRY_S, LIFETIME_S, STATEMENT_BYTES};
 use change::{Board, Body, Id, Kind, Refusal, Statement};
 use cluster::{Lock, NodeKey};
+use error_help::Explain;
 use eth::{Root, SignatureBytes};
-use remedy::Explain;
 
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};

@@ -13,9 +13,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use cluster::{BatchContext, Check, GroupKey, Lock, NodeKey, ShareKey, Workers};
 use duty::ValidatorConfig;
+use error_help::{Explain, Explanation};
 use eth::Address;
 use qbft::PeerIndex;
-use remedy::{Explain, Explanation};
 use signer::{KeyTable, ValidatorKeys, batch_seed};
 use zeroize::Zeroizing;
 

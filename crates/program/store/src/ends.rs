@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use change::{Ends, Id, LockSummary};
 use cluster::{Artefact, Lock, NodeKey};
-use remedy::Explanation;
+use error_help::Explanation;
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
 

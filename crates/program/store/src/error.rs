@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use remedy::{About, Explain, Explanation};
+use error_help::{About, Explain, Explanation};
 
 /// Why a file of a node cannot be used.
 #[derive(Debug, thiserror::Error)]

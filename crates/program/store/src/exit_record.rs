@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use change::exit_record::ExitRecord;
-use remedy::Explanation;
+use error_help::Explanation;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 

@@ -25,13 +25,13 @@ use std::time::SystemTime;
 use cluster::create::DEFAULT_GAS_LIMIT;
 use cluster::{GroupKey, Lock};
 use duty::{ValidatorConfig, Verify};
+use error_help::Explanation;
 use eth::{
     Address, Container as _, Root, SignedValidatorRegistration, ValidatorRegistration, Version,
     registration_domain, signing_root,
 };
 pub use proposer_preferences::{GasLimits, PreferenceStore};
 pub use registrations::Registrations;
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use signer::KeyTable;
 

@@ -14,8 +14,8 @@ mod server;
 
 use custody::SqliteStore;
 use custody::handover::{self, Command, Reply};
+use error_help::Explanation;
 use eth::{Epoch, Root};
-use remedy::Explanation;
 use slashing::Ledger;
 
 pub use reading::{LedgerContents, read};

@@ -23,8 +23,8 @@ use std::path::{Path, PathBuf};
 
 use cluster::{GroupKey, Lock};
 use custody::{Owner, SqliteStore};
+use error_help::Explain;
 use eth::Root;
-use remedy::Explain;
 use slashing::{Imported, Interchange, Ledger, MemoryStore, Strategy};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};

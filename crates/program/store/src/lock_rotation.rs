@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 use change::Id;
 use cluster::{Lock, NodePublicKey};
 use custody::KeystoreDirectory;
+use error_help::Explanation;
 use eth::{Epoch, PublicKeyBytes, Root};
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 
 pub use self::former::FormerShares;

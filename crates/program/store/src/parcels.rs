@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use change::parcel::{Label, MAX_BYTES, Parcel};
 use change::{Id, LockSummary};
 use cluster::NodePublicKey;
+use error_help::Explanation;
 use eth::Root;
 use qbft::PeerIndex;
-use remedy::Explanation;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 

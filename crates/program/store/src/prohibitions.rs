@@ -3,8 +3,8 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use error_help::Explanation;
 use eth::Root;
-use remedy::Explanation;
 
 use crate::{DataDirectory, Error, cluster_files, names};
 

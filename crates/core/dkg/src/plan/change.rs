@@ -18,8 +18,8 @@ use cluster::{
     Addresses, Check, Creator, Definition, Enr, Error, Lock, Network, NodeKey, Operator, OperatorEntry,
     ValidatorAddresses, ValidatorKeys,
 };
+use error_help::{Explain, Explanation};
 use qbft::{PeerIndex, minimum_threshold};
-use remedy::{Explain, Explanation};
 
 use super::{OldCluster, Plan, Purpose, nodes_by_index};
 

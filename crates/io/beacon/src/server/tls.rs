@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use std::{fmt, io};
 
+use error_help::{Explain, Explanation};
 use parking_lot::Mutex;
-use remedy::{Explain, Explanation};
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;

@@ -258,5 +258,8 @@ fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), Error> {
 }
 
 fn refusal(directory: &Path, cause: &str, remedy: &str) -> Error {
-    Error::Conversion { directory: directory.to_owned(), why: remedy::Explanation::new(cause).help(remedy) }
+    Error::Conversion {
+        directory: directory.to_owned(),
+        why: error_help::Explanation::new(cause).help(remedy),
+    }
 }

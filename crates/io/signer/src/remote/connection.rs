@@ -205,7 +205,7 @@ impl Answer {
 }
 
 /// What makes the requests.
-fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, remedy::Explanation> {
+fn build_clients(config: &RemoteSignerConfig) -> Result<Clients, error_help::Explanation> {
     let has_certificates = files(config).next().is_some();
     let tls = match config.url.scheme() {
         "https" => Some(trust::client_tls(config)?),

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use custody::Error;
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};

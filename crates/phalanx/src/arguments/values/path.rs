@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use clap::builder::{PathBufValueParser, TypedValueParser, ValueParser, ValueParserFactory};
-use remedy::Explanation;
+use error_help::Explanation;
 
 /// A file or a directory that a command makes.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use change::{Board, Entry, Kind};
 use cluster::OperatorName;
-use remedy::Explanation;
+use error_help::Explanation;
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 

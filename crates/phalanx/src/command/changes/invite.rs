@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 use change::Entry;
 use change::limits::LIFETIME_S;
 use cluster::{utc_time, words};
-use remedy::Explanation;
+use error_help::Explanation;
 use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 

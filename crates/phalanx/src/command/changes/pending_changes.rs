@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{bail, ensure};
 use change::{Board, Content, Entry, InEffect, State};
 use cluster::{Lock, NodeKey, OperatorName};
-use remedy::Explanation;
+use error_help::Explanation;
 use store::changes::{Claim, StoredBoard};
 use store::clock::unix_now;
 use store::cluster_files;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use cluster::{Definition, DefinitionCheck, NodeKey, WalletClaim, WalletSignature};
-use remedy::Explanation;
+use error_help::Explanation;
 use staking::burn;
 use store::{cluster_files, directory};
 

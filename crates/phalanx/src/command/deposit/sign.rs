@@ -7,8 +7,8 @@ use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName};
 use custody::Consent;
 use diagnosis::lido;
+use error_help::Explanation;
 use eth::{Address, DepositMessage};
-use remedy::Explanation;
 use staking::burn::{self, Money};
 
 use super::PartialDeposits;

@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use error_help::Explanation;
 use eth::{PublicKeyBytes, SignedVoluntaryExit};
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::formats::Format;
 

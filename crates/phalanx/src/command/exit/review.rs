@@ -3,8 +3,8 @@
 use anyhow::{bail, ensure};
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
+use error_help::Explanation;
 use eth::{Epoch, ValidatorIndex, VoluntaryExit};
-use remedy::Explanation;
 use setup::suggestion::warnings::{BLOCKED_EXITS_ARE_SIGNED, blocked_exits};
 use staking::chain_view::{ChainView, exit_obstacle};
 

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use cluster::{GroupKey, Lock};
+use error_help::Explanation;
 use eth::{PublicKeyBytes, Root, SignedValidatorRegistration, ValidatorRegistration};
-use remedy::Explanation;
 use signer::KeyTable;
 use store::{cluster_files, fees};
 

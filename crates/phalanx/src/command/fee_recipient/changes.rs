@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use cluster::{GroupKey, shown_address};
+use error_help::Explanation;
 use eth::{PublicKeyBytes, ValidatorRegistration};
-use remedy::Explanation;
 use store::fees::{CLOCK_TOLERANCE_S, LastPaid, too_early};
 
 use super::holding::Holding;

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use anyhow::bail;
 use cluster::{GroupKey, Lock, OperatorName};
 use custody::Consent;
+use error_help::Explanation;
 use eth::SignedValidatorRegistration;
-use remedy::Explanation;
 
 use super::PartialRegistrations;
 use super::review::{Change, Fees, Review};

@@ -8,7 +8,7 @@ use std::process::{ExitCode, Output};
 use anyhow::{Context, ensure};
 use cluster::utc_time;
 use custody::Passphrase;
-use remedy::Explanation;
+use error_help::Explanation;
 use serde::{Deserialize, Serialize};
 use setup::backup::{self, Sealed};
 use store::clock::unix_now;

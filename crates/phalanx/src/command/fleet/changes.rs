@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use change::{Content, Id};
 use cluster::words::count;
-use remedy::Explanation;
+use error_help::Explanation;
 
 use super::{newcomers, rows, screen, status};
 use crate::arguments::values::Operator;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::Context;
 use cluster::words::{count, eth_cut};
 use earnings::Date;
-use remedy::Explanation;
+use error_help::Explanation;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

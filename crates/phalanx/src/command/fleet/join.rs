@@ -6,7 +6,7 @@ use std::process::{ExitCode, Output};
 
 use anyhow::ensure;
 use cluster::words::count;
-use remedy::Explanation;
+use error_help::Explanation;
 use store::names;
 
 use super::rows::{self, Level, Row};

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use remedy::Explanation;
+use error_help::Explanation;
 use store::ledger_control::LedgerControl;
 use store::{DataDirectory, cluster_files, names};
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::ensure;
-use remedy::Explanation;
+use error_help::Explanation;
 use setup::joining::{Invitation, fingerprint};
 
 use crate::{fleet, terminal};

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use remedy::Explanation;
+use error_help::Explanation;
 use tokio::runtime::Runtime;
 
 use super::fronts;

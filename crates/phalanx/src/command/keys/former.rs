@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::{bail, ensure};
 use change::lifecycle::{SharesFacts, SharesState};
 use cluster::Lock;
-use remedy::Explanation;
+use error_help::Explanation;
 use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
 use store::{backups, cluster_files, names};
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, bail, ensure};
 use diagnosis::validator_status::Stage;
-use remedy::Explanation;
+use error_help::Explanation;
 
 use super::relays;
 use crate::errors::Help;

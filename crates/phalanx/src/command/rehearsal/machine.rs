@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use cluster::network::REHEARSAL;
-use remedy::Explanation;
+use error_help::Explanation;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::{cluster_files, names};

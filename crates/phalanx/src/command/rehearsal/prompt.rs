@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use diagnosis::NodeStatus;
 use diagnosis::validator_status::Stage;
+use error_help::Explanation;
 use mockchain::Verdict;
-use remedy::Explanation;
 
 use super::line::Line;
 use super::others::{self, Others};

@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
 use anyhow::{Context, anyhow, ensure};
+use error_help::Explanation;
 use mockchain::{BeaconNode, Chain, ChainConfig, Clients};
-use remedy::Explanation;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 

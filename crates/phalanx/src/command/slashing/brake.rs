@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use cluster::words::count;
+use error_help::Explanation;
 use eth::ValidatorIndex;
-use remedy::Explanation;
 
 use crate::arguments::SlashingResume;
 use crate::arguments::values::IndexOrAll;

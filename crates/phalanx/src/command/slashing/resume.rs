@@ -8,7 +8,7 @@ use change::lifecycle::CONFIRMATION_S;
 use change::{Board, Ends, Id, State};
 use cluster::words::duration;
 use custody::ledger_page::Detail;
-use remedy::Explanation;
+use error_help::Explanation;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::lock_rotation::LockRotation;

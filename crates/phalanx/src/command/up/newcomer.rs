@@ -9,7 +9,7 @@ use cluster::words::count;
 use cluster::{Definition, Lock, OperatorName, shown_address};
 use diagnosis::lido;
 use dkg::Compatibility;
-use remedy::Explanation;
+use error_help::Explanation;
 use setup::ceremony::{self, FeeFiles, InSubprotocol, Options};
 use setup::joining::{Admission, Newcomer, fingerprint};
 use staking::burn::{self, Money};

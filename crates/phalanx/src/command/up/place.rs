@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use cluster::Definition;
-use remedy::Explanation;
+use error_help::Explanation;
 use store::{cluster_files, directory, names};
 
 use crate::errors::Help;

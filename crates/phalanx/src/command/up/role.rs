@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use anyhow::bail;
 use diagnosis::lido;
-use remedy::Explanation;
+use error_help::Explanation;
 use setup::joining::{First, Invitation, Newcomer, Other, Terms};
 use store::cluster_files;
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use age::DecryptError;
 use age::secrecy::SecretString;
 use custody::Passphrase;
-use remedy::Explanation;
+use error_help::Explanation;
 use unicode_normalization::UnicodeNormalization;
 use zeroize::Zeroizing;
 

@@ -1,6 +1,6 @@
 //! Why a backup cannot be made or restored. Each message says what to do.
 
-use remedy::{Explain, Explanation};
+use error_help::{Explain, Explanation};
 
 /// Why a backup cannot be made or restored.
 #[derive(Debug, thiserror::Error)]

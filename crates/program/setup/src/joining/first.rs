@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cluster::{Definition, Enr, NodeKey, NodePublicKey, OperatorName};
+use error_help::Explanation;
 use net::{HostConfig, PeerId, peers};
 use qbft::PeerIndex;
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::names;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use cluster::{NodeKey, NodePublicKey};
 use data_encoding::BASE32_NOPAD;
+use error_help::{Explain, Explanation};
 use eth::Root;
 use net::{PeerAddress, RelaySource};
 use qbft::PeerIndex;
-use remedy::{Explain, Explanation};
 use sha2::{Digest, Sha256};
 use store::clock::unix_now;
 use zeroize::Zeroizing;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Enr, NodeKey, OperatorName, utc_time};
+use error_help::Explanation;
 use net::joining::{Host, Unanswered};
 use net::{HostConfig, PeerAddress, peers};
 use qbft::PeerIndex;
-use remedy::Explanation;
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::names;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use cluster::{ClusterFile, Definition};
+use error_help::{Explain, Explanation};
 use https::web;
-use remedy::{Explain, Explanation};
 use url::Url;
 
 use crate::Error;

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::{BatchContext, Check, GroupKey, Lock, Sequential};
+use error_help::Explain;
 use eth::SignedValidatorRegistration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
-use remedy::Explain;
 use signer::batch_seed;
 use tokio_util::sync::CancellationToken;
 

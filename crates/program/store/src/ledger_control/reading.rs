@@ -4,8 +4,8 @@ use std::path::Path;
 
 use custody::SqliteStore;
 use custody::ledger_page::{Detail, Page, PageRequest};
+use error_help::Explanation;
 use eth::Root;
-use remedy::Explanation;
 use slashing::{Handover, Interchange, Ledger};
 
 use super::codec::{self, PageReply};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use custody::Owner;
-use remedy::Explanation;
+use error_help::Explanation;
 use slashing::Interchange;
 
 use super::{check_import, exists, in_file, read_history};

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use change::switch::{Operation, Plan, carries_exits};
 use change::{End, Ends, Id};
 use cluster::{Lock, NodeKey};
+use error_help::Explanation;
 use eth::{Epoch, PublicKeyBytes};
-use remedy::Explanation;
 
 use super::{
     FORMER_LOCK, KeystoreIndex, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, UnusedSharesMarker,

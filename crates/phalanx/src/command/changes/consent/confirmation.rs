@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 
 use anyhow::bail;
-use remedy::Explanation;
+use error_help::Explanation;
 
 use super::{FlagAnswers, SAFE_DIGITS};
 use crate::terminal;

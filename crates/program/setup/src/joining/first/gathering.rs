@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use cluster::{NodePublicKey, OperatorName, utc_time, words};
 use dkg::Plan;
+use error_help::Explanation;
 use net::joining::{Host, Question as Incoming};
 use net::{PeerId, peers};
 use qbft::PeerIndex;
-use remedy::Explanation;
 use store::clock::unix_now;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
