@@ -8,7 +8,7 @@ groups[engines]='service fleet docker kubernetes stacks image'
 
 cargo='Cargo.toml Cargo.lock .cargo'
 without_tests=':(exclude,glob)crates/**/tests/** :(exclude,glob)crates/**/tests.rs'
-core="$cargo $(echo crates/basics/{eth,bls,qbft,retry} crates/core/{cluster,slashing,dkg,change,duty,wire}) testing/sim :(exclude)testing/sim/tests $without_tests"
+core="$cargo $(echo crates/basics/{eth,bls,qbft,retry} crates/core/{cluster,slashing,dkg,reconfiguration,duty,wire}) testing/sim :(exclude)testing/sim/tests $without_tests"
 program_and_tests="$cargo crates"
 program="$program_and_tests $without_tests"
 # The packages contain the changelog, and some scripts type the manual's commands.

@@ -42,7 +42,7 @@ pub(crate) fn check(root: &Path, complaints: &mut Vec<String>) {
 }
 
 fn is_patched(file: &str) -> bool {
-    ["crates/basics/qbft/", "crates/core/slashing/", "crates/core/duty/", "crates/core/change/"]
+    ["crates/basics/qbft/", "crates/core/slashing/", "crates/core/duty/", "crates/core/reconfiguration/"]
         .iter()
         .any(|patched| file.starts_with(patched))
 }

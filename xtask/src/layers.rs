@@ -45,10 +45,10 @@ const ALLOWED: &[(&str, &str)] = &[
     ("cluster", "error-help eth bls qbft"),
     ("slashing", "error-help eth bls cluster"),
     ("dkg", "error-help eth bls qbft cluster"),
-    ("change", "error-help eth bls qbft cluster dkg"),
+    ("reconfiguration", "error-help eth bls qbft cluster dkg"),
     ("duty", "eth bls qbft retry cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
-    ("diagnosis", "eth qbft cluster slashing change duty wire"),
+    ("diagnosis", "eth qbft cluster slashing reconfiguration duty wire"),
     ("confinement", ""),
     ("key-derivation", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
@@ -58,7 +58,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("signer", "error-help eth bls retry cluster duty custody https"),
     ("net", "error-help eth bls qbft retry cluster dkg duty wire https"),
     ("validator", "eth bls cluster slashing duty custody beacon"),
-    ("store", "error-help eth bls qbft cluster slashing change duty wire custody https signer"),
+    ("store", "error-help eth bls qbft cluster slashing reconfiguration duty wire custody https signer"),
     ("earnings", "eth qbft cluster duty diagnosis beacon"),
     // Without `custody`, monitoring cannot order a signature.
     (
@@ -66,14 +66,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "error-help eth bls qbft retry cluster slashing duty wire https beacon net store earnings diagnosis",
     ),
     ("recording", "eth bls qbft cluster slashing duty wire store diagnosis"),
-    ("staking", "error-help eth qbft cluster change https beacon store diagnosis"),
+    ("staking", "error-help eth qbft cluster reconfiguration https beacon store diagnosis"),
     (
         "setup",
-        "error-help eth bls qbft cluster dkg slashing change wire custody https beacon signer net store diagnosis staking",
+        "error-help eth bls qbft cluster dkg slashing reconfiguration wire custody https beacon signer net store diagnosis staking",
     ),
     (
         "node",
-        "error-help eth bls qbft retry cluster dkg slashing change duty wire confinement custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
+        "error-help eth bls qbft retry cluster dkg slashing reconfiguration duty wire confinement custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
     ),
     ("mockchain", "eth bls cluster"),
     (
@@ -82,9 +82,9 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "phalanx",
-        "error-help eth bls qbft cluster dkg slashing change duty confinement custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
+        "error-help eth bls qbft cluster dkg slashing reconfiguration duty confinement custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
     ),
-    ("sim", "eth bls qbft cluster dkg slashing change duty wire"),
+    ("sim", "eth bls qbft cluster dkg slashing reconfiguration duty wire"),
     // Only the tests of the model use other crates, to compare the two.
     ("model", ""),
     ("fixtures", "eth bls qbft cluster duty wire"),

@@ -16,8 +16,8 @@ mod world;
 
 use std::sync::LazyLock;
 
-use change::Content;
 use cluster::NewCluster;
+use reconfiguration::Content;
 
 use crate::ceremony;
 use crate::world::fake::Random;

@@ -1,7 +1,7 @@
 //! Worlds that play the lifecycle of a cluster by epochs: changes, backups, restores, snapshots, exits, the brake, kills, failing disks,
 //! homes without an open port, and a liar (docs/protocol/simulator.md).
 //!
-//! Each node runs the product's `change::start`, `change::switch` and `change::lifecycle::Lifecycle`, with its ends, parcels, waits and
+//! Each node runs the product's `reconfiguration::start`, `reconfiguration::switch` and `reconfiguration::lifecycle::Lifecycle`, with its ends, parcels, waits and
 //! ledger. Ceremonies and duties are abstract, disks are values, and backups are their copies.
 
 mod changes;
@@ -21,8 +21,8 @@ mod world;
 
 use std::mem::Discriminant;
 
-use change::lifecycle::{Remedy, SharesState};
 pub use invariant::Invariant;
+use reconfiguration::lifecycle::{Remedy, SharesState};
 use world::World;
 pub use world::{Counts, Flaw};
 

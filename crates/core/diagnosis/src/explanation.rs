@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use change::lifecycle::PeerLock;
 use cluster::GroupKey;
 use cluster::words::count;
 use duty::StartCheck;
 use eth::ValidatorIndex;
 use qbft::PeerIndex;
+use reconfiguration::lifecycle::PeerLock;
 
 use crate::beacon_nodes;
 use crate::facts::{Facts, Obstacle};

@@ -9,13 +9,13 @@ mod ways;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use change::BackupNeed;
-use change::lifecycle::PeerLock;
 use cluster::{GroupKey, OperatorName};
 use duty::beacon_nodes::Condition;
 use duty::{DutyKind, Reason, StartCheck};
 use eth::{Difference, Epoch, Slot, ValidatorIndex};
 use qbft::PeerIndex;
+pub use reconfiguration::BackupNeed;
+use reconfiguration::lifecycle::PeerLock;
 
 pub use self::builders::BuilderStatus;
 pub use self::isolation::Isolation;

@@ -18,12 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::lifecycle::PeerLock;
 use cluster::GroupKey;
 use duty::beacon_nodes::Overview;
 use duty::{ClusterProtocol, Reason, StartCheck, Time};
 use eth::{Epoch, ValidatorIndex};
 use qbft::PeerIndex;
+use reconfiguration::lifecycle::PeerLock;
 
 pub use self::gloas::{GloasResults, GloasTest};
 use self::heads::Heads;

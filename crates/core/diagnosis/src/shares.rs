@@ -1,9 +1,9 @@
 //! Describes each state of the key shares, with its next step. The status, the log and the alerts all show these texts.
 
-use change::lifecycle::{Remedy, SharesState};
 use cluster::utc_time;
 use eth::Epoch;
 use qbft::PeerIndex;
+use reconfiguration::lifecycle::{Remedy, SharesState};
 
 use crate::words::{Advice, listed};
 

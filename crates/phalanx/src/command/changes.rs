@@ -4,7 +4,7 @@
 //!   checks ──► screen ──► question ──► signatures ──► `store::changes` ──► the node
 //! ```
 //!
-//! **Never here:** who has to approve what (`change`); a connection to a peer, which only the node has.
+//! **Never here:** who has to approve what (`reconfiguration`); a connection to a peer, which only the node has.
 
 mod answer;
 mod builders;

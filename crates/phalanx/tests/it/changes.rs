@@ -10,9 +10,9 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use change::{Body, Content, Exiting, Statement, Suggestion};
 use eth::{Epoch, ValidatorIndex};
 use qbft::PeerIndex;
+use reconfiguration::{Body, Content, Exiting, Statement, Suggestion};
 use serde_json::{Value, json};
 use store::changes::StoredBoard;
 use store::clock::unix_now;
@@ -72,7 +72,7 @@ impl Scene {
     fn exchange(&self) {
         let mut boards: Vec<StoredBoard> = (0..4).map(|node| self.board(node)).collect();
         let entries = boards.iter().flat_map(|stored| stored.board.entries());
-        let all: Vec<Statement> = entries.flat_map(change::Entry::statements).cloned().collect();
+        let all: Vec<Statement> = entries.flat_map(reconfiguration::Entry::statements).cloned().collect();
         boards
             .iter_mut()
             .for_each(|stored| all.iter().for_each(|one| stored.store(one).expect("it is stored")));

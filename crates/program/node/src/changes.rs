@@ -8,7 +8,7 @@
 //! | `builders` | puts the cluster's list of builders into effect |
 //! | `ceremony` | runs the key ceremony over the node's own connections |
 //! | `invitations` | serves the invitation of a newcomer |
-//! | `lifecycle` | drives `change::lifecycle`: expiry, the switch, leaving, restores, parcels, former shares and the brake |
+//! | `lifecycle` | drives `reconfiguration::lifecycle`: expiry, the switch, leaving, restores, parcels, former shares and the brake |
 //! | `locks` | the present lock and the next one |
 //! | `switch` | switches to the next lock between two runs of the node |
 //! | `ends` | stores the proofs that a lock was replaced |
@@ -16,7 +16,7 @@
 //! | `addresses` | keeps the peers' addresses across changes of their positions |
 //! | `report` | the log and the status |
 //!
-//! The rules for approvals and actions are in the crate `change`. The files are in `store::changes` and `store::lock_rotation`.
+//! The rules for approvals and actions are in the crate `reconfiguration`. The files are in `store::changes` and `store::lock_rotation`.
 
 pub(crate) mod addresses;
 mod builders;
@@ -37,12 +37,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::exit_record::{ExitRecord, Holder};
-use change::{Action, Content, Id, Kind, State, Statement};
 use duty::{BrakeRecord, Input};
 use eth::Epoch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use reconfiguration::exit_record::{ExitRecord, Holder};
+use reconfiguration::{Action, Content, Id, Kind, State, Statement};
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use tokio::sync::{mpsc, watch};

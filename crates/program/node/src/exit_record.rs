@@ -1,7 +1,7 @@
 //! Records the signatures of exits that leave the node. A failure of the record never holds an exit up.
 
-use change::exit_record::{ExitRecord, Holder};
 use duty::{PartialSet, Signed};
+use reconfiguration::exit_record::{ExitRecord, Holder};
 use store::DataDirectory;
 
 /// Records the partial exits that the node sends to its peers.

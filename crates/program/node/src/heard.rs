@@ -1,12 +1,12 @@
-//! What the runtime has heard from each operator's node, for the decisions of `change::lifecycle`.
+//! What the runtime has heard from each operator's node, for the decisions of `reconfiguration::lifecycle`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use change::lifecycle::Operator;
 use eth::Root;
 use parking_lot::Mutex;
 use qbft::PeerIndex;
+use reconfiguration::lifecycle::Operator;
 use wire::charon::PeerInfo;
 
 /// A peer's report stays when it disconnects, because that event may arrive after the report of the next connection. Clones share it.

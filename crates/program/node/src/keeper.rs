@@ -27,12 +27,12 @@ pub(crate) mod startup_checks;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use change::lifecycle::KEPT_EPOCHS;
 use cluster::{GroupKey, Lock, NodeKey, ShareKey};
 use custody::{Custody, UrgentValidators};
 use eth::{KnownChain, Root};
 use futures::FutureExt;
 use parking_lot::Mutex;
+use reconfiguration::lifecycle::KEPT_EPOCHS;
 use store::chain_file::{self, ChainFile};
 use store::clock::EpochClock;
 use store::ledger_control::ControlServer;

@@ -106,7 +106,7 @@ pub struct InSubprotocol {
 }
 
 /// The subprotocol of the ceremony that carries out this suggestion. Nodes that have agreed on another one do not meet in it.
-pub fn subprotocol_name(suggestion: change::Id) -> String {
+pub fn subprotocol_name(suggestion: reconfiguration::Id) -> String {
     format!("ceremony/{}", suggestion.hex())
 }
 

@@ -4,13 +4,13 @@ pub mod warnings;
 
 use std::collections::BTreeSet;
 
-use change::{Content, Exiting, NewValidators};
 use cluster::builders::{Builder, BuilderList};
 use cluster::words::{count, eth};
 use cluster::{Definition, Lock, OperatorName, ValidatorAddresses, shown_address};
 use diagnosis::lido;
 use diagnosis::tolerance::tolerance_of;
 use qbft::PeerIndex;
+use reconfiguration::{Content, Exiting, NewValidators};
 use staking::burn::{self, Money};
 
 use crate::joining::listed;
@@ -302,7 +302,11 @@ mod tests {
             |content| details(&lock, &BuilderList::default(), &content).join("\n").contains("Lido penalises");
         let fees = |position| Content::Fees {
             timestamp: 1,
-            groups: vec![change::FeeGroup { fee_recipient: other, gas_limit: 1, validators: vec![position] }],
+            groups: vec![reconfiguration::FeeGroup {
+                fee_recipient: other,
+                gas_limit: 1,
+                validators: vec![position],
+            }],
         };
         assert!(warns(fees(0)) && !warns(fees(1)));
         assert!(warns(Content::Validators(vec![group(vaults.withdrawal, other)])));

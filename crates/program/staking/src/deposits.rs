@@ -3,13 +3,13 @@
 
 use std::num::NonZeroU64;
 
-use change::switch::own_turn;
 use cluster::funding::{NodeState, Observation};
 use cluster::{Lock, OperatorName};
 use diagnosis::status::{self, NodeStatus, Peer};
 use eth::{Epoch, Slot};
 use futures::future::join_all;
 use qbft::PeerIndex;
+use reconfiguration::switch::own_turn;
 use store::clock::Clock;
 
 use crate::Error;

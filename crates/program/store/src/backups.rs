@@ -4,8 +4,8 @@
 //! - whether the node was restored,
 //! - whether the operator has confirmed the restored key shares.
 
-use change::BackupNeed;
 use eth::Root;
+use reconfiguration::BackupNeed;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 

@@ -9,11 +9,11 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use change::limits::{AFTER_EXPIRY_S, LIFETIME_S, STATEMENT_BYTES};
-use change::{Board, Body, Id, Kind, Refusal, Statement};
 use cluster::{Lock, NodeKey};
 use error_help::Explain;
 use eth::{Root, SignatureBytes};
+use reconfiguration::limits::{AFTER_EXPIRY_S, LIFETIME_S, STATEMENT_BYTES};
+use reconfiguration::{Board, Body, Id, Kind, Refusal, Statement};
 
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};

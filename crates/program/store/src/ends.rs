@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::PathBuf;
 
-use change::{Ends, Id, LockSummary};
 use cluster::{Artefact, Lock, NodeKey};
 use error_help::Explanation;
+use reconfiguration::{Ends, Id, LockSummary};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
 
@@ -144,7 +144,12 @@ mod tests {
         let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
         let known = || read(&data, &cluster.lock, &cluster.nodes[0].key);
         let mut ends = known().expect("no file is no error");
-        assert!(ends.report(change::End { last_epoch: Some(eth::Epoch(1_234_567)), id: Id(Root([7; 32])) }));
+        assert!(
+            ends.report(reconfiguration::End {
+                last_epoch: Some(eth::Epoch(1_234_567)),
+                id: Id(Root([7; 32]))
+            })
+        );
         let json = String::from_utf8(ends.to_json()).expect("JSON is text");
 
         fs::write(data.path(names::ENDS), &json).expect("written");

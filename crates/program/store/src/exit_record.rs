@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use change::exit_record::ExitRecord;
 use error_help::Explanation;
+use reconfiguration::exit_record::ExitRecord;
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
@@ -62,9 +62,9 @@ pub fn add(data: &DataDirectory, news: &ExitRecord) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use change::exit_record::Holder;
     use cluster::{GroupKey, NodeKey};
     use eth::{Epoch, PublicKeyBytes, ValidatorIndex, VoluntaryExit};
+    use reconfiguration::exit_record::Holder;
 
     use super::*;
 

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use change::exits::{self, Dropped};
 use cluster::GroupKey;
 use duty::{PartialSet, Signed};
 use eth::{Epoch, SignedVoluntaryExit, VoluntaryExit};
+use reconfiguration::exits::{self, Dropped};
 
 use crate::{DataDirectory, Error, directory, names};
 

@@ -21,11 +21,11 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use change::Id;
 use cluster::{Lock, NodePublicKey};
 use custody::KeystoreDirectory;
 use error_help::Explanation;
 use eth::{Epoch, PublicKeyBytes, Root};
+use reconfiguration::Id;
 use serde::{Deserialize, Serialize};
 
 pub use self::former::FormerShares;

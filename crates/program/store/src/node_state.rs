@@ -1,7 +1,7 @@
-//! Reads all marker files of a node. Their meaning is defined in `change::node_state`.
+//! Reads all marker files of a node. Their meaning is defined in `reconfiguration::node_state`.
 
-use change::node_state::{Markers, NodeState};
 use error_help::Explanation;
+use reconfiguration::node_state::{Markers, NodeState};
 
 use crate::lock_rotation::{LockRotation, UnusedSharesMarker};
 use crate::prohibitions::{is_set, left_lock};

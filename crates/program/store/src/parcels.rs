@@ -1,16 +1,16 @@
 //! Stores the parcels (encrypted share backups) of a node and its peers, one file for each operator and lock. The rules are in
-//! `change::parcel`.
+//! `reconfiguration::parcel`.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use change::parcel::{Label, MAX_BYTES, Parcel};
-use change::{Id, LockSummary};
 use cluster::NodePublicKey;
 use error_help::Explanation;
 use eth::Root;
 use qbft::PeerIndex;
+use reconfiguration::parcel::{Label, MAX_BYTES, Parcel};
+use reconfiguration::{Id, LockSummary};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 

@@ -47,7 +47,7 @@ pub fn left_lock(data: &DataDirectory) -> Result<Option<Root>, Error> {
 mod tests {
     use std::fs;
 
-    use change::node_state::History;
+    use reconfiguration::node_state::History;
 
     use super::*;
 

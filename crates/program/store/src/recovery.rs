@@ -1,10 +1,10 @@
 //! Two files make an old backup usable after the cluster has changed. One has the public recovery keys. The other has the epoch at which
 //! the present key shares began.
 
-use change::parcel::Generation;
-pub use change::parcel::{RecoveryKey, RecoveryKeys};
 use cluster::Lock;
 use eth::Epoch;
+use reconfiguration::parcel::Generation;
+pub use reconfiguration::parcel::{RecoveryKey, RecoveryKeys};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use change::limits::{AFTER_EXPIRY_S, PER_AUTHOR};
-use change::{Board, Body, Content, Entry, Id, Kind, State, Statement, Suggestion};
 use eth::Epoch;
 use qbft::{PeerIndex, faults};
+use reconfiguration::limits::{AFTER_EXPIRY_S, PER_AUTHOR};
+use reconfiguration::{Board, Body, Content, Entry, Id, Kind, State, Statement, Suggestion};
 
 use super::contents;
 use crate::ceremony;

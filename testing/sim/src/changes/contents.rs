@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use change::{Content, Exiting, FeeGroup, Id, NewValidators, Newcomer};
 use cluster::Enr;
 use eth::{Address, Epoch, SignatureBytes, ValidatorIndex};
 use qbft::PeerIndex;
+use reconfiguration::{Content, Exiting, FeeGroup, Id, NewValidators, Newcomer};
 
 use crate::ceremony::new_operator;
 use crate::world::fake::{Random, hash};

@@ -1,10 +1,10 @@
 //! What liars send. They know every statement that was ever made, and share their keys.
 
-use change::limits::{LIFETIME_S, PER_AUTHOR};
-use change::{Body, Content, Id, Statement, Suggestion};
 use cluster::NewCluster;
 use eth::{Epoch, Root, SignatureBytes};
 use qbft::PeerIndex;
+use reconfiguration::limits::{LIFETIME_S, PER_AUTHOR};
+use reconfiguration::{Body, Content, Id, Statement, Suggestion};
 
 use super::checker::Checker;
 use super::contents;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use change::{Action, Board, Content, Id, InEffect, Kind, Refusal, State, Statement};
 use cluster::{Lock, NodeKey};
 use qbft::PeerIndex;
+use reconfiguration::{Action, Board, Content, Id, InEffect, Kind, Refusal, State, Statement};
 
 use super::checker::Checker;
 use super::contents;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use change::limits::{LIFETIME_S, USUAL_LIFETIME_S};
-use change::{Content, Id, Question, Refusal, Statement};
 use cluster::NewCluster;
 use qbft::{PeerIndex, faults};
+use reconfiguration::limits::{LIFETIME_S, USUAL_LIFETIME_S};
+use reconfiguration::{Content, Id, Question, Refusal, Statement};
 
 use super::checker::{Checker, Invariant};
 use super::contents;

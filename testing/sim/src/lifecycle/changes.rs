@@ -1,9 +1,9 @@
 //! The ceremonies of a world: those that make a lock, and those that the cluster gives up.
 
-use change::parcel::Generation;
-use change::{Body, Content, End, Ends, Evidence, Id, Statement, Suggestion};
 use eth::Epoch;
 use qbft::PeerIndex;
+use reconfiguration::parcel::Generation;
+use reconfiguration::{Body, Content, End, Ends, Evidence, Id, Statement, Suggestion};
 
 use super::disk::{Disk, Journal, NextDirectory, hash};
 use super::world::{GivenUp, KEYS, Lock, Machine, World};

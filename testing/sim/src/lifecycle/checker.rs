@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::lifecycle::SharesState;
 use eth::{Epoch, Root};
+use reconfiguration::lifecycle::SharesState;
 
 use super::invariant::Invariant;
 use super::world::{Deed, Flaw, Machine, World};

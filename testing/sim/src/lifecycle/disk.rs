@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::exits::Dropped;
-use change::lifecycle::StoredBrake;
-use change::node_state::{Markers, NodeState};
-use change::parcel::{Parcel, RecoveryKeys};
-use change::{Ends, Id};
 use eth::{Epoch, Root, ValidatorIndex};
+use reconfiguration::exits::Dropped;
+use reconfiguration::lifecycle::StoredBrake;
+use reconfiguration::node_state::{Markers, NodeState};
+use reconfiguration::parcel::{Parcel, RecoveryKeys};
+use reconfiguration::{Ends, Id};
 
 use crate::ceremony::Signer;
 

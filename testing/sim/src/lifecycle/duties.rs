@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::lifecycle::Operator;
 use duty::{DutyKind, waits};
 use eth::{Epoch, Root};
+use reconfiguration::lifecycle::Operator;
 use slashing::Kind;
 
 use super::disk::hash;
@@ -157,7 +157,9 @@ impl World {
         for ((_, epoch), signers) in self.partial_exits.range((shares, Epoch(0))..=(shares, Epoch(u64::MAX)))
         {
             if signers.len() >= lock.threshold()
-                && !change::exits::is_dropped(fake::key(0), *epoch, |note| disk.dropped.contains(note))
+                && !reconfiguration::exits::is_dropped(fake::key(0), *epoch, |note| {
+                    disk.dropped.contains(note)
+                })
             {
                 self.deeds.push(Deed::Exited(at, *epoch));
             }

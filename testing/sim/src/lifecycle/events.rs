@@ -1,9 +1,9 @@
 //! What operators do, and what happens to their machines.
 
-use change::exits::{Dropped, notes_against};
-use change::lifecycle::KEPT_EPOCHS;
-use change::parcel::RecoveryKey;
 use eth::{Epoch, ValidatorIndex};
+use reconfiguration::exits::{Dropped, notes_against};
+use reconfiguration::lifecycle::KEPT_EPOCHS;
+use reconfiguration::parcel::RecoveryKey;
 
 use super::disk::{Disk, hash};
 use super::world::{Machine, World};

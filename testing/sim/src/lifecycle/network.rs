@@ -1,8 +1,8 @@
 //! What nodes tell each other about the ends of locks and about parcels, and what the liar makes of it.
 
-use change::parcel::{Label, Parcel};
-use change::{Body, Evidence, Id, Statement};
 use eth::Epoch;
+use reconfiguration::parcel::{Label, Parcel};
+use reconfiguration::{Body, Evidence, Id, Statement};
 
 use super::disk::{NextDirectory, hash};
 use super::world::{Flaw, KEYS, Machine, World};

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::lifecycle::{self, Action, Facts, KeyAction, Next, Operator, PeerLock};
-use change::parcel::{Label, Parcel, recipients_hash};
 use duty::BrakeRecord;
 use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
 use qbft::{PeerIndex, Time};
+use reconfiguration::lifecycle::{self, Action, Facts, KeyAction, Next, Operator, PeerLock};
+use reconfiguration::parcel::{Label, Parcel, recipients_hash};
 
 use super::disk::hash;
 use super::world::{Flaw, KEYS, Machine, Process, World};

@@ -1,6 +1,6 @@
 //! What the operators do after the faults. Each follows the remedy that its own node names.
 
-use change::lifecycle::{Remedy, SharesState};
+use reconfiguration::lifecycle::{Remedy, SharesState};
 
 use super::disk::Journal;
 use super::world::World;

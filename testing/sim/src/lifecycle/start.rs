@@ -1,15 +1,15 @@
-//! Starts a node as the product's `change::start` decides, and carries out the operations of its `change::switch` on the disk.
+//! Starts a node as the product's `reconfiguration::start` decides, and carries out the operations of its `reconfiguration::switch` on the disk.
 
 use std::collections::BTreeMap;
 
-use change::End;
-use change::lifecycle::{Lifecycle, SharesState};
-use change::node_state::Watch;
-use change::start::{self, Circumstances, FirstAction, FirstUse, PendingLock, Precautions};
-use change::switch::{self, Operation, Plan};
 use duty::BrakeRecord;
 use duty::waits::{Brake, DoppelgangerCheck};
 use eth::Epoch;
+use reconfiguration::End;
+use reconfiguration::lifecycle::{Lifecycle, SharesState};
+use reconfiguration::node_state::Watch;
+use reconfiguration::start::{self, Circumstances, FirstAction, FirstUse, PendingLock, Precautions};
+use reconfiguration::switch::{self, Operation, Plan};
 
 use super::disk::hash;
 use super::world::{Flaw, Process, World};

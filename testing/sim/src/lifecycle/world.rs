@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::Discriminant;
 use std::sync::LazyLock;
 
-use change::lifecycle::{Lifecycle, OwnLock, Remedy, SharesState};
-use change::parcel::Generation;
-use change::{Ends, Id, LockSummary, Statement};
 use cluster::{NodeKey, NodePublicKey};
 use duty::waits::{Brake, DoppelgangerCheck, Window};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, ValidatorIndex, Version};
 use qbft::{PeerIndex, Time};
+use reconfiguration::lifecycle::{Lifecycle, OwnLock, Remedy, SharesState};
+use reconfiguration::parcel::Generation;
+use reconfiguration::{Ends, Id, LockSummary, Statement};
 
 use super::disk::{Disk, hash};
 use super::homes::Homes;

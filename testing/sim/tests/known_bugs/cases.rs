@@ -279,13 +279,17 @@ fn of_lives() -> Vec<Case> {
             test(lives::a_threshold_of_releases_restarts_a_cluster_with_a_restored_node),
             Told("ClusterAttests"),
         ),
-        of("change::DroppedExitsReturn", test(lives::a_dropped_exit_stays_dropped), Told("ExitHasConsent")),
         of(
-            "change::ExitsOutliveTheirThreshold",
+            "reconfiguration::DroppedExitsReturn",
+            test(lives::a_dropped_exit_stays_dropped),
+            Told("ExitHasConsent"),
+        ),
+        of(
+            "reconfiguration::ExitsOutliveTheirThreshold",
             test(lives::a_removal_completes_no_exit),
             Told("ExitHasConsent"),
         ),
-        of("change::VoidEndsAreForgotten", test(lives::a_void_end_stays_void), Told("TrueEnd")),
+        of("reconfiguration::VoidEndsAreForgotten", test(lives::a_void_end_stays_void), Told("TrueEnd")),
     ]
 }
 

@@ -25,7 +25,7 @@ fn every_bug_of_the_engine_fails_its_test() {
 #[test]
 #[ignore = "cargo xtask known-bugs builds the bugs in"]
 fn every_bug_of_changes_fails_its_test() {
-    assert_all_fail("change::");
+    assert_all_fail("reconfiguration::");
 }
 
 fn assert_all_fail(of_crate: &str) {

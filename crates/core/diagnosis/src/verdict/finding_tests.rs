@@ -1,7 +1,7 @@
 //! Tests of findings whose facts the simulator does not produce.
 
-use change::lifecycle::SharesState;
 use eth::Epoch;
+use reconfiguration::lifecycle::SharesState;
 
 use super::*;
 use crate::attempts::{Fault, FeeLoss, LostBids};

@@ -1,8 +1,8 @@
 //! Tests of the verdict.
 
-use change::lifecycle::SharesState;
 use duty::beacon_nodes::Condition;
 use eth::{Difference, Epoch, Slot};
+use reconfiguration::lifecycle::SharesState;
 
 use super::*;
 use crate::attempts::{Fault, Miss};

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
-use change::{Board, Entry, Kind};
 use cluster::OperatorName;
 use error_help::Explanation;
+use reconfiguration::{Board, Entry, Kind};
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 

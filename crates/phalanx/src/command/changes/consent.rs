@@ -6,14 +6,14 @@ pub(super) mod summary;
 mod texts;
 
 use anyhow::{Context, bail, ensure};
-use change::exit_record::Holder;
-use change::{Content, Entry, NewValidators, Statement};
 use cluster::GroupKey;
 use cluster::words::count;
 use custody::{Consent, EnvelopeKey};
 use diagnosis::lido;
 use error_help::Explanation;
 use eth::{SignatureBytes, Spec, ValidatorRegistration};
+use reconfiguration::exit_record::Holder;
+use reconfiguration::{Content, Entry, NewValidators, Statement};
 use setup::suggestion::warnings::{conflicts, signed_exits};
 use signer::ShareSigner;
 use staking::burn;
@@ -80,7 +80,7 @@ impl CheckedSuggestion<'_> {
     }
 
     /// Signs and stores the approval. The caller must have obtained the operator's confirmation.
-    pub(in crate::command) fn commit(mut self) -> anyhow::Result<change::Id> {
+    pub(in crate::command) fn commit(mut self) -> anyhow::Result<reconfiguration::Id> {
         self.checked.sign_and_store(&mut self.pending_changes, &self.entry, self.new)?;
         self.pending_changes.warn_unless_running();
         Ok(self.entry.id)
@@ -295,7 +295,8 @@ impl CheckedChange {
         self.warnings = whole_key_warnings;
         // If the change lowers the threshold, the partial exits are dropped. Keeping them could complete an exit with fewer signatures than
         // its signers expected.
-        let keeps_partial_exits = change::switch::carries_exits(lock.definition.threshold, after.threshold);
+        let keeps_partial_exits =
+            reconfiguration::switch::carries_exits(lock.definition.threshold, after.threshold);
         if !keeps_partial_exits {
             self.notes.push(texts::PARTIAL_EXITS_ARE_DROPPED.to_owned());
         }

@@ -7,14 +7,14 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 use bls::ShareIndex;
-use change::exit_record::Holder;
-use change::{Content, Entry, Exiting, Id};
 use cluster::words::count;
 use cluster::{GroupKey, OperatorName};
 use custody::{EnvelopeKey, Passphrase};
 use duty::{Combine, Signed};
 use error_help::Explanation;
 use eth::{SignedVoluntaryExit, Spec};
+use reconfiguration::exit_record::Holder;
+use reconfiguration::{Content, Entry, Exiting, Id};
 use signer::KeyTable;
 use staking::chain_view::ChainView;
 use store::chain_file::ChainFile;

@@ -4,10 +4,10 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use change::Entry;
-use change::limits::LIFETIME_S;
 use cluster::{utc_time, words};
 use error_help::Explanation;
+use reconfiguration::Entry;
+use reconfiguration::limits::LIFETIME_S;
 use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
@@ -59,7 +59,7 @@ pub(in crate::command) struct Invited<'a> {
     pending_changes: PendingChanges<'a>,
     pending: PendingInvitation,
     /// The change, with a made-up newcomer.
-    example: change::Content,
+    example: reconfiguration::Content,
 }
 
 impl<'a> Invited<'a> {
@@ -169,7 +169,7 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
 }
 
 /// Whether the two changes differ only in their newcomers.
-fn is_alike(one: &change::Content, other: &change::Content) -> bool {
+fn is_alike(one: &reconfiguration::Content, other: &reconfiguration::Content) -> bool {
     let mut operators = (0..=u8::MAX).map(qbft::PeerIndex);
     std::mem::discriminant(one) == std::mem::discriminant(other)
         && operators.all(|operator| one.removes(operator) == other.removes(operator))
@@ -179,7 +179,7 @@ fn is_alike(one: &change::Content, other: &change::Content) -> bool {
 fn joined(
     pending_changes: &mut PendingChanges<'_>,
     pending: &PendingInvitation,
-    example: &change::Content,
+    example: &reconfiguration::Content,
 ) -> anyhow::Result<Entry> {
     loop {
         let latest =

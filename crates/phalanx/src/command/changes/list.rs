@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use change::{Entry, Id, Kind, State};
 use cluster::{Lock, utc_time};
 use qbft::PeerIndex;
+use reconfiguration::{Entry, Id, Kind, State};
 use serde_json::{Value, json};
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;

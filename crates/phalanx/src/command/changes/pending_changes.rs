@@ -4,9 +4,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use change::{Board, Content, Entry, InEffect, State};
 use cluster::{Lock, NodeKey, OperatorName};
 use error_help::Explanation;
+use reconfiguration::{Board, Content, Entry, InEffect, State};
 use store::changes::{Claim, StoredBoard};
 use store::clock::unix_now;
 use store::cluster_files;

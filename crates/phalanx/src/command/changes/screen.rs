@@ -1,10 +1,10 @@
 //! What an operator reads of a suggestion. All of it is made from numbers, keys and addresses. The only text of its author is the
 //! nickname, which follows the operator's number.
 
-use change::{Board, Content, Entry, FeeGroup, Kind, NewValidators, State};
 use cluster::words::count;
 use cluster::{Lock, OperatorName, shown_address, utc_time};
 use qbft::PeerIndex;
+use reconfiguration::{Board, Content, Entry, FeeGroup, Kind, NewValidators, State};
 use setup::joining::fingerprint;
 pub(in crate::command) use setup::suggestion::{lost_margin, names, operators, signers, whole_keys};
 use store::clock::unix_now;

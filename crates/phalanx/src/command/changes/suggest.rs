@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
-use change::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
 use cluster::builders::BuilderList;
 use cluster::{GroupKey, shown_address};
 use diagnosis::lido;
 use error_help::Explanation;
 use eth::Address;
+use reconfiguration::{Content, Entry, Exiting, FeeGroup, Id, NewValidators, State};
 use staking::chain_view::ChainView;
 use staking::validator_status::Named;
 use store::clock::unix_now;

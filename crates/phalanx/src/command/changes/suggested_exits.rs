@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change::{Id, State};
 use cluster::GroupKey;
 use eth::Epoch;
+use reconfiguration::{Id, State};
 use store::clock::unix_now;
 
 use super::pending_changes::PendingChanges;

@@ -6,11 +6,11 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use bls::ShareIndex;
-use change::exit_record::Holder;
 use cluster::{GroupKey, Lock, OperatorName};
 use duty::{Combine, Signed, Verify};
 use error_help::Explanation;
 use eth::{SignedVoluntaryExit, VoluntaryExit};
+use reconfiguration::exit_record::Holder;
 use signer::KeyTable;
 use staking::chain_view::ChainView;
 use store::cluster_files;

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use change::exit_record::ExitRecord;
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use eth::VoluntaryExit;
+use reconfiguration::exit_record::ExitRecord;
 use staking::chain_view::ChainView;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
@@ -127,7 +127,7 @@ fn named(
 /// signatures yet. Returns a line for each.
 fn take_back_approvals(stored: &mut StoredBoard, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
-    let is_approved = |entry: &&change::Entry| {
+    let is_approved = |entry: &&reconfiguration::Entry| {
         let exits = entry.content().exits_to_sign(stored.board.lock());
         entry.approved().contains(&stored.board.me()) && exits.iter().any(|(key, _)| keys.contains(key))
     };

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use change::exit_record::ExitRecord;
 use cluster::GroupKey;
 use diagnosis::exits::{OpenExit, Outcome};
 use diagnosis::validator_status::Stage;
 use eth::{Address, Epoch, ValidatorIndex};
+use reconfiguration::exit_record::ExitRecord;
 use serde::Serialize;
 use setup::monitoring::fetch_exits;
 use staking::chain_view::{ChainView, ValidatorStatus};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use change::exit_record::{ExitRecord, Holder};
 use cluster::{GroupKey, Lock};
 use diagnosis::probes::member::exit_files;
 use diagnosis::status::Finding;
 use eth::VoluntaryExit;
+use reconfiguration::exit_record::{ExitRecord, Holder};
 use staking::chain_view::{ChainView, Endpoints, ValidatorStatus};
 use store::{cluster_files, exit_record};
 

@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
-use change::exit_record::Holder;
 use cluster::words::count;
 use cluster::{GroupKey, Lock};
 use custody::Consent;
 use error_help::Explanation;
 use eth::{Epoch, SignedVoluntaryExit, Spec, VoluntaryExit};
+use reconfiguration::exit_record::Holder;
 use signer::ShareSigner;
 use staking::chain_view::{ChainView, Endpoints, submit_exit_to_node};
 use store::chain_file::ChainFile;

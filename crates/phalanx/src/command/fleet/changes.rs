@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail, ensure};
-use change::{Content, Id};
 use cluster::words::count;
 use error_help::Explanation;
+use reconfiguration::{Content, Id};
 
 use super::{newcomers, rows, screen, status};
 use crate::arguments::values::Operator;
@@ -266,7 +266,7 @@ pub(super) fn approve(
         changes::warn_if_short(digits);
     }
     let mut unknown = prefixes.clone();
-    let mut is_meant = |entry: &change::Entry| {
+    let mut is_meant = |entry: &reconfiguration::Entry| {
         let hash = entry.id.hex();
         let has_newcomer =
             matches!(entry.content(), Content::ReplaceOperator { .. } | Content::AddOperators(_));

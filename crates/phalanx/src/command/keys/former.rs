@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{bail, ensure};
-use change::lifecycle::{SharesFacts, SharesState};
 use cluster::Lock;
 use error_help::Explanation;
+use reconfiguration::lifecycle::{SharesFacts, SharesState};
 use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
 use store::{backups, cluster_files, names};
 

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::bail;
-use change::lifecycle::CONFIRMATION_S;
-use change::{Board, Ends, Id, State};
 use cluster::words::duration;
 use custody::ledger_page::Detail;
 use error_help::Explanation;
+use reconfiguration::lifecycle::CONFIRMATION_S;
+use reconfiguration::{Board, Ends, Id, State};
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::lock_rotation::LockRotation;
@@ -108,10 +108,10 @@ fn ends(node: &NodeFiles) -> anyhow::Result<Option<(Ends, Board)>> {
 /// Whether a change of the present lock has failed at this node.
 fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
     let Some((_, board)) = ends(node)? else { return Ok(false) };
-    let is_given_up = |entry: &&change::Entry| {
+    let is_given_up = |entry: &&reconfiguration::Entry| {
         let is_under_way = matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);
         entry.content().changes_lock()
-            && entry.said(change::Kind::Approval).contains(&board.me())
+            && entry.said(reconfiguration::Kind::Approval).contains(&board.me())
             && !is_under_way
     };
     Ok(board.entries().iter().any(is_given_up))
@@ -124,7 +124,9 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     // A restored node lacks the files of the ceremony, but its peers send it its own word that the change has failed.
     let is_given_up = |id: &Id| {
         store::ends::abandoned(&data).any(|(abandoned, _)| abandoned == *id)
-            || board.entry(*id).is_some_and(|entry| entry.said(change::Kind::Failure).contains(&board.me()))
+            || board
+                .entry(*id)
+                .is_some_and(|entry| entry.said(reconfiguration::Kind::Failure).contains(&board.me()))
     };
     let Some(id) = ends.end().map(|end| end.id).filter(is_given_up) else { return Ok(()) };
     eprintln!(
@@ -172,7 +174,8 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     }
     let key = cluster_files::load_key(&node.private_key_file)?;
     let mut stored = StoredBoard::open(&node.data(), Arc::new(node.lock()?), key, now)?;
-    let reports = stored.board.entry(id).map(|entry| (entry.state(now), entry.said(change::Kind::Changed)));
+    let reports =
+        stored.board.entry(id).map(|entry| (entry.state(now), entry.said(reconfiguration::Kind::Changed)));
     if lock_rotation.finished_lock().exists()
         || reports.as_ref().is_some_and(|(state, _)| *state == State::Done)
     {

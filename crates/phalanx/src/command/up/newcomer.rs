@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Context;
-use change::{Entry, State};
 use cluster::words::count;
 use cluster::{Definition, Lock, OperatorName, shown_address};
 use diagnosis::lido;
 use dkg::Compatibility;
 use error_help::Explanation;
+use reconfiguration::{Entry, State};
 use setup::ceremony::{self, FeeFiles, InSubprotocol, Options};
 use setup::joining::{Admission, Newcomer, fingerprint};
 use staking::burn::{self, Money};

@@ -8,11 +8,11 @@ mod files;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use change::{FeeGroup, NewValidators, Newcomer};
 use cluster::builders::BuilderList;
 use cluster::{Enr, GroupKey, Lock, NodeKey};
 use custody::EnvelopeKey;
 use eth::{SignatureBytes, SignedVoluntaryExit, VoluntaryExit};
+use reconfiguration::{FeeGroup, NewValidators, Newcomer};
 use store::DataDirectory;
 use store::exits::ExitStore;
 
@@ -132,7 +132,7 @@ impl Kind {
 
     /// The differences that an approval makes in its node's directory.
     fn approval(&self, lock: &Lock, id: &str, operator: usize) -> Vec<(Difference, String)> {
-        let board = format!("{}/{}", names::CHANGES, change::Id(lock.lock_hash).hex());
+        let board = format!("{}/{}", names::CHANGES, reconfiguration::Id(lock.lock_hash).hex());
         let mut differences = vec![
             (Difference::Added, format!("{board}/{id}.approval-{operator}.json")),
             (Difference::Added, format!("{board}/{id}.consent.json")),

@@ -161,7 +161,7 @@ fn a_void_change_blocks_no_other_one() {
     // The false proof has made the node archive a next lock. The command brings it back, although the proof is void already.
     let lock = Arc::clone(scene.board(1).board.lock());
     let rotation = store::lock_rotation::LockRotation::of(&store::DataDirectory::at(&scene.node(1)));
-    let added_validators = change::Id(eth::Root([7; 32]));
+    let added_validators = reconfiguration::Id(eth::Root([7; 32]));
     rotation.begin(added_validators, &lock).expect("written");
     std::fs::create_dir(rotation.output()).expect("made");
     std::fs::write(rotation.output().join(store::names::LOCK), lock.to_json()).expect("written");

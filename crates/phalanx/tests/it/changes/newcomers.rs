@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use change::{Content, Newcomer};
 use cluster::{Enr, NodeKey};
+use reconfiguration::{Content, Newcomer};
 use store::clock::unix_now;
 
 use super::{OLD, Scene, assert_has};

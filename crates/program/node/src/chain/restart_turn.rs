@@ -1,7 +1,7 @@
-//! Waits for the moment at which the node restarts for a new fork schedule. `change::switch::ForkRestart` has the rule.
+//! Waits for the moment at which the node restarts for a new fork schedule. `reconfiguration::switch::ForkRestart` has the rule.
 
-use change::switch::ForkRestart;
 use eth::Spec;
+use reconfiguration::switch::ForkRestart;
 
 use super::ChainClient;
 

@@ -1,7 +1,7 @@
 //! Applies the cluster's list of builders. The list comes from a suggestion or from the peers' reports.
 
-use change::builders::{BuilderReport, PeerReports};
 use cluster::builders::{Builder, BuilderList};
+use reconfiguration::builders::{BuilderReport, PeerReports};
 
 use super::context::Context;
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::{Content, Entry, Id, State};
 use cluster::Lock;
 use dkg::{Compatibility, Stage};
 use error_help::Explanation;
@@ -12,6 +11,7 @@ use eth::Epoch;
 use futures::FutureExt;
 use net::PeerAddress;
 use parking_lot::Mutex;
+use reconfiguration::{Content, Entry, Id, State};
 use setup::ceremony::{self, CharonVersion, FeeFiles, InSubprotocol, Options, Progress, SPARE_EPOCHS};
 use store::clock::{EpochClock, unix_now};
 use store::cluster_files;
@@ -436,7 +436,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         }),
         slots_per_epoch: spec.slots_per_epoch,
         // This timeout is never reached, because the ceremony is called off when its suggestion expires.
-        patience: Duration::from_secs(2 * change::limits::LIFETIME_S),
+        patience: Duration::from_secs(2 * reconfiguration::limits::LIFETIME_S),
     })
 }
 

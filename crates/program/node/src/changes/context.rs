@@ -74,7 +74,7 @@ impl Context {
     }
 
     /// Returns what holds now of the things that suggestions change.
-    pub(super) fn in_effect(&self) -> change::InEffect {
+    pub(super) fn in_effect(&self) -> reconfiguration::InEffect {
         let mut registrations = store::fees::in_lock(&self.lock);
         for (key, registration) in &mut registrations {
             if let Some(changed) = self.registrations.changed_of(key) {
@@ -84,7 +84,7 @@ impl Context {
 
         let validators = self.status.read(|state| Arc::clone(&state.validators));
         let leaving = validators.iter().filter(|validator| validator.stage > Stage::Active);
-        change::InEffect {
+        reconfiguration::InEffect {
             registrations,
             builders: self.chain.config.builders.list(),
             leaving: leaving.map(|validator| validator.key).collect(),

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use change::exit_record::ExitRecord;
-use change::{Board, Content, Entry, Id};
 use cluster::GroupKey;
+use reconfiguration::exit_record::ExitRecord;
+use reconfiguration::{Board, Content, Entry, Id};
 use setup::suggestion::warnings;
 use store::exits::ExitStore;
 

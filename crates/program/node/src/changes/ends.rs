@@ -1,9 +1,9 @@
-//! Stores the proofs that this node's cluster locks were replaced. The rules are in `change::Ends`.
+//! Stores the proofs that this node's cluster locks were replaced. The rules are in `reconfiguration::Ends`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use change::{Board, Body, End, Ends, Evidence, Refusal};
+use reconfiguration::{Board, Body, End, Ends, Evidence, Refusal};
 use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;

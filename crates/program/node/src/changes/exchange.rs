@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::builders::{BuilderReport, PeerReports};
-use change::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUESTION_BYTES};
-use change::{Board, Question, Refusal, Statement};
 use net::joining::{self, QuestionLimits};
 use qbft::PeerIndex;
+use reconfiguration::builders::{BuilderReport, PeerReports};
+use reconfiguration::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUESTION_BYTES};
+use reconfiguration::{Board, Question, Refusal, Statement};
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use tokio::sync::mpsc;

@@ -1,4 +1,4 @@
-//! The task that drives the node lifecycle (`change::lifecycle::Lifecycle`): it gathers the facts, takes a step, and carries out the
+//! The task that drives the node lifecycle (`reconfiguration::lifecycle::Lifecycle`): it gathers the facts, takes a step, and carries out the
 //! actions.
 
 mod jobs;
@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use change::lifecycle::{Action, Facts, KeyAction, Lifecycle, Step, StoredBrake};
 use duty::{BrakeRecord, Input};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
+use reconfiguration::lifecycle::{Action, Facts, KeyAction, Lifecycle, Step, StoredBrake};
 use store::clock::{next_tick, unix_now};
 use tokio::sync::{mpsc, watch};
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use change::LockSummary;
-use change::lifecycle::{Next, OwnLock};
-use change::parcel::Generation;
 use cluster::Lock;
 use parking_lot::Mutex;
+use reconfiguration::LockSummary;
+use reconfiguration::lifecycle::{Next, OwnLock};
+use reconfiguration::parcel::Generation;
 use store::DataDirectory;
 use store::cluster_files::MembershipConfig;
 use store::lock_rotation::{LockRotation, NextLock};

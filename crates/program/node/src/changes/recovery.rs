@@ -14,13 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::Evidence;
 use cluster::NodePublicKey;
 use futures::future::join_all;
 use net::joining::{Host, Question};
 use net::{HostConfig, PeerConfig};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
+use reconfiguration::Evidence;
 use retry::Backoff;
 use tokio::sync::mpsc;
 use tokio::task::block_in_place;

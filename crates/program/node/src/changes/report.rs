@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use change::{Board, Content, Entry, Id, State};
 use diagnosis::risk::{Risk, StoredFile};
 use diagnosis::status::{Change, ChangeKind, ChangeStage};
 use qbft::PeerIndex;
+use reconfiguration::{Board, Content, Entry, Id, State};
 use store::clock::unix_now;
 
 use super::context::Context;

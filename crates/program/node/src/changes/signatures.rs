@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bls::ShareIndex;
-use change::{Entry, Id};
 use cluster::GroupKey;
 use duty::{Combine, Signed};
 use eth::{Root, SignatureBytes, SignedValidatorRegistration, SignedVoluntaryExit};
+use reconfiguration::{Entry, Id};
 use tokio::task::JoinSet;
 
 use super::context::Context;

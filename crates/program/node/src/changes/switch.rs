@@ -1,12 +1,12 @@
 //! Switches to the next cluster lock between two runs of the node. Also handles the first start with new key shares. The rules are in
-//! `change::start`.
+//! `reconfiguration::start`.
 
-use change::node_state::Phase;
-use change::start::{self, FirstAction, FirstUse, PendingLock};
-use change::switch::UnusedShares;
 use cluster::utc_time;
 use duty::Time;
 use eth::{Root, Slot, Spec};
+use reconfiguration::node_state::Phase;
+use reconfiguration::start::{self, FirstAction, FirstUse, PendingLock};
+use reconfiguration::switch::UnusedShares;
 use store::chain_file::ChainFile;
 use store::clock::{Clock, EpochClock};
 use store::cluster_files;

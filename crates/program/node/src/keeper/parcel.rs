@@ -1,8 +1,8 @@
 //! Encrypts a node's current key shares as a *parcel*. Each backup of the node holds a recovery key that decrypts the parcel. So even after
 //! a restore from an older backup, the node can get its current shares.
 
-use change::parcel::{Generation, Parcel};
 use cluster::{Lock, NodeKey};
+use reconfiguration::parcel::{Generation, Parcel};
 use setup::backup::parcel::Content;
 use signer::ShareSources;
 use store::lock_rotation::LockRotation;

@@ -1,12 +1,12 @@
 //! Prepares two checks that a node may need before it signs. The *rollback check* asks the peers whether the slashing ledger has lost
 //! records. The *doppelganger check* watches whether another client signs with the same keys.
 //!
-//! `change::start` decides which checks are needed, and the node runs them later. This module logs the decision, and updates the files that
+//! `reconfiguration::start` decides which checks are needed, and the node runs them later. This module logs the decision, and updates the files that
 //! mark a check as pending.
 
-use change::node_state::Watch;
-use change::start::{Circumstances, Precautions};
 use eth::Spec;
+use reconfiguration::node_state::Watch;
+use reconfiguration::start::{Circumstances, Precautions};
 use store::clock::EpochClock;
 use store::ledger_setup;
 

@@ -3,9 +3,9 @@
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
-use change::node_state::Phase;
-use change::start::FirstAction;
 use net::peers::ListenError;
+use reconfiguration::node_state::Phase;
+use reconfiguration::start::FirstAction;
 use store::chain_file::ChainFile;
 use store::cluster_files::Membership;
 use store::ledger_setup;

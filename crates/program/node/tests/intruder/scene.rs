@@ -76,10 +76,10 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
         let mut stored =
             StoredBoard::open(&data, Arc::new(cluster.lock.clone()), node.key.clone(), unix_now())
                 .expect("a board");
-        let harmless = change::Statement::sign(
+        let harmless = reconfiguration::Statement::sign(
             cluster.lock.lock_hash,
             qbft::PeerIndex(position as u8),
-            change::Body::Approval(change::Id(eth::Root([5; 32]))),
+            reconfiguration::Body::Approval(reconfiguration::Id(eth::Root([5; 32]))),
             &node.key,
         );
         stored.store_approval(&harmless, &[]).expect("written");

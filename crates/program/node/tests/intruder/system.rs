@@ -7,8 +7,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use change::{Content, Id};
 use libc::*;
+use reconfiguration::{Content, Id};
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use store::cluster_files::{load_key, load_lock};
@@ -129,7 +129,7 @@ fn forge_a_ceremony(config: &Config, own: &Path) {
     );
     let mut stored =
         StoredBoard::open(&config.data, lock.clone().into(), key.clone(), unix_now()).expect("its board");
-    let mut board = change::Board::new(lock.into(), key).expect("it is an operator");
+    let mut board = reconfiguration::Board::new(lock.into(), key).expect("it is an operator");
     let suggestion = board.suggest(Content::NewShares, unix_now(), 3_600).expect("it is sound");
     let approval = board.approve(suggestion.id(), unix_now()).expect("it is open");
     stored.store(&suggestion).and_then(|()| stored.store(&approval)).expect("a node stores statements");

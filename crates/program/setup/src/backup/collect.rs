@@ -177,7 +177,7 @@ fn require_settled(
     let handover = ledger.and_then(|ledger| ledger.handover);
     let lock_rotation = LockRotation::of(&sources.data);
     let node_state = sources.data.node_state();
-    if node_state.phase == change::node_state::Phase::Switching {
+    if node_state.phase == reconfiguration::node_state::Phase::Switching {
         return Err(Error::Unfit(
             Explanation::new("the node is switching to a new cluster lock")
                 .help("Start the node if it is not running, then run this command again"),

@@ -1,14 +1,14 @@
 //! Creates and opens *parcels*. A parcel holds a node's current key shares in encrypted form. Each backup of the node contains a recovery
-//! key that decrypts the parcel. So a node that is restored from an older backup can still get its current shares. `change::parcel` defines
+//! key that decrypts the parcel. So a node that is restored from an older backup can still get its current shares. `reconfiguration::parcel` defines
 //! a parcel's format, and decides which parcels a node accepts.
 
 use std::collections::BTreeMap;
 
-use change::parcel::{Generation, Label, MAX_BYTES, Parcel};
 use cluster::{Lock, NodeKey, NodePublicKey};
 use custody::{NodeShares, RecoverySecret, handover};
 use error_help::Explanation;
 use eth::{Epoch, Root};
+use reconfiguration::parcel::{Generation, Label, MAX_BYTES, Parcel};
 use slashing::{Interchange, ValidatorHistory};
 use store::names;
 use store::recovery::{self, RecoveryKey, RecoveryKeys};
@@ -53,7 +53,7 @@ impl Content {
             generation,
             node: key.public_key(),
             lock_bytes: lock.to_json().len(),
-            recipients: change::parcel::recipients_hash(recipients),
+            recipients: reconfiguration::parcel::recipients_hash(recipients),
         };
         let parcel = Parcel::sign(label, content, key);
         if parcel.to_json().len() > MAX_BYTES {

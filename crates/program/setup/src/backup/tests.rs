@@ -219,7 +219,7 @@ async fn a_keystore_that_its_password_does_not_open_is_refused() {
 async fn no_backup_is_made_until_a_ceremony_has_made_its_lock() {
     let node = Node::new(None);
     let lock_rotation = LockRotation::of(&node.sources.data);
-    lock_rotation.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
+    lock_rotation.begin(reconfiguration::Id(Root([1; 32])), &node.cluster.lock).expect("written");
     assert!(refusal(collect(&node.sources).await).contains("is applying suggestion"));
 }
 
@@ -228,7 +228,7 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
  {
     let (node, next) = (Node::new(None), next_cluster());
     let lock_rotation = LockRotation::of(&node.sources.data);
-    lock_rotation.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
+    lock_rotation.begin(reconfiguration::Id(Root([1; 32])), &node.cluster.lock).expect("written");
     write_node(&lock_rotation.output(), &next, &HANDOVER.history(node.keys()), None);
     fs::write(lock_rotation.journal(), "journal").expect("written");
     let sealed = seal(&node.backup().await, &passphrase(), QUICK).expect("sealed");

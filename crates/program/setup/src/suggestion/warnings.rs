@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use change::exit_record::{ExitRecord, Holder};
-use change::{Board, Content, Entry, State};
 use cluster::words::count;
 use cluster::{GroupKey, Lock, OperatorName, shown_address};
 use eth::{Address, Epoch, SignedVoluntaryExit, Spec, ValidatorRegistration, VoluntaryExit};
 use qbft::PeerIndex;
+use reconfiguration::exit_record::{ExitRecord, Holder};
+use reconfiguration::{Board, Content, Entry, State};
 use staking::chain_view::{Validator, exit_obstacle};
 use store::fees::{self, LastPaid};
 
@@ -63,7 +63,7 @@ pub fn signed_exits(
 
     let mut warnings = leaving_with_exit_files(lock, content, record);
     if !content.removes(me) {
-        let are_carried = change::switch::carries_exits(lock.definition.threshold, after.threshold);
+        let are_carried = reconfiguration::switch::carries_exits(lock.definition.threshold, after.threshold);
         warnings.extend(pending_exits(partial_exits(), are_carried));
     }
     warnings

@@ -1,7 +1,7 @@
 //! What a command writes, the node reads.
 
-use change::{Action, Content, Exiting};
 use eth::{Epoch, ValidatorIndex};
+use reconfiguration::{Action, Content, Exiting};
 
 use super::*;
 
@@ -68,6 +68,6 @@ fn an_approval_reaches_the_node_and_outlasts_it_but_a_copy_of_the_statements_is_
     assert_eq!(node.board.actions(NOW), []);
     fs::write(node.directory().join(format!("{}.decline-3.json", id.hex())), "{").expect("written");
     assert_eq!(open(0).board.actions(NOW), []);
-    node.sweep(NOW + 60 + change::limits::AFTER_EXPIRY_S);
+    node.sweep(NOW + 60 + reconfiguration::limits::AFTER_EXPIRY_S);
     assert_eq!(node.files().expect("read"), [""; 0]);
 }

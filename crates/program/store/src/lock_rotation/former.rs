@@ -1,4 +1,4 @@
-//! The keystores of former locks. They are deleted once every operator has working, backed-up new shares (`change::lifecycle::Retention`).
+//! The keystores of former locks. They are deleted once every operator has working, backed-up new shares (`reconfiguration::lifecycle::Retention`).
 //!
 //! ```text
 //!   former-locks/ID/

@@ -1,14 +1,14 @@
-//! Carries out the switch to the next lock. `change::switch::Plan` lists the operations and their order.
+//! Carries out the switch to the next lock. `reconfiguration::switch::Plan` lists the operations and their order.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use change::switch::{Operation, Plan, carries_exits};
-use change::{End, Ends, Id};
 use cluster::{Lock, NodeKey};
 use error_help::Explanation;
 use eth::{Epoch, PublicKeyBytes};
+use reconfiguration::switch::{Operation, Plan, carries_exits};
+use reconfiguration::{End, Ends, Id};
 
 use super::{
     FORMER_LOCK, KeystoreIndex, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, UnusedSharesMarker,

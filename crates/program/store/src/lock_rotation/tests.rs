@@ -1,11 +1,11 @@
 //! The switch to a next lock, also when it is interrupted.
 
 use bls::SecretKey;
-use change::End;
 use cluster::{GroupKey, NewCluster, ShareKey};
 use custody::{Protection, handover};
 use duty::PeerMemory;
 use qbft::PeerIndex;
+use reconfiguration::End;
 
 use super::*;
 use crate::peer_watermarks::WatermarkFile;

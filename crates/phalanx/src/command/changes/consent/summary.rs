@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use change::Content;
 use cluster::{Definition, shown_address};
 use qbft::PeerIndex;
+use reconfiguration::Content;
 
 use super::CheckedSuggestion;
 use crate::command::changes::nicknames::Nicknames;

@@ -1,9 +1,9 @@
 //! Descriptions and warnings that an operator reads before and after approving a change.
 
-use change::{Entry, NewValidators};
 use cluster::shown_address;
 use cluster::words::{count, duration};
 use dkg::NOTICE_EPOCHS;
+use reconfiguration::{Entry, NewValidators};
 use store::chain_file::ChainFile;
 use store::clock::EpochClock;
 

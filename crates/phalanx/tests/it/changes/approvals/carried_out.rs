@@ -82,7 +82,7 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
             let entry = stored.board.entry(suggestion.id()).expect("it is stored");
             match kind.content {
                 Content::ExitFiles { .. } => entry.signatures().count() == OPERATORS.len(),
-                _ => entry.state(unix_now()) == change::State::Done,
+                _ => entry.state(unix_now()) == reconfiguration::State::Done,
             }
         };
         wait_until(|| OPERATORS.into_iter().all(is_done));

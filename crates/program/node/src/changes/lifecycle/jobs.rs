@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::lifecycle::{Action, KeyAction};
+use reconfiguration::lifecycle::{Action, KeyAction};
 use store::names;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use change::lifecycle::Exit;
 use custody::Consent;
 use eth::{Epoch, SignedVoluntaryExit};
+use reconfiguration::lifecycle::Exit;
 use signer::ShareSigner;
 use store::exits::ExitStore;
 use store::names;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use change::lifecycle::{Disk, Exit, StoredBrake};
 use duty::BrakeRecord;
+use reconfiguration::lifecycle::{Disk, Exit, StoredBrake};
 use store::exits::ExitStore;
 use store::lock_rotation::FormerShares;
 use store::{backups, names, recovery};
@@ -16,7 +16,7 @@ use crate::keeper::openness::UnconfinedReason;
 pub(super) struct Snapshot {
     pub(super) disk: Disk,
     /// Why a backup is due.
-    pub(super) backup_due: Option<change::BackupNeed>,
+    pub(super) backup_due: Option<reconfiguration::BackupNeed>,
     /// A status text that says how far the node has come in fetching newer key shares from a parcel.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,

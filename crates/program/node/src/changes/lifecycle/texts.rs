@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::BackupNeed;
-use change::lifecycle::{Action, Findings, KeyAction, Lack, RestoredShares, Retention, SharesState, Waiting};
 use cluster::utc_time;
 use diagnosis::findings::backup_advice;
 use diagnosis::risk::{Risk, StoredFile};
 use diagnosis::shares::{NextLockFailure, SharesFacts, SharesNotice, Urgency};
 use eth::Epoch;
 use qbft::PeerIndex;
+use reconfiguration::BackupNeed;
+use reconfiguration::lifecycle::{
+    Action, Findings, KeyAction, Lack, RestoredShares, Retention, SharesState, Waiting,
+};
 use store::names;
 use tokio::time::Instant;
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use change::parcel::{Generation, Label, Parcel};
 use cluster::Lock;
 use custody::{KeystoreDirectory, Passphrase, Protection, RecoverySecret};
 use parking_lot::Mutex;
+use reconfiguration::parcel::{Generation, Label, Parcel};
 use setup::backup::parcel::Recovering;
 use store::directory::NodeFiles;
 use store::exits::ExitStore;

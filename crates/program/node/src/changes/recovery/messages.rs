@@ -1,10 +1,10 @@
 //! The requests and responses of the recovery protocol, which are encoded as JSON.
 
-use change::Evidence;
-use change::parcel::{Label, Parcel};
 use eth::Root;
 use net::joining::{Host, QuestionLimits};
 use qbft::PeerIndex;
+use reconfiguration::Evidence;
+use reconfiguration::parcel::{Label, Parcel};
 use serde::{Deserialize, Serialize};
 
 /// The name and version of the recovery protocol on the wire. Released nodes use this name, so it must stay.

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use change::LockSummary;
-use change::parcel::{Label, Parcel};
 use cluster::NodePublicKey;
 use cluster::words::count;
 use eth::Root;
 use parking_lot::Mutex;
 use qbft::PeerIndex;
+use reconfiguration::LockSummary;
+use reconfiguration::parcel::{Label, Parcel};
 use store::parcels::ParcelStore;
 use store::{lock_rotation, names};
 use tokio::runtime::Handle;

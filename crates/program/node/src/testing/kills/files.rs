@@ -4,9 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 use bls::ShareIndex;
-use change::exit_record::{ExitRecord, Holder};
-use change::parcel::{Generation, Label, Parcel};
-use change::{Body, Content, Id, Statement, Suggestion};
 use cluster::builders::BuilderList;
 use cluster::{GroupKey, Lock, NewCluster, NodeKey};
 use custody::{Custody, Owner, SqliteStore};
@@ -16,6 +13,9 @@ use eth::{
 };
 use fixtures::{cluster, registration, signed, spec};
 use qbft::PeerIndex;
+use reconfiguration::exit_record::{ExitRecord, Holder};
+use reconfiguration::parcel::{Generation, Label, Parcel};
+use reconfiguration::{Body, Content, Id, Statement, Suggestion};
 use signer::KeyTable;
 use slashing::Ledger;
 use store::builder_requests::BuilderRequestStore;

@@ -196,7 +196,7 @@ async fn a_step_that_is_disturbed_at_any_file_operation_and_repeated_ends_like_a
 
         let (lock_rotation, next) =
             (LockRotation::of(&DataDirectory::at(&restored.path().join("node"))), next_cluster());
-        lock_rotation.begin(change::Id(Root([1; 32])), &node.cluster.lock).expect("written");
+        lock_rotation.begin(reconfiguration::Id(Root([1; 32])), &node.cluster.lock).expect("written");
         write_node(&lock_rotation.output(), &next, &history(&next, slots_per_epoch), None);
         sweep("switch", restored.path());
     }

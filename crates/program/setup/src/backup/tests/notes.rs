@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use change::{Content, NewValidators};
 use cluster::{Lock, NewCluster};
 use custody::{Keystore, Passphrase, Protection};
 use eth::{Address, PublicKeyBytes, Root};
+use reconfiguration::{Content, NewValidators};
 use store::lock_rotation::{LockRotation, NodePaths};
 use store::{DataDirectory, backups, directory, names};
 
@@ -84,7 +84,7 @@ impl Node {
             Next::MoreValidators => (with_a_fourth_validator(), directory::empty_history()),
         };
         let lock_rotation = LockRotation::of(&self.sources.data);
-        lock_rotation.begin(change::Id(Root([1; 32])), &self.cluster.lock).expect("written");
+        lock_rotation.begin(reconfiguration::Id(Root([1; 32])), &self.cluster.lock).expect("written");
         write_node(&lock_rotation.output(), &cluster, &history, passphrase);
         vec![self.cluster.lock.clone(), cluster.lock]
     }

@@ -1,8 +1,8 @@
 //! A parcel opens only for its node's backup, and only with its lock.
 
-use change::parcel::{Generation, Parcel};
 use cluster::Lock;
 use eth::{Epoch, Root};
+use reconfiguration::parcel::{Generation, Parcel};
 use store::names;
 use store::recovery::RecoveryKeys;
 

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use change::{Entry, State};
 use cluster::{Lock, NodeKey};
 use net::joining::Host;
 use net::{Carrier, RelaySource};
 use qbft::PeerIndex;
+use reconfiguration::{Entry, State};
 use store::DataDirectory;
 use store::changes::StoredBoard;
 use store::clock::unix_now;
@@ -263,8 +263,8 @@ fn admit(
         return Ok(None);
     };
     if pending.suggestion.is_none() {
-        let content =
-            pending.content(change::Newcomer { record: record.to_string(), addresses: member.addresses });
+        let content = pending
+            .content(reconfiguration::Newcomer { record: record.to_string(), addresses: member.addresses });
         let suggestion = match stored.board.suggest(content, now, pending.lifetime_s) {
             Ok(suggestion) => suggestion,
             Err(why) => return refuse(format!("the inviting node cannot suggest adding this node: {why}")),

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use change::exit_record::ExitRecord;
-use change::{Board, Entry, Kind, State, Statement};
 use cluster::{GroupKey, Lock, NodeKey, OperatorName, utc_time};
 use error_help::Explanation;
 use eth::ValidatorRegistration;
 use net::joining::{Host, Unanswered};
 use net::{HostConfig, PeerAddress, PeerConfig, RelaySource, Subprotocol, peers};
 use qbft::PeerIndex;
+use reconfiguration::exit_record::ExitRecord;
+use reconfiguration::{Board, Entry, Kind, State, Statement};
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::{cluster_files, directory, exit_record, fees, names};
@@ -397,7 +397,7 @@ impl Admission {
             match board.take(statement.clone(), unix_now()) {
                 Ok(true) => saved.statements.push(statement),
                 Ok(false) => {}
-                Err(change::Refusal::Time) => {
+                Err(reconfiguration::Refusal::Time) => {
                     return Err(failed(
                         Explanation::new("the suggestion is dated in the future")
                             .help("check this machine's clock"),
@@ -409,7 +409,7 @@ impl Admission {
             }
         }
         let is_of_this_node = |entry: &Entry| {
-            let is_mine = |one: &change::Newcomer| {
+            let is_mine = |one: &reconfiguration::Newcomer| {
                 one.enr().is_ok_and(|record| record.public_key == self.key().public_key())
             };
             entry.author == self.inviter()

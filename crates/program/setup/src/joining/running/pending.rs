@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use change::{Content, Id, Newcomer};
 use cluster::{Enr, NodeKey, NodePublicKey};
+use reconfiguration::{Content, Id, Newcomer};
 use serde::{Deserialize, Serialize};
 use store::changes::StoredBoard;
 use store::clock::unix_now;

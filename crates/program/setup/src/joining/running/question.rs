@@ -1,9 +1,9 @@
 //! What a newcomer asks the node that has invited it, and the answers.
 
-use change::Statement;
 use cluster::NodePublicKey;
 use net::joining::QuestionLimits;
 use qbft::PeerIndex;
+use reconfiguration::Statement;
 use serde::{Deserialize, Serialize};
 
 use crate::joining::message::Member;

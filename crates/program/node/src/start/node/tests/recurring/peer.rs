@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use change::{Body, Content, Statement, Suggestion};
 use cluster::{NewCluster, NodeKey};
 use eth::{Root, Spec};
 use fixtures::attempts::{Attempts, Outcome};
@@ -10,6 +9,7 @@ use net::joining::{self, QuestionLimits};
 use net::peers::PeerAddress;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
+use reconfiguration::{Body, Content, Statement, Suggestion};
 use store::cluster_files::Membership;
 
 use crate::Config;

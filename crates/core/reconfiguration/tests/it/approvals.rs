@@ -1,9 +1,9 @@
 //! When a node acts.
 
-use change::exit_record::Holder;
-use change::limits::{AFTER_EXPIRY_S, USUAL_LIFETIME_S};
-use change::{Action, Board, Body, Content, Question, Refusal, State};
 use eth::{Epoch, SignatureBytes};
+use reconfiguration::exit_record::Holder;
+use reconfiguration::limits::{AFTER_EXPIRY_S, USUAL_LIFETIME_S};
+use reconfiguration::{Action, Board, Body, Content, Question, Refusal, State};
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 
@@ -213,8 +213,8 @@ fn every_node_names_the_holder_of_exit_files_and_their_author_only_once_it_has_t
     assert_eq!(holder_at(&scene, 0, id), author);
 }
 
-fn builders(timestamp: u64) -> change::Content {
-    change::Content::Builders(cluster::builders::BuilderList { timestamp, builders: Vec::new() })
+fn builders(timestamp: u64) -> reconfiguration::Content {
+    reconfiguration::Content::Builders(cluster::builders::BuilderList { timestamp, builders: Vec::new() })
 }
 
 #[test]

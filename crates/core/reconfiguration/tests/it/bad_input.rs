@@ -1,9 +1,11 @@
 //! What an operator who lies can send.
 
-use change::limits::{LIFETIME_S, NEW_VALIDATORS, PER_AUTHOR};
-use change::{Body, Content, NewValidators, Newcomer, Question, Refusal, State, Statement, Suggestion};
 use eth::{Address, Root, SignatureBytes};
 use qbft::PeerIndex;
+use reconfiguration::limits::{LIFETIME_S, NEW_VALIDATORS, PER_AUTHOR};
+use reconfiguration::{
+    Body, Content, NewValidators, Newcomer, Question, Refusal, State, Statement, Suggestion,
+};
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 

@@ -1,9 +1,9 @@
 //! Statements and questions, as they are stored and sent. Nodes of different releases hash and sign these bytes.
 
-use change::{Body, Content, NewValidators, Question, Statement, Suggestion};
 use cluster::NodeKey;
 use eth::{Address, Epoch, Root, SignatureBytes};
 use qbft::PeerIndex;
+use reconfiguration::{Body, Content, NewValidators, Question, Statement, Suggestion};
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 
@@ -73,8 +73,10 @@ fn a_list_of_builders_keeps_its_form_and_release_0_4_gets_no_suggestion_of_one()
 
     let mut scene = Scene::new();
     let mut question = Question::of(&scene.boards[2]);
-    question.builders =
-        Some(change::builders::BuilderReport::new(serde_json::from_str(list).expect("it is read"), &[]));
+    question.builders = Some(reconfiguration::builders::BuilderReport::new(
+        serde_json::from_str(list).expect("it is read"),
+        &[],
+    ));
     let of_release_0_4 = format!(r#"{{"lock":"{}","has":{{}},"knows_exit_files":true"#, scene.lock.lock_hash);
     let signed = "0x7ea4e3dad54f18c433b86a300c430d470892b39c0414dea5001fb2dbdd3b0383";
     let written = format!(

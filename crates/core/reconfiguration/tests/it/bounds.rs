@@ -1,10 +1,12 @@
 //! Each bounded list just below its limit, at it, beyond it, and after it was full.
 
-use change::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
-use change::parcel::{RecoveryKey, RecoveryKeys};
-use change::{Body, Content, End, Ends, Id, NewValidators, Question, Refusal, Statement, Suggestion};
 use eth::{Address, Epoch, Root};
 use qbft::PeerIndex;
+use reconfiguration::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
+use reconfiguration::parcel::{RecoveryKey, RecoveryKeys};
+use reconfiguration::{
+    Body, Content, End, Ends, Id, NewValidators, Question, Refusal, Statement, Suggestion,
+};
 
 use crate::ends::{key, lock};
 use crate::scene::{NOW, Scene, fees};

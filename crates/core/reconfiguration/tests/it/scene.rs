@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use change::limits::USUAL_LIFETIME_S;
-use change::{Board, Body, Content, Exiting, FeeGroup, Id, Newcomer, Question, State, Statement};
 use cluster::{Enr, Lock, Network, NodeKey, Secrets};
 use eth::{Address, Epoch, ValidatorIndex};
 use qbft::PeerIndex;
+use reconfiguration::limits::USUAL_LIFETIME_S;
+use reconfiguration::{Board, Body, Content, Exiting, FeeGroup, Id, Newcomer, Question, State, Statement};
 
 pub(crate) const NOW: u64 = 1_800_000_000;
 

@@ -1,9 +1,9 @@
 //! Suggestions that can no longer take effect.
 
-use change::{Action, Content, Id, InEffect, Refusal, State};
 use cluster::GroupKey;
 use cluster::builders::BuilderList;
 use eth::{SignatureBytes, ValidatorRegistration};
+use reconfiguration::{Action, Content, Id, InEffect, Refusal, State};
 
 use crate::scene::{NOW, Scene, exit, exit_files, fees};
 

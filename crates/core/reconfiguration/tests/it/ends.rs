@@ -1,9 +1,9 @@
 //! What proves the end of a lock, and what does not.
 
-use change::{Body, End, Ends, Id, LockSummary, Refusal, Statement};
 use cluster::NodeKey;
 use eth::{Epoch, Root};
 use qbft::PeerIndex;
+use reconfiguration::{Body, End, Ends, Id, LockSummary, Refusal, Statement};
 
 const ID: Id = Id(Root([7; 32]));
 
