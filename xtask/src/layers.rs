@@ -49,7 +49,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("duty", "eth bls qbft retry cluster slashing"),
     ("wire", "eth bls qbft cluster dkg duty"),
     ("diagnosis", "eth qbft cluster slashing reconfiguration duty wire"),
-    ("confinement", ""),
+    ("sandbox", ""),
     ("key-derivation", ""),
     // No engine and no network: see also `CUSTODY_MAY_USE`.
     ("custody", "error-help eth bls cluster dkg slashing key-derivation"),
@@ -73,7 +73,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "node",
-        "error-help eth bls qbft retry cluster dkg slashing reconfiguration duty wire confinement custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
+        "error-help eth bls qbft retry cluster dkg slashing reconfiguration duty wire sandbox custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
     ),
     ("mockchain", "eth bls cluster"),
     (
@@ -82,7 +82,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "phalanx",
-        "error-help eth bls qbft cluster dkg slashing reconfiguration duty confinement custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
+        "error-help eth bls qbft cluster dkg slashing reconfiguration duty sandbox custody https beacon signer net store earnings diagnosis telemetry recording staking setup node mockchain devnet",
     ),
     ("sim", "eth bls qbft cluster dkg slashing reconfiguration duty wire"),
     // Only the tests of the model use other crates, to compare the two.

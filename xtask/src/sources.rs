@@ -38,7 +38,7 @@ const READS_OTHERS: &[&str] = &[
 ];
 
 /// The crates that call C libraries. They deny `unsafe` outside the modules that say why they need it; all others forbid it.
-const WITH_UNSAFE: &[&str] = &["bls", "confinement", "custody", "node", "phalanx"];
+const WITH_UNSAFE: &[&str] = &["bls", "sandbox", "custody", "node", "phalanx"];
 
 /// The crates for which `Cargo.toml` switches debug assertions off.
 const WITHOUT_DEBUG_ASSERTIONS: &[&str] = &["reconfiguration", "duty", "eth", "qbft", "sim", "slashing"];

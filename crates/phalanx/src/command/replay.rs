@@ -37,11 +37,11 @@ pub(crate) fn run(arguments: &Replay) -> anyhow::Result<ExitCode> {
     // An intruder in the node may have written these files. SQLite writes to the history when it undoes an interrupted change.
     let whole: Vec<_> = files.iter().map(std::path::absolute).collect::<Result<_, _>>()?;
     let writable = if reads_history { earnings::files(&history) } else { Vec::new() };
-    confinement::confine_if_supported(|path| {
+    sandbox::confine_if_supported(|path| {
         if writable.iter().any(|file| file == path) {
-            return Some(confinement::Right::Write);
+            return Some(sandbox::Right::Write);
         }
-        if whole.iter().any(|file| file == path) { Some(confinement::Right::Read) } else { None }
+        if whole.iter().any(|file| file == path) { Some(sandbox::Right::Read) } else { None }
     })?;
 
     let lost_blocks = if reads_history { lost_blocks(&history) } else { Vec::new() };

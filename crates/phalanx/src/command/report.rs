@@ -38,8 +38,8 @@ pub(crate) fn run(arguments: &arguments::Report) -> anyhow::Result<ExitCode> {
     );
     // An intruder in the node may have written the file. SQLite writes to it when it undoes an interrupted change.
     let files = earnings::files(&path);
-    confinement::confine_if_supported(|path| {
-        if files.iter().any(|file| file == path) { Some(confinement::Right::Write) } else { None }
+    sandbox::confine_if_supported(|path| {
+        if files.iter().any(|file| file == path) { Some(sandbox::Right::Write) } else { None }
     })
     .with_context(unreadable)?;
     let read = Reader::open(&path, now).and_then(|reader| Ok((reader.report(first, last)?, reader)));

@@ -27,7 +27,7 @@ pub(crate) fn status(arguments: &StatusOf) -> anyhow::Result<ExitCode> {
     let address = arguments.running.monitoring_address;
     let known_cause = why_no_status(&arguments.node);
     // An intruder in the node may have written its answer.
-    confinement::confine_if_supported(|_| None).context("failed to start the sandbox for this command")?;
+    sandbox::confine_if_supported(|_| None).context("failed to start the sandbox for this command")?;
     let runtime = runtime()?;
     let json: serde_json::Value = match runtime.block_on(setup::monitoring::fetch_status(address)) {
         Ok(json) => json,

@@ -128,7 +128,7 @@ async fn report_keeper_usage(keeper: Link, counters: telemetry::logging::Counter
 }
 
 fn log_refused_calls() {
-    for number in confinement::take_refused_calls() {
+    for number in sandbox::take_refused_calls() {
         tracing::warn!(
             topic = "keeper",
             number,

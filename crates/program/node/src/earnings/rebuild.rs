@@ -54,13 +54,13 @@ fn rebuild(path: &Path) -> Result<(), FileError> {
 /// # Errors
 /// The process cannot be confined, or the history cannot be read.
 pub fn write_history_rows(path: &Path) -> Result<(), FileError> {
-    if let Some(why) = confinement::obstacle()? {
+    if let Some(why) = sandbox::obstacle()? {
         return Err(io::Error::other(why).into());
     }
     // SQLite writes to the file when it undoes an interrupted change.
     let files = earnings::files(path);
-    confinement::confine_if_supported(|path| {
-        if files.iter().any(|file| file == path) { Some(confinement::Right::Write) } else { None }
+    sandbox::confine_if_supported(|path| {
+        if files.iter().any(|file| file == path) { Some(sandbox::Right::Write) } else { None }
     })?;
     earnings::export_rows(path, io::BufWriter::new(io::stdout().lock()))
 }

@@ -67,7 +67,7 @@ pub(crate) async fn run(
     // The child gets three descriptors. Its stdin is a socket for its requests. Its stdout is a socket to the *broker* thread, which opens
     // files for the child. Its stderr is a pipe to the log.
     let (requests, their_requests) = UnixStream::pair()?;
-    let (broker, their_broker) = confinement::broker_pair()?;
+    let (broker, their_broker) = sandbox::broker_pair()?;
     let (log, their_log) = io::pipe()?;
     // Run `/proc/self/exe` instead of the program's path, because an update may have replaced the file at that path.
     let mut command = tokio::process::Command::new("/proc/self/exe");
@@ -128,9 +128,9 @@ pub(crate) async fn run(
     let pulse = AbortOnDropHandle::new(tokio::spawn(async move {
         loop {
             if let Some(id) = id {
-                confinement::send_pulse(id);
+                sandbox::send_pulse(id);
             }
-            tokio::time::sleep(confinement::PULSE).await;
+            tokio::time::sleep(sandbox::PULSE).await;
         }
     }));
     let exit_reason = tokio::select! {
@@ -175,7 +175,7 @@ fn serve_files(socket: &OwnedFd, files: &CurrentFiles) {
             );
         }
     };
-    confinement::serve(socket, |path| files.right(path), log_refusal);
+    sandbox::serve(socket, |path| files.right(path), log_refusal);
 }
 
 /// Copies the node's log line by line, and escapes control characters. Returns when the log ends or cannot be read.
@@ -208,7 +208,7 @@ impl Child {
     pub fn begin<T: DeserializeOwned>() -> io::Result<(Child, T)> {
         // Check that a keeper started this process: a keeper passes a socket as standard input.
         rustix::net::getsockname(io::stdin())?;
-        confinement::detach(c"phalanx-node")?;
+        sandbox::detach(c"phalanx-node")?;
         // The keeper has connected standard input to its request socket, and standard output to its file broker.
         let mut requests = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         let mut length = [0; 4];
@@ -226,8 +226,8 @@ impl Child {
     pub fn confine(self, config: &Config, secrets: &[PathBuf]) -> io::Result<UnixStream> {
         https::keep_system_certificates();
         let system_paths_without_secrets = files::readable(config, secrets);
-        confinement::enter(self.broker, &system_paths_without_secrets)?;
-        confinement::start_pulse_watchdog()?;
+        sandbox::enter(self.broker, &system_paths_without_secrets)?;
+        sandbox::start_pulse_watchdog()?;
         Ok(self.requests)
     }
 }

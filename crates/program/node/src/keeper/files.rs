@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use confinement::Right;
 use parking_lot::Mutex;
+use sandbox::Right;
 use store::names;
 use store::row::{Access, Shape};
 

@@ -46,7 +46,7 @@ impl UnconfinedReason {
     /// # Errors
     /// Confinement is required but impossible. Also fails if the system lacks the resources to test whether confinement works.
     pub fn of(config: &Config) -> Result<Option<UnconfinedReason>, Error> {
-        UnconfinedReason::decide(config, confinement::obstacle)
+        UnconfinedReason::decide(config, sandbox::obstacle)
     }
 
     /// Returns the reason why the node has to run unconfined, or `None` if it runs confined.

@@ -82,7 +82,7 @@ pub(crate) fn try_everything(config: &Config, plan: &Plan, keeper: u32) {
     forge_a_ceremony(config, &own);
     reach_other_processes(&file(&format!("{}.door", names::LEDGER)), keeper as usize);
     assert!(
-        confinement::take_refused_calls().contains(&(SYS_ptrace as u32)),
+        sandbox::take_refused_calls().contains(&(SYS_ptrace as u32)),
         "a refused call is noted for the log"
     );
 }
