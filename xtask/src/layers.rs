@@ -57,7 +57,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("beacon", "error-help eth bls retry cluster https"),
     ("signer", "error-help eth bls retry cluster duty custody https"),
     ("net", "error-help eth bls qbft retry cluster dkg duty wire https"),
-    ("validator", "eth bls cluster slashing duty custody beacon"),
+    ("validator-client", "eth bls cluster slashing duty custody beacon"),
     ("store", "error-help eth bls qbft cluster slashing reconfiguration duty wire custody https signer"),
     ("earnings", "eth qbft cluster duty diagnosis beacon"),
     // Without `custody`, monitoring cannot order a signature.
@@ -73,12 +73,12 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "node",
-        "error-help eth bls qbft retry cluster dkg slashing reconfiguration duty wire sandbox custody https beacon signer net validator store earnings diagnosis telemetry recording staking setup",
+        "error-help eth bls qbft retry cluster dkg slashing reconfiguration duty wire sandbox custody https beacon signer net validator-client store earnings diagnosis telemetry recording staking setup",
     ),
     ("mockchain", "eth bls cluster"),
     (
         "devnet",
-        "eth bls cluster slashing duty custody https beacon signer validator store diagnosis mockchain",
+        "eth bls cluster slashing duty custody https beacon signer validator-client store diagnosis mockchain",
     ),
     (
         "phalanx",

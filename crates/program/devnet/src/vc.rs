@@ -15,7 +15,7 @@
 //! ```
 //!
 //! It sends the requests of a recorded Lodestar client in distributed mode, in the same encodings. The duties are done by
-//! [`validator::Client`]; here are its node and its signer.
+//! [`validator_client::Client`]; here are its node and its signer.
 
 mod api;
 mod duties;
@@ -36,7 +36,7 @@ use eth::{Address, Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex, VoluntaryE
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use url::Url;
-use validator::Client;
+use validator_client::Client;
 
 pub use api::Failure;
 pub use unsigned_data::{Kind, UnsignedDataLog};

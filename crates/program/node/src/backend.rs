@@ -81,8 +81,8 @@ impl EngineBackend {
         ask: impl FnOnce(oneshot::Sender<Answer>) -> EngineRequest,
     ) -> Result<Answer, ApiError> {
         let (answer, answered) = oneshot::channel();
-        self.requests.send(ask(answer)).await.map_err(|_| validator::node_stopping())?;
-        answered.await.map_err(|_| validator::node_stopping())
+        self.requests.send(ask(answer)).await.map_err(|_| validator_client::node_stopping())?;
+        answered.await.map_err(|_| validator_client::node_stopping())
     }
 
     /// Asks the engine. `wanted` extracts the expected kind of answer.
@@ -285,7 +285,7 @@ impl Backend for EngineBackend {
 
     async fn current_sync_head(&self, local: Root) -> Root {
         match &self.chain {
-            Some(chain) => validator::Node::sync_head(self, chain.current_slot(), local).await,
+            Some(chain) => validator_client::Node::sync_head(self, chain.current_slot(), local).await,
             None => local,
         }
     }
@@ -412,10 +412,10 @@ fn without_wrong_signatures<'a, T>(
     })
 }
 
-impl validator::Node for EngineBackend {
+impl validator_client::Node for EngineBackend {
     async fn head(&self) -> Result<Root, ApiError> {
         match self.client.head_root().await {
-            Err(error) if error.is_unverified() => Err(validator::optimistic_head()),
+            Err(error) if error.is_unverified() => Err(validator_client::optimistic_head()),
             answer => Ok(answer?),
         }
     }

@@ -2,7 +2,7 @@
 //! for them.
 //!
 //! ```text
-//!   runtime ── duties, heads ──► validator::Client ── questions, partial signatures ──► engine
+//!   runtime ── duties, heads ──► validator_client::Client ── questions, partial signatures ──► engine
 //!                                      │
 //!                                      ├──► ledger: a permit for each block and attestation
 //!                                      └──► Signers: keystores, remote signers
@@ -32,7 +32,7 @@ use slashing::{Refusal, Request};
 use store::clock::Clock;
 use tokio::task::JoinHandle;
 pub(crate) use trusted::OwnShares;
-use validator::{Attesters, Client, Parts, Permits};
+use validator_client::{Attesters, Client, Parts, Permits};
 
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
@@ -217,9 +217,15 @@ async fn follow_decryption(
     });
 }
 
-fn client_head(head: &Head) -> validator::Head {
+fn client_head(head: &Head) -> validator_client::Head {
     let Head { slot, root, previous_dependent_root, current_dependent_root, is_optimistic } = *head;
-    validator::Head { slot, block: root, previous_dependent_root, current_dependent_root, is_optimistic }
+    validator_client::Head {
+        slot,
+        block: root,
+        previous_dependent_root,
+        current_dependent_root,
+        is_optimistic,
+    }
 }
 
 impl Drop for OwnSigning {
@@ -256,7 +262,7 @@ impl Permits for ClientPermits {
 #[derive(Debug)]
 struct ClientClock(Clock);
 
-impl validator::Clock for ClientClock {
+impl validator_client::Clock for ClientClock {
     fn now_ns(&self) -> i64 {
         self.0.now().0
     }

@@ -11,7 +11,7 @@ use eth::{
 use futures::future::join;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
-use validator::Attesters;
+use validator_client::Attesters;
 
 use super::api::{Dependent, Failure};
 use super::{Session, registering};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use eth::{Root, Slot};
 use serde::Deserialize;
-use validator::Head;
+use validator_client::Head;
 
 use super::api::Failure;
 use super::{RETRY_PAUSE, Session};

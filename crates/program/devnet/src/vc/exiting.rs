@@ -24,5 +24,5 @@ pub(super) async fn exit(session: &Session, message: VoluntaryExit) -> Result<()
     let signature =
         session.signer.sign(order).await.remove(0).map_err(|why| Failure::Own(why.to_string()))?;
     let submitted = session.node.submit_exit(SignedVoluntaryExit { message, signature }).await;
-    submitted.map_err(|why| Failure::Own(validator::Failure::from(why).to_string()))
+    submitted.map_err(|why| Failure::Own(validator_client::Failure::from(why).to_string()))
 }

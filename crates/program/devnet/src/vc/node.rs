@@ -98,7 +98,7 @@ impl HttpNode {
     }
 }
 
-impl validator::Node for HttpNode {
+impl validator_client::Node for HttpNode {
     async fn submit_to_builders(
         &self,
         items: Vec<(PublicKeyBytes, SignedBuilderRequestAuth)>,
@@ -125,7 +125,7 @@ impl validator::Node for HttpNode {
         }
         let (_, body) = self.api.get_any("eth/v1/beacon/blocks/head/root").await.map_err(refused)?;
         match serde_json::from_slice(&body).map_err(|why| refused(Failure::Answer(why.to_string())))? {
-            Answer { execution_optimistic: true, .. } => Err(validator::optimistic_head()),
+            Answer { execution_optimistic: true, .. } => Err(validator_client::optimistic_head()),
             Answer { data, .. } => Ok(data.root),
         }
     }

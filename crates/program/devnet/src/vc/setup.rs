@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use slashing::{Ledger, MemoryStore, Refusal, Request};
-use validator::{Client, Parts, Permits};
+use validator_client::{Client, Parts, Permits};
 
 use super::api::{Api, Failure};
 use super::node::HttpNode;
@@ -125,7 +125,7 @@ struct KnownKey {
 #[derive(Debug)]
 struct ChainClock(Clock);
 
-impl validator::Clock for ChainClock {
+impl validator_client::Clock for ChainClock {
     fn now_ns(&self) -> i64 {
         self.0.now_ns()
     }

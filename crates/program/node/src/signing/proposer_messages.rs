@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use retry::Backoff;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
-use validator::Client;
+use validator_client::Client;
 
 use crate::backend::EngineBackend;
 use crate::chain::ChainClient;
@@ -167,7 +167,7 @@ mod tests {
         let (asks, mut asked) = mpsc::channel(4);
         let (spec, clock, signer) = (chain.spec(), Clock::new(0), Arc::new(LateSigner::default()));
         let next = Slot(spec.slot_at_ns(clock.now().0).0 + 5);
-        let client = Client::new(validator::Parts {
+        let client = Client::new(validator_client::Parts {
             node: EngineBackend::new(asks, chain.beacon_client(), Arc::clone(&chain.state.progress)),
             signer: Arc::<LateSigner>::clone(&signer),
             permits: Arc::new(crate::signing::ClientPermits {

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use retry::Backoff;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
-use validator::Client;
+use validator_client::Client;
 
 use crate::backend::EngineBackend;
 

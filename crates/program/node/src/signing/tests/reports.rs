@@ -194,7 +194,7 @@ struct JumpingClock {
     end_ns: i64,
 }
 
-impl validator::Clock for JumpingClock {
+impl validator_client::Clock for JumpingClock {
     fn now_ns(&self) -> i64 {
         *self.now_ns.borrow()
     }

@@ -16,6 +16,9 @@ use slashing::{DutyId, Kind, Refusal, Request};
 
 use crate::{Client, Failure, Node};
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "validator::signing";
+
 /// Signatures as the signers finish them, each with what names its message. No batch is empty.
 pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 
@@ -202,5 +205,5 @@ pub(crate) fn report(slot: Slot, why: &Failure) {
     if !why.is_news() {
         return;
     }
-    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign for a validator");
+    tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign for a validator");
 }

@@ -13,6 +13,9 @@ use crate::selecting::{BySubcommittee, Contributor};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node, QUIET_PART};
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "validator::sync_committee";
+
 impl<N: Node> Client<N> {
     /// Does the sync committee's duties of one slot, as [`Client::run`] does in each: signs the head with every member, and
     /// contributes with those that were selected. Each signature waits for a verified head, at most until the slot ends.
@@ -72,7 +75,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     failures.retain(Failure::is_news);
     failures.dedup_by_key(|why| why.code());
     for why in failures {
-        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Sync committee duty failed");
+        tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Sync committee duty failed");
     }
 }
 
@@ -142,7 +145,7 @@ async fn contribute<N: Node>(
         if let Err(why) = contribute_for(client, slot, head, subcommittee, contributors).await
             && why.is_news()
         {
-            tracing::warn!(topic = "sign", %slot, %subcommittee, reason = why.code(), %why, "Failed to sign sync committee contribution");
+            tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, %subcommittee, reason = why.code(), %why, "Failed to sign sync committee contribution");
         }
     }))
     .await;

@@ -16,6 +16,9 @@ use tokio::time::timeout;
 use crate::signing::{Batches, submit_batches};
 use crate::{Client, Failure, Node};
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "validator::attesting";
+
 /// How long less urgent duties wait for the attestations. The signatures of a large sync committee would keep every processor busy.
 const HEAD_START: Duration = Duration::from_millis(250);
 
@@ -54,7 +57,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
             Err(why) => {
                 client.note_attested(slot);
                 if why.is_news() {
-                    tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign attestations");
+                    tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign attestations");
                 }
                 failed = duties;
             }
@@ -157,7 +160,7 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
         if let Err(why) = aggregate_committee(client, data, committee, aggregators).await
             && why.is_news()
         {
-            tracing::warn!(topic = "sign", %slot, %committee, reason = why.code(), %why, "Failed to sign aggregate");
+            tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, %committee, reason = why.code(), %why, "Failed to sign aggregate");
         }
     }))
     .await;

@@ -40,7 +40,7 @@ impl TestClock {
     }
 }
 
-impl validator::Clock for TestClock {
+impl validator_client::Clock for TestClock {
     fn now_ns(&self) -> i64 {
         *self.0.borrow()
     }
@@ -107,11 +107,11 @@ fn none<T>() -> Result<T, ApiError> {
     Err(ApiError::not_found("there is none"))
 }
 
-impl validator::Node for FakeNode {
+impl validator_client::Node for FakeNode {
     async fn head(&self) -> Result<Root, ApiError> {
         let mut seen = self.seen();
         seen.head_queries += 1;
-        if seen.is_optimistic { Err(validator::optimistic_head()) } else { Ok(seen.head) }
+        if seen.is_optimistic { Err(validator_client::optimistic_head()) } else { Ok(seen.head) }
     }
 
     async fn sync_head(&self, slot: Slot, local: Root) -> Root {

@@ -8,6 +8,9 @@ use eth::{Fork, PayloadAttestationMessage, PtcDuty, SignatureBytes, Slot};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node};
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "validator::payload_attesting";
+
 /// Votes with every member whose share the signer has, as soon as the payload is due.
 pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     let spec = &client.parts.spec;
@@ -27,7 +30,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     if let Err(why) = attest_with(&client, slot, &duties).await
         && why.is_news()
     {
-        tracing::warn!(topic = "sign", %slot, reason = why.code(), %why, "Failed to sign payload attestations");
+        tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign payload attestations");
     }
 }
 

@@ -16,6 +16,9 @@ use slashing::{DutyId, Kind};
 use crate::signing::submit_batches;
 use crate::{Client, Failure, Node, QUIET_PART};
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "validator::proposing";
+
 /// Proposes if the slot's proposer is a validator whose share the signer has. Reveals are signed ahead, so a reorganisation may
 /// name another proposer meanwhile: then that one proposes.
 pub(crate) async fn propose<N: Node>(client: Arc<Client<N>>, slot: Slot) {
@@ -48,7 +51,7 @@ async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>)
     if let Err(why) = propose_block(client, duty, randao_reveal).await
         && why.is_news()
     {
-        tracing::warn!(topic = "sign", slot = %duty.slot, reason = why.code(), %why, "Failed to sign block or payload");
+        tracing::warn!(target: LOG_TARGET, topic = "sign", slot = %duty.slot, reason = why.code(), %why, "Failed to sign block or payload");
     }
 }
 

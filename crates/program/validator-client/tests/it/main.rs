@@ -21,7 +21,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
 use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
-use validator::{Attesters, Client, Head, Parts, Permits};
+use validator_client::{Attesters, Client, Head, Parts, Permits};
 
 use crate::node::{FakeNode, TestClock, spec};
 
