@@ -53,9 +53,10 @@ impl Library {
     }
 
     fn field_names(self, fields: &Fields, case: Option<&str>) -> Vec<String> {
-        let has_no_name = |attributes: &[Attribute]| {
-            self == Library::Serde
-                && ["skip", "flatten"].iter().any(|word| has_word(attributes, "serde", word))
+        let has_no_name = |attributes: &[Attribute]| match self {
+            Library::Serde => ["skip", "flatten"].iter().any(|word| has_word(attributes, "serde", word)),
+            Library::Clap => has_word(attributes, "command", "flatten"),
+            Library::Metrics => false,
         };
         fields
             .iter()
