@@ -41,7 +41,7 @@ pub enum Try {
     /// The first try, or a fresh one after a failure.
     Main,
     /// The copy that goes beside an unanswered one.
-    Companion,
+    Hedge,
 }
 
 /// Whether to send a repetition.
@@ -72,7 +72,7 @@ struct Request {
     terms: Terms,
     until: Duration,
     main: Sent,
-    companion: Option<Sent>,
+    hedge: Option<Sent>,
     /// Whether the party has shown that it has the main try.
     is_known_to_party: bool,
     /// Whether it has found no open request of its kind.
@@ -110,7 +110,7 @@ impl Party {
             terms,
             until: now.saturating_add(terms.lifetime),
             main: Sent::new(now, self.tries),
-            companion: None,
+            hedge: None,
             is_known_to_party: false,
             was_alone: self.requests.values().rev().all(|other| other.terms.kind != terms.kind),
             failures: 0,
@@ -126,7 +126,7 @@ impl Party {
     /// While the endpoint works through earlier requests, this one is in its queue, and a hedge would only lengthen that. The latest copy
     /// counts as lost if a later request has overtaken it, or if the responses have stopped. A block has no time for such evidence, so its
     /// first hedges go out on a timer.
-    pub fn next_companion(&mut self, id: RequestId, now: Duration) -> Next {
+    pub fn next_hedge(&mut self, id: RequestId, now: Duration) -> Next {
         let timer = self.block_timer(&self.requests[&id], now);
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.terms.kind).or_default();
@@ -135,7 +135,7 @@ impl Party {
         }
 
         let Terms { priority, patience, .. } = request.terms;
-        let latest = request.companion.unwrap_or(request.main);
+        let latest = request.hedge.unwrap_or(request.main);
         let earliest = latest.at + patience;
         if now < earliest {
             return Next::WaitUntil(earliest);
@@ -146,7 +146,7 @@ impl Party {
             (Some(due), _) => (due, Next::Send),
             (None, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
             (None, None) => {
-                ((latest.at.max(queue.answered_at) + timeout).max(queue.next_companion_at), Next::Send)
+                ((latest.at.max(queue.answered_at) + timeout).max(queue.next_hedge_at), Next::Send)
             }
         };
         let is_first = request.failures == 0 && request.hedges == 0;
@@ -155,10 +155,10 @@ impl Party {
         }
 
         self.tries += 1;
-        request.companion = Some(Sent::new(now, self.tries));
+        request.hedge = Some(Sent::new(now, self.tries));
         request.hedges += 1;
         if next == Next::Send {
-            queue.note_companion(now);
+            queue.note_hedge(now);
         }
         next
     }
@@ -172,7 +172,7 @@ impl Party {
         if priority != Priority::Block || request.hedges >= TIMED_HEDGES {
             return None;
         }
-        let Some(latest) = request.companion else { return Some(request.main.at + patience) };
+        let Some(latest) = request.hedge else { return Some(request.main.at + patience) };
 
         let interval = 2 * patience;
         let is_slow =
@@ -184,7 +184,7 @@ impl Party {
     }
 
     /// Notes that the companion was refused as a duplicate. The party has the main try then, so no further companion can help.
-    pub fn note_refused_companion(&mut self, id: RequestId) {
+    pub fn note_rejected_hedge(&mut self, id: RequestId) {
         self.requests.get_mut(&id).expect("the request is open").is_known_to_party = true;
     }
 
@@ -192,20 +192,20 @@ impl Party {
     pub fn note_answer(&mut self, id: RequestId, by: Try, now: Duration) {
         let request = &self.requests[&id];
         let Terms { kind, priority, .. } = request.terms;
-        let sent = match (by, request.companion) {
-            (Try::Companion, Some(companion)) => companion,
+        let sent = match (by, request.hedge) {
+            (Try::Hedge, Some(hedge)) => hedge,
             _ => request.main,
         };
-        let useful_hedges = if by == Try::Companion { request.hedges } else { 0 };
+        let useful_hedges = if by == Try::Hedge { request.hedges } else { 0 };
         self.budget.refund(priority, request.failures + useful_hedges);
         let queue = self.queues.entry(kind).or_default();
         queue.note_answer(sent.at, request.was_alone, now);
-        if by == Try::Companion {
+        if by == Try::Hedge {
             queue.note_lost_request();
         }
 
         let of_kind = self.requests.values_mut().filter(|other| other.terms.kind == kind);
-        let copies = of_kind.flat_map(|other| std::iter::once(&mut other.main).chain(&mut other.companion));
+        let copies = of_kind.flat_map(|other| std::iter::once(&mut other.main).chain(&mut other.hedge));
         for earlier in copies.filter(|copy| copy.number < sent.number) {
             earlier.overtaken_at.get_or_insert(now);
         }
@@ -230,15 +230,15 @@ impl Party {
     }
 
     /// Notes that the companion has failed in a way that may pass. It is in no queue then, so another can take its place after a pause.
-    pub fn note_failed_companion(&mut self, id: RequestId, now: Duration) {
+    pub fn note_failed_hedge(&mut self, id: RequestId, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.terms.kind).or_default();
 
         let pause =
             request.terms.pauses.fit(now.saturating_sub(request.main.at), request.until.saturating_sub(now));
         request.paused_until = now + pause;
-        request.companion = None;
-        queue.next_companion_at = request.paused_until;
+        request.hedge = None;
+        queue.next_hedge_at = request.paused_until;
     }
 
     /// Whether a failed request is tried afresh now.
@@ -266,7 +266,7 @@ impl Party {
         }
         self.tries += 1;
         request.main = Sent::new(now, self.tries);
-        request.companion = None;
+        request.hedge = None;
         request.is_known_to_party = false;
         Next::Send
     }

@@ -19,7 +19,7 @@ pub(crate) struct Queue {
     /// The longest wait for the next answer, since the queue was last empty.
     pub(crate) longest_gap: Duration,
     /// No companion goes into the silence before this moment.
-    pub(crate) next_companion_at: Duration,
+    pub(crate) next_hedge_at: Duration,
     /// The pause after the next companion. `None` until an answer has shown how quick the party is.
     silent_pause: Option<Duration>,
     /// How many more of those pauses stay at their length.
@@ -34,7 +34,7 @@ impl Queue {
         // A request that was sent later may have ended a moment earlier, so the gap alone would understate the party's time.
         self.longest_gap = if was_alone { now.saturating_sub(sent_at) } else { gap.max(self.longest_gap) };
         self.answered_at = now;
-        self.next_companion_at = now;
+        self.next_hedge_at = now;
         self.silent_pause = Some(SHORTEST_SILENT_PAUSE.max(self.longest_gap * ANSWERS_PER_SILENT_PAUSE));
         self.next_try_at = None;
     }
@@ -44,9 +44,9 @@ impl Queue {
         self.steady_pauses = STEADY_PAUSES_AFTER_LOSS;
     }
 
-    pub(crate) fn note_companion(&mut self, now: Duration) {
+    pub(crate) fn note_hedge(&mut self, now: Duration) {
         let pause = self.silent_pause.unwrap_or(Duration::MAX).min(LONGEST_SILENT_PAUSE);
-        self.next_companion_at = now + pause;
+        self.next_hedge_at = now + pause;
 
         match self.steady_pauses.checked_sub(1) {
             Some(left) => self.steady_pauses = left,

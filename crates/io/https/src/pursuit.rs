@@ -44,7 +44,7 @@ impl Pursuit<'_> {
     pub async fn ask<T, E, F>(
         &self,
         main: impl Future<Output = Result<T, E>>,
-        companion: impl Fn() -> F,
+        hedge: impl Fn() -> F,
         may_concern_duplicate: impl Fn(&E) -> bool,
     ) -> Result<T, E>
     where
@@ -53,33 +53,32 @@ impl Pursuit<'_> {
         let mut main = pin!(main);
         // A hedge stays open when the next one is sent, because it may only be slow. An overtaken one is cancelled, or hanging hedges
         // would fill all connections.
-        let mut companions = FuturesUnordered::<F>::new();
-        let note_companions_answer =
-            |_: &T| self.party.rule.lock().note_answer(self.id, Try::Companion, self.now());
+        let mut hedges = FuturesUnordered::<F>::new();
+        let note_hedge_response = |_: &T| self.party.rule.lock().note_answer(self.id, Try::Hedge, self.now());
 
         loop {
             tokio::select! {
                 biased;
                 result = &mut main => {
                     if result.as_ref().is_err_and(&may_concern_duplicate) {
-                        while let Some(of_companion) = companions.next().await {
-                            if of_companion.is_ok() {
-                                return of_companion.inspect(note_companions_answer);
+                        while let Some(of_hedge) = hedges.next().await {
+                            if of_hedge.is_ok() {
+                                return of_hedge.inspect(note_hedge_response);
                             }
                         }
                     }
                     return result.inspect(|_| self.note_answer());
                 }
-                Some(result) = companions.next() => match result {
-                    Ok(_) => return result.inspect(note_companions_answer),
-                    Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_refused_companion(self.id),
-                    Err(_) => self.party.rule.lock().note_failed_companion(self.id, self.now()),
+                Some(result) = hedges.next() => match result {
+                    Ok(_) => return result.inspect(note_hedge_response),
+                    Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_rejected_hedge(self.id),
+                    Err(_) => self.party.rule.lock().note_failed_hedge(self.id, self.now()),
                 },
-                next @ (Next::Send | Next::Replace) = self.wait_for(retry::Party::next_companion) => {
+                next @ (Next::Send | Next::Replace) = self.wait_for(retry::Party::next_hedge) => {
                     if next == Next::Replace {
-                        companions.clear();
+                        hedges.clear();
                     }
-                    companions.push(companion());
+                    hedges.push(hedge());
                 }
             }
         }
@@ -137,18 +136,15 @@ mod tests {
     #[tokio::test]
     async fn another_companion_takes_the_place_of_one_that_has_failed() {
         let results = Mutex::new(vec![Ok(7), Err(503)]);
-        let companion = || async { results.lock().pop().expect("none follows the answer") };
-        assert_eq!(
-            Party::default().pursue(TERMS).ask(std::future::pending(), companion, |_| false).await,
-            Ok(7)
-        );
+        let hedge = || async { results.lock().pop().expect("none follows the answer") };
+        assert_eq!(Party::default().pursue(TERMS).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
     }
 
     #[tokio::test]
     async fn a_slow_companion_still_supplies_the_answer_when_its_successor_is_refused() {
         let sent = AtomicUsize::new(0);
         let is_successor_refused = Notify::new();
-        let companion = || async {
+        let hedge = || async {
             if sent.fetch_add(1, Ordering::Relaxed) == 0 {
                 is_successor_refused.notified().await;
                 return Ok(7);
@@ -156,37 +152,34 @@ mod tests {
             is_successor_refused.notify_one();
             Err(412)
         };
-        assert_eq!(
-            Party::default().pursue(TERMS).ask(std::future::pending(), companion, |_| true).await,
-            Ok(7)
-        );
+        assert_eq!(Party::default().pursue(TERMS).ask(std::future::pending(), hedge, |_| true).await, Ok(7));
     }
 
     #[tokio::test]
     async fn a_companion_supplies_an_answer_but_never_a_failure_whichever_ends_first() {
         let cases = [(Ok(1), Err(2), Ok(1)), (Err(1), Ok(2), Ok(2)), (Err(1), Err(2), Err(1))];
-        for (of_main, of_companion, expected) in cases {
+        for (of_main, of_hedge, expected) in cases {
             for does_main_end_first in [false, true] {
-                let is_companion_sent = Notify::new();
+                let is_hedge_sent = Notify::new();
                 let has_main_ended = Notify::new();
                 let main = async {
-                    is_companion_sent.notified().await;
+                    is_hedge_sent.notified().await;
                     has_main_ended.notify_one();
                     of_main
                 };
                 let sent = AtomicUsize::new(0);
-                let companion = || async {
+                let hedge = || async {
                     // Further hedges follow at once, and are rejected as duplicates.
                     if sent.fetch_add(1, Ordering::Relaxed) > 0 {
                         return Err(3);
                     }
-                    is_companion_sent.notify_one();
+                    is_hedge_sent.notify_one();
                     if does_main_end_first {
                         has_main_ended.notified().await;
                     }
-                    of_companion
+                    of_hedge
                 };
-                assert_eq!(Party::default().pursue(TERMS).ask(main, companion, |_| true).await, expected);
+                assert_eq!(Party::default().pursue(TERMS).ask(main, hedge, |_| true).await, expected);
             }
         }
     }

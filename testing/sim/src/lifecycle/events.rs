@@ -179,11 +179,11 @@ impl World {
             return;
         }
         let (number, disk) = self.snapshots[self.random.below(self.snapshots.len())].clone();
-        let is_companion =
+        let is_hedge =
             |(_, other): &&(usize, Disk)| other.lock == disk.lock && other.operator != disk.operator;
-        let companion = self.snapshots.iter().rfind(is_companion).cloned();
+        let hedge = self.snapshots.iter().rfind(is_hedge).cloned();
         self.boot_snapshot(number, disk);
-        if let Some((number, disk)) = companion
+        if let Some((number, disk)) = hedge
             && self.random.one_in(2)
         {
             self.boot_snapshot(number, disk);

@@ -121,12 +121,12 @@ impl Client {
                     open.has_failed = true;
                     open.wake_at = now;
                 }
-                (Reply::Failure, Try::Companion) => {
-                    self.party.note_failed_companion(open.id, Duration::from_millis(now));
+                (Reply::Failure, Try::Hedge) => {
+                    self.party.note_failed_hedge(open.id, Duration::from_millis(now));
                     open.wake_at = now;
                 }
                 (Reply::Refusal, _) => {
-                    self.party.note_refused_companion(open.id);
+                    self.party.note_rejected_hedge(open.id);
                     open.is_refused = true;
                 }
             }
@@ -142,7 +142,7 @@ impl Client {
             let next = match self.way {
                 Way::Once => Next::Never,
                 Way::Rule if open.has_failed => self.party.next_try(open.id, Duration::from_millis(now)),
-                Way::Rule => self.party.next_companion(open.id, Duration::from_millis(now)),
+                Way::Rule => self.party.next_hedge(open.id, Duration::from_millis(now)),
                 Way::Doubling => {
                     open.interval_ms *= 2;
                     open.wake_at = now + open.interval_ms;
@@ -151,7 +151,7 @@ impl Client {
             };
             match next {
                 Next::Send | Next::Replace => {
-                    self.server.take(*message, if open.has_failed { Try::Main } else { Try::Companion }, now);
+                    self.server.take(*message, if open.has_failed { Try::Main } else { Try::Hedge }, now);
                     open.has_failed = false;
                 }
                 Next::WaitUntil(at) => open.wake_at = at.as_millis() as u64,

@@ -39,7 +39,7 @@ fn with_latency(latency: u64) -> Party {
 fn hedge_times(party: &mut Party, id: RequestId, mut now: u64) -> Vec<u64> {
     let mut times = Vec::new();
     for _ in 0..1_000 {
-        match party.next_companion(id, ms(now)) {
+        match party.next_hedge(id, ms(now)) {
             Next::Send | Next::Replace => times.push(now),
             Next::WaitUntil(at) => now = at.as_micros().div_ceil(1_000) as u64,
             Next::Never => return times,
@@ -101,8 +101,8 @@ fn a_silent_endpoint_is_probed_at_doubling_intervals_that_grow_with_its_latency(
 fn after_a_lost_request_the_probes_keep_their_interval_for_a_while() {
     let mut party = with_latency(10);
     let lost = begin(&mut party, 100);
-    assert_eq!(party.next_companion(lost, ms(600)), Next::Send);
-    respond(&mut party, lost, Try::Companion, 610);
+    assert_eq!(party.next_hedge(lost, ms(600)), Next::Send);
+    respond(&mut party, lost, Try::Hedge, 610);
 
     let id = begin(&mut party, 1_000);
     let steady = (1_500..=10_500).step_by(1_000);
@@ -113,36 +113,36 @@ fn after_a_lost_request_the_probes_keep_their_interval_for_a_while() {
 fn a_hedge_is_replaced_once_a_later_request_of_its_kind_has_overtaken_it() {
     let mut party = with_latency(10);
     let id = begin(&mut party, 1_000);
-    assert_eq!(party.next_companion(id, ms(1_500)), Next::Send);
+    assert_eq!(party.next_hedge(id, ms(1_500)), Next::Send);
 
     let other_kind = party.begin(Terms { kind: "other", ..terms(Priority::Usual) }, ms(1_500));
     respond(&mut party, other_kind, Try::Main, 1_500);
     let later = begin(&mut party, 1_690);
     respond(&mut party, later, Try::Main, 1_700);
 
-    assert_eq!(party.next_companion(id, ms(2_199)), Next::WaitUntil(ms(2_299)));
-    assert_eq!(party.next_companion(id, ms(2_200)), Next::Replace);
+    assert_eq!(party.next_hedge(id, ms(2_199)), Next::WaitUntil(ms(2_299)));
+    assert_eq!(party.next_hedge(id, ms(2_200)), Next::Replace);
 }
 
 #[test]
 fn a_hedge_that_is_rejected_as_a_duplicate_ends_the_hedging_until_the_next_retry() {
     let mut party = Party::default();
     let id = party.begin(terms(Priority::Block), ms(0));
-    assert_eq!(party.next_companion(id, ms(500)), Next::Send);
-    party.note_refused_companion(id);
-    assert_eq!(party.next_companion(id, ms(1_000)), Next::Never);
+    assert_eq!(party.next_hedge(id, ms(500)), Next::Send);
+    party.note_rejected_hedge(id);
+    assert_eq!(party.next_hedge(id, ms(1_000)), Next::Never);
 
     party.note_failure(id, None, ms(1_000));
     assert_eq!(party.next_try(id, ms(1_100)), Next::Send);
-    assert_eq!(party.next_companion(id, ms(1_100)), Next::WaitUntil(ms(1_600)));
+    assert_eq!(party.next_hedge(id, ms(1_100)), Next::WaitUntil(ms(1_600)));
 }
 
 #[test]
 fn a_failed_hedge_is_repeated_after_a_backoff() {
     let mut party = with_latency(10);
     let id = begin(&mut party, 1_000);
-    assert_eq!(party.next_companion(id, ms(1_500)), Next::Send);
-    party.note_failed_companion(id, ms(1_600));
+    assert_eq!(party.next_hedge(id, ms(1_500)), Next::Send);
+    party.note_failed_hedge(id, ms(1_600));
     assert_eq!(hedge_times(&mut party, id, 1_600)[0], 2_200);
 }
 
@@ -180,7 +180,7 @@ fn with_lost_requests() -> (Party, Vec<RequestId>) {
 }
 
 fn hedged(party: &mut Party, requests: &[RequestId], now: u64) -> usize {
-    requests.iter().filter(|id| party.next_companion(**id, ms(now)) == Next::Replace).count()
+    requests.iter().filter(|id| party.next_hedge(**id, ms(now)) == Next::Replace).count()
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn the_budget_holds_30_hedges_and_earns_one_in_four_seconds_and_one_for_ten_requ
 
 #[test]
 fn only_a_hedge_that_gets_the_response_is_refunded_and_earns_three_more() {
-    for (answered, by, expected) in [(0, Try::Companion, 4), (0, Try::Main, 0), (40, Try::Main, 0)] {
+    for (answered, by, expected) in [(0, Try::Hedge, 4), (0, Try::Main, 0), (40, Try::Main, 0)] {
         let (mut party, lost) = with_lost_requests();
         assert_eq!(hedged(&mut party, &lost[..30], 800), 30);
         respond(&mut party, lost[answered], by, 800);
@@ -222,7 +222,7 @@ fn blocks_have_a_budget_of_40_that_other_requests_cannot_use_up() {
     let (mut party, lost) = with_lost_requests();
     let blocks = Vec::from_iter((0..50).map(|_| party.begin(terms(Priority::Block), ms(0))));
     assert_eq!(hedged(&mut party, &lost, 500), 30);
-    assert_eq!(blocks.iter().filter(|id| party.next_companion(**id, ms(500)) == Next::Send).count(), 40);
+    assert_eq!(blocks.iter().filter(|id| party.next_hedge(**id, ms(500)) == Next::Send).count(), 40);
 }
 
 #[test]
@@ -247,7 +247,7 @@ fn a_retry_counts_as_later_than_the_requests_before_it() {
     assert_eq!(party.next_try(retried, ms(1_100)), Next::Send);
     respond(&mut party, retried, Try::Main, 1_110);
 
-    assert_eq!(party.next_companion(pending, ms(1_610)), Next::Replace);
+    assert_eq!(party.next_hedge(pending, ms(1_610)), Next::Replace);
 }
 
 #[test]

@@ -320,13 +320,13 @@ impl Client {
             let ended = |_| Err(Problem::Broke("the node is shutting down".to_owned()));
             request.map(move |result| result.unwrap_or_else(ended)).boxed()
         };
-        let companion = || async {
+        let hedge = || async {
             if publication.done.is_cancelled() {
                 return Err(Problem::SecondBest);
             }
             request().await
         };
-        pursuit.ask(request(), companion, |_| true).await
+        pursuit.ask(request(), hedge, |_| true).await
     }
 
     /// Sends one request and interprets the answer.

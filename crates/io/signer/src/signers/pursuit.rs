@@ -70,10 +70,10 @@ impl WatchedSigner {
         let began = Instant::now();
         let pursuit = self.party.pursue(terms(order));
         loop {
-            let companion = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
+            let hedge = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             let result = tokio::select! {
                 biased;
-                result = pursuit.ask(self.request_signature(order), companion, SignerError::is_refusal) => result,
+                result = pursuit.ask(self.request_signature(order), hedge, SignerError::is_refusal) => result,
                 never = self.report_when_overdue(delays) => match never {},
             };
             let why = match result {
