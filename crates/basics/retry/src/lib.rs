@@ -7,7 +7,7 @@
 //!
 //! A moment is the time since any fixed start.
 //!
-//! **Never here:** a clock, a connection, or the meaning of an answer. `https::pursuit` carries the rule out.
+//! **Never here:** a clock, a connection, or the meaning of an answer. `https::retries` carries the rule out.
 
 #![forbid(unsafe_code)]
 

@@ -1,7 +1,7 @@
 //! What all HTTP connections of the node share: whose certificates are accepted, how a client is configured, and why a request
 //! failed.
 //!
-//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them. [`pursuit`] repeats requests, and
+//! [`web`] makes single requests with limits, and [`execution`] makes JSON-RPC calls with them. [`retries`] repeats requests, and
 //! [`dns`] resolves host names.
 //!
 //! **Never here:** an address or the meaning of a response. The crates that talk to beacon nodes, signers and relays have those.
@@ -13,7 +13,7 @@ mod certificates;
 pub mod dns;
 pub mod execution;
 pub mod proxy;
-pub mod pursuit;
+pub mod retries;
 mod retry_after;
 mod system_roots;
 pub mod web;

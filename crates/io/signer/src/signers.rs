@@ -1,6 +1,6 @@
 //! Everything that signs for this node's validators. Of several with the same key share, the next takes over when one fails.
 
-mod pursuit;
+mod retries;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -16,7 +16,7 @@ use futures::{FutureExt, Stream, StreamExt};
 use parking_lot::RwLock;
 use tokio::sync::Semaphore;
 
-use self::pursuit::{Delays, WatchedSigner, is_final};
+use self::retries::{Delays, WatchedSigner, is_final};
 use crate::Assignment;
 use crate::remote::AT_ONCE;
 
@@ -182,7 +182,7 @@ mod tests {
     use std::sync::Mutex;
     use std::time::Instant;
 
-    use super::pursuit::REST;
+    use super::retries::REST;
     use super::*;
 
     /// Lists what it is told to.

@@ -124,7 +124,7 @@ pub(crate) struct ChainState {
     /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
     /// A submission goes to all beacon nodes, so they are one party for its repetition.
-    submissions: https::pursuit::Party,
+    submissions: https::retries::Party,
     /// The latest of those slots that have begun under Gloas without published proposer preferences.
     pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
     /// What the validator client has sent for proposals.
@@ -153,7 +153,7 @@ impl ChainClient {
     }
 
     /// The client of the beacon nodes, which pursues each request until this clone's deadline.
-    fn pursuing_client(&self) -> Client {
+    fn retrying_client(&self) -> Client {
         match self.deadline {
             Some(deadline) => self.config.client.until(deadline),
             None => self.config.client.clone(),

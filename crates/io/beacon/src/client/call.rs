@@ -57,7 +57,7 @@ pub(crate) struct Call {
     pub(crate) limit: usize,
     pub(crate) timeout: Duration,
     /// Whether the request goes on after `timeout`, until its answer is useless.
-    pub(crate) is_pursued: bool,
+    pub(crate) is_retried: bool,
     pub(crate) priority: Priority,
     /// After this time the next endpoint is asked as well; `None`: after the time that the first one usually takes.
     pub(crate) hedge_delay: Option<Duration>,
@@ -149,7 +149,7 @@ impl Call {
             headers: Vec::new(),
             limit,
             timeout: config.timeout,
-            is_pursued: config.pursues_queries,
+            is_retried: config.retries_queries,
             priority: Priority::Usual,
             hedge_delay: None,
             may_be_early: false,
@@ -183,7 +183,7 @@ impl Call {
             method: Method::POST,
             body: Some((media, body)),
             timeout: config.submit_timeout,
-            is_pursued: config.pursues_submissions,
+            is_retried: config.retries_submissions,
             ..call
         }
     }

@@ -28,9 +28,9 @@ pub struct ClientConfig {
     /// much longer. If an endpoint does not answer within this time, it gets the block a second time.
     pub submit_timeout: Duration,
     /// Whether a query goes on after its timeout, until its answer is useless. Otherwise the timeout cancels the query.
-    pub pursues_queries: bool,
+    pub retries_queries: bool,
     /// The same for a submission.
-    pub pursues_submissions: bool,
+    pub retries_submissions: bool,
     /// If an endpoint has not answered after this time, the next one is asked as well. For an endpoint that is usually quick the
     /// time is shorter, down to a tenth.
     pub hedge_delay: Duration,
@@ -57,8 +57,8 @@ impl Default for ClientConfig {
             timeout: Duration::from_secs(2),
             block_timeout: Duration::from_secs(4),
             submit_timeout: Duration::from_secs(2),
-            pursues_queries: false,
-            pursues_submissions: false,
+            retries_queries: false,
+            retries_submissions: false,
             hedge_delay: Duration::from_millis(500),
             grace: Duration::from_millis(100),
             forward_timeout: Duration::from_secs(10),

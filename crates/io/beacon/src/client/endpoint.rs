@@ -38,7 +38,7 @@ pub(crate) struct Endpoint {
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
-    pub(super) party: https::pursuit::Party,
+    pub(super) party: https::retries::Party,
     pub(super) gloas_routes: GloasRoutes,
     /// The names of the requests that have last worked in their plainer form, and since when.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,

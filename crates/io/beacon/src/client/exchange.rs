@@ -21,7 +21,7 @@ impl Client {
 
     /// After this time from now the request is cancelled.
     pub(super) fn time_limit(&self, call: &Call) -> Duration {
-        if !call.is_pursued {
+        if !call.is_retried {
             return call.timeout;
         }
         let left = match self.deadline {
@@ -47,15 +47,17 @@ impl Client {
         call: &Call,
         read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
-        let Some(form) = &call.plainer_form else { return read(&self.pursue(endpoint, call).await?) };
+        let Some(form) = &call.plainer_form else {
+            return read(&self.request_with_retries(endpoint, call).await?);
+        };
         let plainer = form.of(call);
         let took_plainer = endpoint.takes_plainer_form(call.name, form.preferred_for());
         let (first, second) = if took_plainer { (&plainer, call) } else { (call, &plainer) };
-        match self.pursue(endpoint, first).await.and_then(|answer| read(&answer)) {
+        match self.request_with_retries(endpoint, first).await.and_then(|answer| read(&answer)) {
             Err(problem) if form.may_avoid(&problem, took_plainer) => {}
             result => return result,
         }
-        let value = read(&self.pursue(endpoint, second).await?)?;
+        let value = read(&self.request_with_retries(endpoint, second).await?)?;
         endpoint.note_form(call.name, !took_plainer);
         Ok(value)
     }
@@ -71,7 +73,7 @@ impl Client {
         read(&self.ask_within(limit, endpoint, call).await?)
     }
 
-    async fn pursue(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+    async fn request_with_retries(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
         let limit = self.time_limit(call);
         if limit <= call.timeout {
             return self.ask_within(limit, endpoint, call).await;
@@ -90,8 +92,8 @@ impl Client {
         };
 
         // A failure goes to the caller, who has other endpoints to try first.
-        let pursuit = endpoint.party.pursue(call.terms(limit));
-        pursuit.ask(main, || self.ask_within(limit, endpoint, call), |_| false).await
+        let retried = endpoint.party.start(call.terms(limit));
+        retried.ask(main, || self.ask_within(limit, endpoint, call), |_| false).await
     }
 
     async fn ask_within(&self, limit: Duration, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use eth::{Fork, Root, SignedOwnPayload, SignedProposal, Slot};
 use futures::FutureExt;
-use https::pursuit::Pursuit;
+use https::retries::RetriedRequest;
 use retry::{Priority, Terms};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
@@ -221,8 +221,8 @@ impl Client {
         publication: &Arc<Publication>,
     ) -> Result<(), Problem> {
         let lifetime = publication.until.saturating_duration_since(Instant::now());
-        let pursuit =
-            endpoint.party.pursue(Terms { priority: Priority::Block, ..publication.ssz.terms(lifetime) });
+        let retried =
+            endpoint.party.start(Terms { priority: Priority::Block, ..publication.ssz.terms(lifetime) });
         let mut media = if endpoint.takes_plainer_form(publication.ssz.name, Duration::MAX) {
             MediaType::Json
         } else {
@@ -232,7 +232,7 @@ impl Client {
         let mut lasting_problem = None;
         let last_problem = loop {
             let is_import_over = Instant::now() >= import_ends;
-            let problem = match self.try_publish(&pursuit, endpoint, publication, media).await {
+            let problem = match self.try_publish(&retried, endpoint, publication, media).await {
                 Ok(delivery) => {
                     self.log_result(endpoint, publication.ssz.name, None);
                     publication.taken.cancel();
@@ -257,7 +257,7 @@ impl Client {
             }
             let enough =
                 if is_judge && !problem.is_absence() { &publication.done } else { &publication.taken };
-            if enough.run_until_cancelled(pursuit.wait_for_next_try(problem.retry_after())).await
+            if enough.run_until_cancelled(retried.wait_for_next_try(problem.retry_after())).await
                 != Some(true)
             {
                 break problem;
@@ -306,7 +306,7 @@ impl Client {
     /// cancelled.
     async fn try_publish(
         &self,
-        pursuit: &Pursuit<'_>,
+        retried: &RetriedRequest<'_>,
         endpoint: &Arc<Endpoint>,
         publication: &Arc<Publication>,
         media: MediaType,
@@ -326,7 +326,7 @@ impl Client {
             }
             request().await
         };
-        pursuit.ask(request(), hedge, |_| true).await
+        retried.ask(request(), hedge, |_| true).await
     }
 
     /// Sends one request and interprets the answer.

@@ -249,7 +249,7 @@ impl RewardSource {
             Envelope { execution_optimistic: Some(true), .. } => Err(Problem::Unverified),
             Envelope { data, .. } => Ok(data),
         };
-        let call = Call { timeout: TIMEOUT, is_pursued: false, ..call };
+        let call = Call { timeout: TIMEOUT, is_retried: false, ..call };
         let answer = self.client.exchange(&self.endpoint, &call, &verified).await;
         answer.map_err(|problem| Error::Failed {
             request: call.name,

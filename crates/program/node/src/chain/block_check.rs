@@ -13,7 +13,7 @@ use super::ChainClient;
 impl ChainClient {
     /// What the beacon nodes know of a block that a value of this duty attests to or builds on.
     pub(crate) async fn check_block(self, duty: Duty, block: Root) -> Input {
-        let client = self.pursuing_client().noting_source();
+        let client = self.retrying_client().noting_source();
         let mut check = BlockCheck::new(duty, block, &self.config.spec);
         loop {
             match check.answer(fetch_header(&client, check.query()).await) {

@@ -107,7 +107,7 @@ impl ChainClient {
         match source {
             // The engine may wait for this beacon node before it takes another's answer, so it has to hear of a failure in time.
             Some(source) => self.config.client.at(source.0.into()),
-            None => self.pursuing_client(),
+            None => self.retrying_client(),
         }
     }
 

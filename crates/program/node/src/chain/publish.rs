@@ -95,7 +95,7 @@ impl ChainClient {
         }
 
         let lifetime = until.saturating_duration_since(Instant::now());
-        let pursuit = self.state.submissions.pursue(Terms {
+        let retried = self.state.submissions.start(Terms {
             kind: duty.kind.name(),
             priority: Priority::Usual,
             patience: lifetime,
@@ -106,14 +106,14 @@ impl ChainClient {
         loop {
             let error = match self.submit(duty.slot, seats, what, until).await {
                 judged @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => {
-                    pursuit.note_answer();
+                    retried.note_answer();
                     return judged;
                 }
                 Err(error) => error,
             };
 
             is_in_reserve |= error.is_accepted_in_reserve();
-            if !pursuit.wait_for_next_try(error.retry_after()).await {
+            if !retried.wait_for_next_try(error.retry_after()).await {
                 return if is_in_reserve { Ok(()) } else { Err(error) };
             }
             if !self.config.client.are_all_unwell() {

@@ -94,8 +94,8 @@ pub(super) fn client(config: &Config, membership: &Membership, chain: Option<Kno
         genesis_fork_version: Some(membership.lock.definition.fork_version),
         timeout: config.beacon_node_timeout.unwrap_or(usual.timeout),
         submit_timeout: config.beacon_node_submit_timeout.unwrap_or(usual.submit_timeout),
-        pursues_queries: config.beacon_node_timeout.is_none(),
-        pursues_submissions: config.beacon_node_submit_timeout.is_none(),
+        retries_queries: config.beacon_node_timeout.is_none(),
+        retries_submissions: config.beacon_node_submit_timeout.is_none(),
         ..usual
     }
 }

@@ -9,11 +9,14 @@ use std::time::Duration;
 use cluster::Signed;
 use custody::{Message, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
-use https::pursuit::Party;
+use https::retries::Party;
 use parking_lot::Mutex;
 use retry::{Backoff, Priority, Terms};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
+
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "signer::signers::pursuit";
 
 /// After this time a request is overdue, unless the signer's last signature took nearly as long. From Gloas on, a block has three seconds.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -68,12 +71,12 @@ impl WatchedSigner {
         delays: &Delays,
     ) -> Result<SignatureBytes, SignerError> {
         let began = Instant::now();
-        let pursuit = self.party.pursue(terms(order));
+        let retried = self.party.start(terms(order));
         loop {
             let hedge = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             let result = tokio::select! {
                 biased;
-                result = pursuit.ask(self.request_signature(order), hedge, SignerError::is_refusal) => result,
+                result = retried.ask(self.request_signature(order), hedge, SignerError::is_refusal) => result,
                 never = self.report_when_overdue(delays) => match never {},
             };
             let why = match result {
@@ -92,7 +95,7 @@ impl WatchedSigner {
             delays.failed.notify_one();
             let retry_after =
                 if let SignerError::Failed { retry_after, .. } = why { retry_after } else { None };
-            if !pursuit.wait_for_next_try(retry_after).await {
+            if !retried.wait_for_next_try(retry_after).await {
                 return Err(why);
             }
         }
@@ -120,7 +123,7 @@ impl WatchedSigner {
         health.answered_at = Some(Instant::now());
         let had_failed = health.rests_until.take().is_some();
         if had_failed {
-            tracing::info!(topic = "sign", signer = self.signer.name(), "Signer is back online");
+            tracing::info!(target: LOG_TARGET, topic = "sign", signer = self.signer.name(), "Signer is back online");
         }
     }
 
@@ -134,6 +137,7 @@ impl WatchedSigner {
         health.rests_until = Some(Instant::now() + REST);
         if is_first_failure {
             tracing::warn!(
+                target: LOG_TARGET,
                 topic = "sign",
                 signer = self.signer.name(),
                 reason,

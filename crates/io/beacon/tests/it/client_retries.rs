@@ -21,8 +21,8 @@ const VERSION: &str = "/eth/v1/node/version";
 const ANSWER: &str = r#"{"data":{"version":"late"}}"#;
 
 /// A client whose requests are overdue at once, and of use for an hour.
-fn pursuing(endpoints: ClientConfig) -> Client {
-    let config = ClientConfig { timeout: Duration::from_millis(20), pursues_queries: true, ..endpoints };
+fn retrying(endpoints: ClientConfig) -> Client {
+    let config = ClientConfig { timeout: Duration::from_millis(20), retries_queries: true, ..endpoints };
     client_with(config).until(Instant::now() + Duration::from_secs(3_600))
 }
 
@@ -43,7 +43,7 @@ async fn the_first_request_still_counts_when_its_company_is_turned_away() {
     };
     let node = Node::start(Router::new().route(VERSION, get(answer))).await;
     let patient =
-        ClientConfig { timeout: Duration::from_secs(1), pursues_queries: true, ..config([node.url()]) };
+        ClientConfig { timeout: Duration::from_secs(1), retries_queries: true, ..config([node.url()]) };
     let client = client_with(patient).until(Instant::now() + Duration::from_secs(3_600));
     // The network is checked first, so that both requests for the version go out.
     client.syncing().await.expect_err("it has no such route");
@@ -54,14 +54,14 @@ async fn the_first_request_still_counts_when_its_company_is_turned_away() {
 async fn the_spare_is_asked_while_the_preferred_endpoint_is_overdue() {
     let hung = silent().await;
     let spare = Node::start(Router::new().route(VERSION, get(ANSWER))).await;
-    let client = pursuing(ClientConfig { spares: 1, ..config([hung.url(), spare.url()]) });
+    let client = retrying(ClientConfig { spares: 1, ..config([hung.url(), spare.url()]) });
     assert_eq!(client.version().await.expect("an answer"), "late");
 }
 
 #[tokio::test]
 async fn an_endpoint_that_answers_nothing_gets_two_requests_until_the_deadline() {
     let hung = silent().await;
-    let client = pursuing(config([hung.url()])).until(Instant::now() + Duration::from_millis(600));
+    let client = retrying(config([hung.url()])).until(Instant::now() + Duration::from_millis(600));
     let error = client.version().await.expect_err("the deadline ends the request");
     assert!(error.to_string().contains("did not respond within"), "{error}");
     assert!(hung.asked().len() <= 2, "{:?}", hung.asked());

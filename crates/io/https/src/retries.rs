@@ -17,7 +17,7 @@ pub struct Party {
 
 /// One request with all its tries. Dropping it ends the request.
 #[derive(Debug)]
-pub struct Pursuit<'a> {
+pub struct RetriedRequest<'a> {
     party: &'a Party,
     id: RequestId,
 }
@@ -30,12 +30,12 @@ impl Default for Party {
 
 impl Party {
     /// Opens a request. The caller sends its first try at once.
-    pub fn pursue(&self, terms: Terms) -> Pursuit<'_> {
-        Pursuit { party: self, id: self.rule.lock().begin(terms, self.started.elapsed()) }
+    pub fn start(&self, terms: Terms) -> RetriedRequest<'_> {
+        RetriedRequest { party: self, id: self.rule.lock().begin(terms, self.started.elapsed()) }
     }
 }
 
-impl Pursuit<'_> {
+impl RetriedRequest<'_> {
     /// Awaits a try, and sends companions when the rule asks for them. Each needs its own time limit.
     ///
     /// # Errors
@@ -84,7 +84,7 @@ impl Pursuit<'_> {
         }
     }
 
-    /// Notes the success of a try that did not go through [`Pursuit::ask`].
+    /// Notes the success of a try that did not go through [`RetriedRequest::ask`].
     pub fn note_answer(&self) {
         self.party.rule.lock().note_answer(self.id, Try::Main, self.now());
     }
@@ -110,7 +110,7 @@ impl Pursuit<'_> {
     }
 }
 
-impl Drop for Pursuit<'_> {
+impl Drop for RetriedRequest<'_> {
     fn drop(&mut self) {
         self.party.rule.lock().end(self.id);
     }
@@ -137,7 +137,7 @@ mod tests {
     async fn another_companion_takes_the_place_of_one_that_has_failed() {
         let results = Mutex::new(vec![Ok(7), Err(503)]);
         let hedge = || async { results.lock().pop().expect("none follows the answer") };
-        assert_eq!(Party::default().pursue(TERMS).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
+        assert_eq!(Party::default().start(TERMS).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
     }
 
     #[tokio::test]
@@ -152,7 +152,7 @@ mod tests {
             is_successor_refused.notify_one();
             Err(412)
         };
-        assert_eq!(Party::default().pursue(TERMS).ask(std::future::pending(), hedge, |_| true).await, Ok(7));
+        assert_eq!(Party::default().start(TERMS).ask(std::future::pending(), hedge, |_| true).await, Ok(7));
     }
 
     #[tokio::test]
@@ -179,7 +179,7 @@ mod tests {
                     }
                     of_hedge
                 };
-                assert_eq!(Party::default().pursue(TERMS).ask(main, hedge, |_| true).await, expected);
+                assert_eq!(Party::default().start(TERMS).ask(main, hedge, |_| true).await, expected);
             }
         }
     }
@@ -193,12 +193,12 @@ mod tests {
         let hedge = || async {
             let _connection = connection.lock().await;
             if sent.fetch_add(1, Ordering::Relaxed) == 0 {
-                party.pursue(terms).note_answer();
+                party.start(terms).note_answer();
                 std::future::pending::<()>().await;
             }
             Ok::<_, ()>(7)
         };
 
-        assert_eq!(party.pursue(terms).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
+        assert_eq!(party.start(terms).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
     }
 }
