@@ -3,7 +3,7 @@
 //! - A *pending* request may just be queued, so it is never cancelled. If it seems lost, it is hedged: a copy (its *companion*) is sent
 //!   on another connection. A copy can supply the response, but never a failure.
 //! - A *failed* request is tried afresh until its answer loses its value, after a [`Backoff`] that shrinks with the time that remains.
-//! - Both kinds of repetitions draw on the budget of the [`Party`] that is asked.
+//! - Both kinds of repetitions draw on the budget of the [`EndpointState`] that is asked.
 //!
 //! A moment is the time since any fixed start.
 //!
@@ -13,9 +13,9 @@
 
 mod backoff;
 mod budget;
-mod party;
+mod endpoint;
 mod queue;
 
 pub use backoff::{Backoff, with_retry_after};
 pub use budget::Priority;
-pub use party::{Next, Party, RequestId, Terms, Try};
+pub use endpoint::{EndpointState, Next, RequestId, Terms, Try};

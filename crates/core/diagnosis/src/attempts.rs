@@ -22,7 +22,7 @@ const MOST_ATTEMPTS: usize = 1_024;
 /// Who has made an attempt. Parties go by their names, because their positions change with the settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Party {
+pub enum Component {
     /// All nodes together.
     Cluster,
     /// One of this node's beacon nodes.
@@ -138,7 +138,8 @@ pub enum FeeLoss {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
     /// Who has made it.
-    pub party: Party,
+    #[serde(rename = "party")]
+    pub component: Component,
     /// What was attempted.
     pub work: Work,
     /// The slot of its duty.
@@ -177,7 +178,7 @@ impl Attempts {
     pub fn restore(stored: Vec<Attempt>, last: Slot) -> Attempts {
         let mut attempts = Attempts::default();
         for attempt in stored.into_iter().take(MOST_ATTEMPTS) {
-            if attempt.slot <= last && attempts.latest(&attempt.party, &attempt.work).is_none() {
+            if attempt.slot <= last && attempts.latest(&attempt.component, &attempt.work).is_none() {
                 attempts.0.push(attempt);
             }
         }
@@ -195,18 +196,19 @@ impl Attempts {
     }
 
     /// The party's latest attempt at this work.
-    pub fn latest(&self, party: &Party, work: &Work) -> Option<&Attempt> {
-        self.0.iter().find(|attempt| attempt.party == *party && attempt.work == *work)
+    pub fn latest(&self, component: &Component, work: &Work) -> Option<&Attempt> {
+        self.0.iter().find(|attempt| attempt.component == *component && attempt.work == *work)
     }
 
     /// Takes a result. It corrects an earlier one of the same slot, and does not count if a later slot has one.
-    pub fn note(&mut self, party: Party, work: Work, slot: Slot, fault: Option<Fault>) {
-        let Some(latest) = self.0.iter_mut().find(|known| known.party == party && known.work == work) else {
+    pub fn note(&mut self, component: Component, work: Work, slot: Slot, fault: Option<Fault>) {
+        let Some(latest) = self.0.iter_mut().find(|known| known.component == component && known.work == work)
+        else {
             if self.0.len() >= MOST_ATTEMPTS {
                 self.0.sort_by_key(|attempt| (attempt.is_failure(), attempt.slot));
                 self.0.remove(0);
             }
-            self.0.push(Attempt { party, work, slot, fault, failures_before: 0, is_dismissed: false });
+            self.0.push(Attempt { component, work, slot, fault, failures_before: 0, is_dismissed: false });
             return;
         };
         if slot < latest.slot {
@@ -235,7 +237,7 @@ impl Attempts {
     pub fn repaired_slot(&self) -> Option<Slot> {
         self.0
             .iter()
-            .filter(|attempt| matches!(attempt.party, Party::Signer(_) | Party::ValidatorClient))
+            .filter(|attempt| matches!(attempt.component, Component::Signer(_) | Component::ValidatorClient))
             .filter(|attempt| attempt.fault == Some(Fault::Unsigned) && attempt.is_dismissed)
             .map(|attempt| attempt.slot)
             .max()

@@ -23,7 +23,7 @@ pub use self::lido::LidoFacts;
 pub use self::money::{BookedBlock, BrokenTrust};
 pub use self::stages::Stages;
 pub use self::ways::{Move, Way, Ways};
-use crate::attempts::{Fault, Party, Work};
+use crate::attempts::{Component, Fault, Work};
 use crate::gloas::{Gap, GapKinds};
 use crate::history::Stall;
 use crate::readiness::Readiness;
@@ -194,7 +194,7 @@ impl Facts {
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// Who has failed.
-    pub party: Party,
+    pub component: Component,
     /// Its position, if it is a beacon node or a peer.
     pub position: Option<usize>,
     /// What it has attempted.

@@ -9,7 +9,7 @@ use eth::{Epoch, Slot, Spec};
 use qbft::PeerIndex;
 use wire::charon::Ability;
 
-use crate::attempts::{Attempt, Party};
+use crate::attempts::{Attempt, Component};
 use crate::exits;
 use crate::facts::{Age, Facts, Failure, Isolation, LidoFacts, NodeFacts, Obstacle, Stages, Tally, Wait};
 use crate::history::{History, KEPT_ATTESTATIONS, KINDS, Steps};
@@ -323,14 +323,16 @@ impl Moment<'_> {
     }
 
     fn failure(&self, attempt: &Attempt, identity: &Identity) -> Option<Failure> {
-        let Attempt { party, work, slot, fault, .. } = attempt.clone();
-        let position = match &party {
-            Party::BeaconNode(name) => self.observed.beacon_endpoints.iter().position(|other| other == name),
-            Party::Peer(name) => identity.peers.iter().position(|other| other == name),
+        let Attempt { component, work, slot, fault, .. } = attempt.clone();
+        let position = match &component {
+            Component::BeaconNode(name) => {
+                self.observed.beacon_endpoints.iter().position(|other| other == name)
+            }
+            Component::Peer(name) => identity.peers.iter().position(|other| other == name),
             _ => None,
         };
         let time = unix_time(Time(self.spec.slot_start_ns(slot)), self.spec);
-        Some(Failure { party, position, work, fault: fault?, slot, time })
+        Some(Failure { component, position, work, fault: fault?, slot, time })
     }
 }
 

@@ -4,7 +4,7 @@ use duty::{Duty, DutyKind, Reason, Time};
 use eth::{Slot, Spec};
 use qbft::PeerIndex;
 
-use crate::attempts::{BuildFault, Fault, Miss, Party, Work};
+use crate::attempts::{BuildFault, Component, Fault, Miss, Work};
 use crate::facts::{Age, Facts, Tally};
 use crate::history::{Build, KINDS, Steps};
 use crate::identity::Identity;
@@ -37,10 +37,10 @@ pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: 
     review.note_outage();
     review.note_unobserved_duties();
     review.note_missed_attestation();
-    review.judge_parties();
+    review.assess_components();
     review.judge_cluster();
     review.follow_accounts();
-    review.dismiss_removed_parties();
+    review.dismiss_removed_components();
     review.follow_peers();
 }
 
@@ -84,7 +84,7 @@ impl Review<'_> {
     }
 
     /// Each duty is judged once, because the nodes' states are known only for the present.
-    fn judge_parties(&mut self) {
+    fn assess_components(&mut self) {
         let is_witness = self.is_able(self.facts.me) && self.nodes.has_quorum;
         let mut ended = Vec::new();
         for (duty, steps) in &mut self.observed.history.duties {
@@ -117,7 +117,7 @@ impl Review<'_> {
             let is_excused = build.is_excused || steps.missed.contains(&Reason::DutiesUnknown);
             if fault.is_none() || !is_excused {
                 self.observed.attempts.note(
-                    Party::BeaconNode(name.clone()),
+                    Component::BeaconNode(name.clone()),
                     BLOCK,
                     slot,
                     fault.map(Fault::Building),
@@ -143,16 +143,21 @@ impl Review<'_> {
     fn judge_signers(&mut self, duty: Duty, steps: &Steps) {
         let Some(key) = steps.first_key else { return };
         for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
-            let party = match &self.observed.signers {
-                _ if usize::from(peer.0) != self.facts.me => Party::Peer(name.clone()),
-                Some(signers) if signers.has_share_of(&key) => Party::Signer(signers.name_for(&key)),
-                _ => Party::ValidatorClient,
+            let component = match &self.observed.signers {
+                _ if usize::from(peer.0) != self.facts.me => Component::Peer(name.clone()),
+                Some(signers) if signers.has_share_of(&key) => Component::Signer(signers.name_for(&key)),
+                _ => Component::ValidatorClient,
             };
 
             if steps.signers.contains(&peer.0) {
-                self.observed.attempts.note(party, Work::Duty(duty.kind), duty.slot, None);
+                self.observed.attempts.note(component, Work::Duty(duty.kind), duty.slot, None);
             } else if self.had_to_sign(peer, duty, steps) {
-                self.observed.attempts.note(party, Work::Duty(duty.kind), duty.slot, Some(Fault::Unsigned));
+                self.observed.attempts.note(
+                    component,
+                    Work::Duty(duty.kind),
+                    duty.slot,
+                    Some(Fault::Unsigned),
+                );
             }
         }
     }
@@ -193,10 +198,10 @@ impl Review<'_> {
         for kind in KINDS.into_iter().filter(|kind| *kind != DutyKind::Attester) {
             for tally in self.facts.tallies(kind).iter().rev().filter(|tally| !tally.is_awaited) {
                 if !is_missed(tally) {
-                    self.observed.attempts.note(Party::Cluster, Work::Duty(kind), tally.slot, None);
+                    self.observed.attempts.note(Component::Cluster, Work::Duty(kind), tally.slot, None);
                 } else if let Some(miss) = self.certain_miss(kind, tally) {
                     self.observed.attempts.note(
-                        Party::Cluster,
+                        Component::Cluster,
                         Work::Duty(kind),
                         tally.slot,
                         Some(Fault::Missed(miss)),
@@ -235,7 +240,7 @@ impl Review<'_> {
         let Some(block) = self.observed.latest_booked_block.clone() else { return };
         let attempts = &mut self.observed.attempts;
         let is_explained = attempts
-            .latest(&Party::Cluster, &BLOCK)
+            .latest(&Component::Cluster, &BLOCK)
             .is_some_and(|latest| latest.slot == block.slot && latest.fault.is_some());
         if block.miss.is_some() && is_explained {
             return;
@@ -244,22 +249,22 @@ impl Review<'_> {
         // In an outage, the step at which the block has stopped is not the cause.
         let is_in_outage = self.observed.outages.covers(block.slot, self.spec);
         let miss = block.miss.map(|miss| if is_in_outage { Miss::TooFewNodes } else { miss });
-        attempts.note(Party::Cluster, BLOCK, block.slot, miss.map(Fault::Missed));
+        attempts.note(Component::Cluster, BLOCK, block.slot, miss.map(Fault::Missed));
     }
 
-    fn dismiss_removed_parties(&mut self) {
+    fn dismiss_removed_components(&mut self) {
         let Observations { attempts, beacon_endpoints, signers, builders, has_validator_api, .. } =
             self.observed;
         let signs_for_all =
             signers.as_ref().is_some_and(|own| own.validator_count() >= self.identity.validators);
-        attempts.dismiss(|attempt| match &attempt.party {
-            Party::Cluster => false,
-            Party::BeaconNode(name) => !beacon_endpoints.contains(name),
-            Party::Signer(name) => signers.as_ref().is_none_or(|own| !own.includes(name)),
-            Party::ValidatorClient => !*has_validator_api || signs_for_all,
-            Party::Peer(name) => !self.identity.peers.contains(name),
-            Party::Builder(name) => !builders.asked.contains(name),
-            Party::Builders(names) => builders.asked != *names,
+        attempts.dismiss(|attempt| match &attempt.component {
+            Component::Cluster => false,
+            Component::BeaconNode(name) => !beacon_endpoints.contains(name),
+            Component::Signer(name) => signers.as_ref().is_none_or(|own| !own.includes(name)),
+            Component::ValidatorClient => !*has_validator_api || signs_for_all,
+            Component::Peer(name) => !self.identity.peers.contains(name),
+            Component::Builder(name) => !builders.asked.contains(name),
+            Component::Builders(names) => builders.asked != *names,
         });
     }
 
@@ -269,9 +274,11 @@ impl Review<'_> {
             let Some(slot) = self.observed.peers.get(peer).and_then(|report| report.repaired_slot) else {
                 continue;
             };
-            let party = Party::Peer(name.clone());
+            let component = Component::Peer(name.clone());
             self.observed.attempts.dismiss(|attempt| {
-                attempt.party == party && attempt.slot <= slot && attempt.fault == Some(Fault::Unsigned)
+                attempt.component == component
+                    && attempt.slot <= slot
+                    && attempt.fault == Some(Fault::Unsigned)
             });
         }
     }

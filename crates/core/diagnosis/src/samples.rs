@@ -8,7 +8,7 @@ use duty::beacon_nodes::{
 use eth::{Checkpoint, Epoch, Fork, Genesis, Preset, Root, Slot, Spec, Version};
 use qbft::PeerIndex;
 
-use crate::attempts::{Fault, Party, Work};
+use crate::attempts::{Component, Fault, Work};
 use crate::facts::{Age, Facts, Failure, NodeFacts, Tally, Wait};
 use crate::readiness::Readiness;
 use crate::validator_status::Stage;
@@ -68,7 +68,7 @@ pub fn tally(slot: u64, succeeded: usize) -> Tally {
 pub fn fail(facts: &mut Facts, fault: Fault) {
     let work = Work::Duty(duty::DutyKind::Proposer);
     facts.failures.push(Failure {
-        party: Party::Cluster,
+        component: Component::Cluster,
         position: None,
         work,
         fault,

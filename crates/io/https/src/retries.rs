@@ -10,28 +10,28 @@ use tokio::time::{Instant, sleep_until};
 
 /// A signer or a beacon node, with its open requests and its budget of repetitions.
 #[derive(Debug)]
-pub struct Party {
-    rule: Mutex<retry::Party>,
+pub struct Retrier {
+    rule: Mutex<retry::EndpointState>,
     started: Instant,
 }
 
 /// One request with all its tries. Dropping it ends the request.
 #[derive(Debug)]
 pub struct RetriedRequest<'a> {
-    party: &'a Party,
+    retrier: &'a Retrier,
     id: RequestId,
 }
 
-impl Default for Party {
-    fn default() -> Party {
-        Party { rule: Mutex::default(), started: Instant::now() }
+impl Default for Retrier {
+    fn default() -> Retrier {
+        Retrier { rule: Mutex::default(), started: Instant::now() }
     }
 }
 
-impl Party {
+impl Retrier {
     /// Opens a request. The caller sends its first try at once.
     pub fn start(&self, terms: Terms) -> RetriedRequest<'_> {
-        RetriedRequest { party: self, id: self.rule.lock().begin(terms, self.started.elapsed()) }
+        RetriedRequest { retrier: self, id: self.rule.lock().begin(terms, self.started.elapsed()) }
     }
 }
 
@@ -54,7 +54,8 @@ impl RetriedRequest<'_> {
         // A hedge stays open when the next one is sent, because it may only be slow. An overtaken one is cancelled, or hanging hedges
         // would fill all connections.
         let mut hedges = FuturesUnordered::<F>::new();
-        let note_hedge_response = |_: &T| self.party.rule.lock().note_answer(self.id, Try::Hedge, self.now());
+        let note_hedge_response =
+            |_: &T| self.retrier.rule.lock().note_answer(self.id, Try::Hedge, self.now());
 
         loop {
             tokio::select! {
@@ -71,10 +72,10 @@ impl RetriedRequest<'_> {
                 }
                 Some(result) = hedges.next() => match result {
                     Ok(_) => return result.inspect(note_hedge_response),
-                    Err(error) if may_concern_duplicate(&error) => self.party.rule.lock().note_rejected_hedge(self.id),
-                    Err(_) => self.party.rule.lock().note_failed_hedge(self.id, self.now()),
+                    Err(error) if may_concern_duplicate(&error) => self.retrier.rule.lock().note_rejected_hedge(self.id),
+                    Err(_) => self.retrier.rule.lock().note_failed_hedge(self.id, self.now()),
                 },
-                next @ (Next::Send | Next::Replace) = self.wait_for(retry::Party::next_hedge) => {
+                next @ (Next::Send | Next::Replace) = self.wait_for(retry::EndpointState::next_hedge) => {
                     if next == Next::Replace {
                         hedges.clear();
                     }
@@ -86,33 +87,33 @@ impl RetriedRequest<'_> {
 
     /// Notes the success of a try that did not go through [`RetriedRequest::ask`].
     pub fn note_answer(&self) {
-        self.party.rule.lock().note_answer(self.id, Try::Main, self.now());
+        self.retrier.rule.lock().note_answer(self.id, Try::Main, self.now());
     }
 
     /// Notes a failure that may pass, and waits until the next try is due. Returns false if there is none.
     pub async fn wait_for_next_try(&self, retry_after: Option<Duration>) -> bool {
-        self.party.rule.lock().note_failure(self.id, retry_after, self.now());
-        self.wait_for(retry::Party::next_try).await != Next::Never
+        self.retrier.rule.lock().note_failure(self.id, retry_after, self.now());
+        self.wait_for(retry::EndpointState::next_try).await != Next::Never
     }
 
-    async fn wait_for(&self, next: fn(&mut retry::Party, RequestId, Duration) -> Next) -> Next {
+    async fn wait_for(&self, next: fn(&mut retry::EndpointState, RequestId, Duration) -> Next) -> Next {
         loop {
-            let next = next(&mut self.party.rule.lock(), self.id, self.now());
+            let next = next(&mut self.retrier.rule.lock(), self.id, self.now());
             match next {
-                Next::WaitUntil(moment) => sleep_until(self.party.started + moment).await,
+                Next::WaitUntil(moment) => sleep_until(self.retrier.started + moment).await,
                 decision => return decision,
             }
         }
     }
 
     fn now(&self) -> Duration {
-        self.party.started.elapsed()
+        self.retrier.started.elapsed()
     }
 }
 
 impl Drop for RetriedRequest<'_> {
     fn drop(&mut self) {
-        self.party.rule.lock().end(self.id);
+        self.retrier.rule.lock().end(self.id);
     }
 }
 
@@ -137,7 +138,10 @@ mod tests {
     async fn another_companion_takes_the_place_of_one_that_has_failed() {
         let results = Mutex::new(vec![Ok(7), Err(503)]);
         let hedge = || async { results.lock().pop().expect("none follows the answer") };
-        assert_eq!(Party::default().start(TERMS).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
+        assert_eq!(
+            Retrier::default().start(TERMS).ask(std::future::pending(), hedge, |_| false).await,
+            Ok(7)
+        );
     }
 
     #[tokio::test]
@@ -152,7 +156,7 @@ mod tests {
             is_successor_refused.notify_one();
             Err(412)
         };
-        assert_eq!(Party::default().start(TERMS).ask(std::future::pending(), hedge, |_| true).await, Ok(7));
+        assert_eq!(Retrier::default().start(TERMS).ask(std::future::pending(), hedge, |_| true).await, Ok(7));
     }
 
     #[tokio::test]
@@ -179,26 +183,26 @@ mod tests {
                     }
                     of_hedge
                 };
-                assert_eq!(Party::default().start(TERMS).ask(main, hedge, |_| true).await, expected);
+                assert_eq!(Retrier::default().start(TERMS).ask(main, hedge, |_| true).await, expected);
             }
         }
     }
 
     #[tokio::test]
     async fn an_overtaken_hedge_gives_its_connection_to_the_next_one() {
-        let party = Party::default();
+        let retrier = Retrier::default();
         let terms = Terms { priority: Priority::Usual, ..TERMS };
         let connection = tokio::sync::Mutex::new(());
         let sent = AtomicUsize::new(0);
         let hedge = || async {
             let _connection = connection.lock().await;
             if sent.fetch_add(1, Ordering::Relaxed) == 0 {
-                party.start(terms).note_answer();
+                retrier.start(terms).note_answer();
                 std::future::pending::<()>().await;
             }
             Ok::<_, ()>(7)
         };
 
-        assert_eq!(party.start(terms).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
+        assert_eq!(retrier.start(terms).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
     }
 }

@@ -124,7 +124,7 @@ pub(crate) struct ChainState {
     /// The slots from the current one on in which the cluster proposes.
     pub(crate) proposals: Mutex<BTreeSet<Slot>>,
     /// A submission goes to all beacon nodes, so they are one party for its repetition.
-    submissions: https::retries::Party,
+    submissions: https::retries::Retrier,
     /// The latest of those slots that have begun under Gloas without published proposer preferences.
     pub(crate) without_preferences: Mutex<BTreeSet<Slot>>,
     /// What the validator client has sent for proposals.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use custody::Signer as _;
-use diagnosis::attempts::{Party, Work};
+use diagnosis::attempts::{Component, Work};
 use diagnosis::gloas::{Gap, Grade, first_epoch};
 use diagnosis::observations::GloasTest;
 use futures::future::join_all;
@@ -71,7 +71,7 @@ pub(crate) async fn watch(
 /// Tests the remote signer at this position. Never returns.
 pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Arc<RemoteSigner>) {
     let status = &chain.config.status;
-    let party = Party::Signer(signer.name());
+    let component = Component::Signer(signer.name());
     let has_failed_test = AtomicBool::new(false);
     let test = || async {
         let gap = test_signer(&signer, &chain.config.spec).await;
@@ -81,13 +81,13 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
         // A signer that passes after a failure has been updated, so its earlier refusals are void.
         if gap.is_none() && has_failed_test.swap(false, Ordering::Relaxed) {
             status.update(|state| {
-                state.attempts.dismiss(|it| it.party == party && matches!(it.work, Work::Message(_)))
+                state.attempts.dismiss(|it| it.component == component && matches!(it.work, Work::Message(_)))
             });
         }
         gap
     };
 
-    let has_refused = || status.read(|state| state.attempts.failures().any(|it| it.party == party));
+    let has_refused = || status.read(|state| state.attempts.failures().any(|it| it.component == component));
     tokio::join!(
         repeat(&chain, GloasTest::RemoteSigner(position), has_refused, test),
         note_real_answers(&chain, &signer)
@@ -101,7 +101,7 @@ async fn note_real_answers(chain: &ChainClient, signer: &RemoteSigner) {
         for (kind, support) in signer.take_gloas_answers() {
             let gaps = Vec::from_iter(gap_of_signer(&signer.name(), support));
             chain.config.status.note_gloas_attempt(
-                Party::Signer(signer.name()),
+                Component::Signer(signer.name()),
                 Work::Message(kind.to_owned()),
                 slot,
                 gaps,

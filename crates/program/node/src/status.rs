@@ -11,7 +11,7 @@ use std::sync::Arc;
 use beacon::api::{Validator, ValidatorStatus};
 use cluster::GroupKey;
 use diagnosis::Observations;
-use diagnosis::attempts::{Fault, Party, Work};
+use diagnosis::attempts::{Component, Fault, Work};
 use diagnosis::gloas::{Gap, Grade};
 use diagnosis::history::ChainValidator;
 use diagnosis::observations::{GloasTest, OwnSigners};
@@ -67,10 +67,10 @@ impl Status {
     }
 
     /// Takes the gaps that a real duty has shown.
-    pub(crate) fn note_gloas_attempt(&self, party: Party, work: Work, slot: Slot, gaps: Vec<Gap>) {
+    pub(crate) fn note_gloas_attempt(&self, component: Component, work: Work, slot: Slot, gaps: Vec<Gap>) {
         log_new_gaps(&gaps, &self.read(Observations::gloas_gaps));
         let fault = if gaps.is_empty() { None } else { Some(Fault::Gloas(gaps)) };
-        self.update(|state| state.attempts.note(party, work, slot, fault));
+        self.update(|state| state.attempts.note(component, work, slot, fault));
     }
 
     pub(crate) fn set_signers(&self, assignment: Arc<Assignment>) {
@@ -114,12 +114,14 @@ fn chain_validator(validator: &Validator) -> ChainValidator {
 
 fn log_new_gaps(gaps: &[Gap], former: &[Gap]) {
     for gap in gaps.iter().filter(|gap| !former.contains(gap)) {
-        let party = gap.party().name();
+        let component = gap.component().name();
         let why = gap.text();
         match gap.grade() {
-            Grade::Unmet => tracing::warn!(topic = "app", party, why, "Not ready for the Gloas fork"),
+            Grade::Unmet => {
+                tracing::warn!(topic = "app", party = component, why, "Not ready for the Gloas fork")
+            }
             Grade::Unknown => {
-                tracing::warn!(topic = "app", party, why, "Unable to check Gloas readiness")
+                tracing::warn!(topic = "app", party = component, why, "Unable to check Gloas readiness")
             }
         }
     }

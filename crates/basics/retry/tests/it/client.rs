@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use retry::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
+use retry::{Backoff, EndpointState, Next, Priority, RequestId, Terms, Try};
 
 use crate::server::{Habits, Reply, Server};
 
@@ -47,7 +47,7 @@ struct Open {
 
 struct Client {
     way: Way,
-    party: Party,
+    endpoint: EndpointState,
     server: Server,
     open: BTreeMap<usize, Open>,
     answers: BTreeMap<usize, u64>,
@@ -59,7 +59,7 @@ impl World {
         let server = Server::new(self.habits.clone());
         let mut client = Client {
             way,
-            party: Party::default(),
+            endpoint: EndpointState::default(),
             server,
             open: BTreeMap::new(),
             answers: BTreeMap::new(),
@@ -83,7 +83,7 @@ impl World {
 impl Client {
     fn begin_slot(&mut self, world: &World, now: u64) {
         for abandoned in std::mem::take(&mut self.open).into_values() {
-            self.party.end(abandoned.id);
+            self.endpoint.end(abandoned.id);
         }
 
         let first = (now / SLOT_MS) as usize * world.messages;
@@ -96,7 +96,7 @@ impl Client {
                 pauses: Backoff::between_ms(100, if is_block { 400 } else { 4_000 }),
                 lifetime: Duration::from_millis(SLOT_MS),
             };
-            let id = self.party.begin(terms, Duration::from_millis(now));
+            let id = self.endpoint.begin(terms, Duration::from_millis(now));
             let interval_ms = world.patience_ms.max(self.latency_ms * 3 / 2);
             let wake_at = if matches!(self.way, Way::Doubling) { now + interval_ms } else { now };
             self.open
@@ -110,23 +110,23 @@ impl Client {
             let Some(open) = self.open.get_mut(&message) else { continue };
             match (reply, copy) {
                 (Reply::Answer, _) => {
-                    self.party.note_answer(open.id, copy, Duration::from_millis(now));
-                    self.party.end(open.id);
+                    self.endpoint.note_answer(open.id, copy, Duration::from_millis(now));
+                    self.endpoint.end(open.id);
                     self.open.remove(&message);
                     self.latency_ms = now % SLOT_MS;
                     self.answers.insert(message, now % SLOT_MS);
                 }
                 (Reply::Failure, Try::Main) => {
-                    self.party.note_failure(open.id, None, Duration::from_millis(now));
+                    self.endpoint.note_failure(open.id, None, Duration::from_millis(now));
                     open.has_failed = true;
                     open.wake_at = now;
                 }
                 (Reply::Failure, Try::Hedge) => {
-                    self.party.note_failed_hedge(open.id, Duration::from_millis(now));
+                    self.endpoint.note_failed_hedge(open.id, Duration::from_millis(now));
                     open.wake_at = now;
                 }
                 (Reply::Refusal, _) => {
-                    self.party.note_rejected_hedge(open.id);
+                    self.endpoint.note_rejected_hedge(open.id);
                     open.is_refused = true;
                 }
             }
@@ -141,8 +141,8 @@ impl Client {
         for (message, open) in self.open.iter_mut().filter(|(_, open)| open.wake_at <= now) {
             let next = match self.way {
                 Way::Once => Next::Never,
-                Way::Rule if open.has_failed => self.party.next_try(open.id, Duration::from_millis(now)),
-                Way::Rule => self.party.next_hedge(open.id, Duration::from_millis(now)),
+                Way::Rule if open.has_failed => self.endpoint.next_try(open.id, Duration::from_millis(now)),
+                Way::Rule => self.endpoint.next_hedge(open.id, Duration::from_millis(now)),
                 Way::Doubling => {
                     open.interval_ms *= 2;
                     open.wake_at = now + open.interval_ms;

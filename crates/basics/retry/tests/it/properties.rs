@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use retry::{Backoff, Next, Party, Priority, Terms};
+use retry::{Backoff, EndpointState, Next, Priority, Terms};
 
 use crate::client::{SLOT_MS, TICK_MS, Way, World};
 use crate::server::Habits;
@@ -180,11 +180,14 @@ fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_mos
             pauses: Backoff::between_ms(100, 300),
             lifetime: Duration::from_millis(SLOT_MS),
         };
-        let mut party = Party::default();
-        let id = party.begin(terms, Duration::ZERO);
+        let mut endpoint = EndpointState::default();
+        let id = endpoint.begin(terms, Duration::ZERO);
 
-        party.note_failure(id, Some(Duration::from_secs(10)), Duration::ZERO);
-        assert_eq!(party.next_try(id, Duration::ZERO), Next::WaitUntil(Duration::from_millis(expected_ms)));
+        endpoint.note_failure(id, Some(Duration::from_secs(10)), Duration::ZERO);
+        assert_eq!(
+            endpoint.next_try(id, Duration::ZERO),
+            Next::WaitUntil(Duration::from_millis(expected_ms))
+        );
     }
 }
 

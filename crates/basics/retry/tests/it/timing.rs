@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use retry::{Backoff, Next, Party, Priority, RequestId, Terms, Try};
+use retry::{Backoff, EndpointState, Next, Priority, RequestId, Terms, Try};
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -18,28 +18,28 @@ fn terms(priority: Priority) -> Terms {
     }
 }
 
-fn begin(party: &mut Party, now: u64) -> RequestId {
-    party.begin(terms(Priority::Usual), ms(now))
+fn begin(endpoint: &mut EndpointState, now: u64) -> RequestId {
+    endpoint.begin(terms(Priority::Usual), ms(now))
 }
 
-fn respond(party: &mut Party, id: RequestId, by: Try, now: u64) {
-    party.note_answer(id, by, ms(now));
-    party.end(id);
+fn respond(endpoint: &mut EndpointState, id: RequestId, by: Try, now: u64) {
+    endpoint.note_answer(id, by, ms(now));
+    endpoint.end(id);
 }
 
 /// An endpoint that has responded to one request with this latency.
-fn with_latency(latency: u64) -> Party {
-    let mut party = Party::default();
-    let id = begin(&mut party, 0);
-    respond(&mut party, id, Try::Main, latency);
-    party
+fn with_latency(latency: u64) -> EndpointState {
+    let mut endpoint = EndpointState::default();
+    let id = begin(&mut endpoint, 0);
+    respond(&mut endpoint, id, Try::Main, latency);
+    endpoint
 }
 
 /// When a request that never gets a response is hedged, from `now` until the rule gives up.
-fn hedge_times(party: &mut Party, id: RequestId, mut now: u64) -> Vec<u64> {
+fn hedge_times(endpoint: &mut EndpointState, id: RequestId, mut now: u64) -> Vec<u64> {
     let mut times = Vec::new();
     for _ in 0..1_000 {
-        match party.next_hedge(id, ms(now)) {
+        match endpoint.next_hedge(id, ms(now)) {
             Next::Send | Next::Replace => times.push(now),
             Next::WaitUntil(at) => now = at.as_micros().div_ceil(1_000) as u64,
             Next::Never => return times,
@@ -49,14 +49,14 @@ fn hedge_times(party: &mut Party, id: RequestId, mut now: u64) -> Vec<u64> {
 }
 
 /// When a request that always fails at once is retried.
-fn retry_times(party: &mut Party, id: RequestId, mut now: u64) -> Vec<u64> {
+fn retry_times(endpoint: &mut EndpointState, id: RequestId, mut now: u64) -> Vec<u64> {
     let mut times = Vec::new();
-    party.note_failure(id, None, ms(now));
+    endpoint.note_failure(id, None, ms(now));
     for _ in 0..1_000 {
-        match party.next_try(id, ms(now)) {
+        match endpoint.next_try(id, ms(now)) {
             Next::Send | Next::Replace => {
                 times.push(now);
-                party.note_failure(id, None, ms(now));
+                endpoint.note_failure(id, None, ms(now));
             }
             Next::WaitUntil(at) => now = at.as_micros().div_ceil(1_000) as u64,
             Next::Never => return times,
@@ -67,9 +67,9 @@ fn retry_times(party: &mut Party, id: RequestId, mut now: u64) -> Vec<u64> {
 
 #[test]
 fn a_block_is_hedged_once_a_second_and_five_times_at_most_without_evidence() {
-    let mut party = Party::default();
-    let id = party.begin(terms(Priority::Block), ms(0));
-    assert_eq!(hedge_times(&mut party, id, 0), [500, 1_500, 2_500, 3_500, 4_500]);
+    let mut endpoint = EndpointState::default();
+    let id = endpoint.begin(terms(Priority::Block), ms(0));
+    assert_eq!(hedge_times(&mut endpoint, id, 0), [500, 1_500, 2_500, 3_500, 4_500]);
 }
 
 #[test]
@@ -77,10 +77,10 @@ fn a_block_is_hedged_less_often_at_an_endpoint_that_was_slow_lately() {
     for (latency, start, expected) in
         [(1_000, 2_000, 5), (1_001, 2_000, 3), (1_001, 780_000, 3), (1_001, 801_001, 5)]
     {
-        let mut party = with_latency(latency);
-        let id = party.begin(Terms { kind: "block", ..terms(Priority::Block) }, ms(start));
+        let mut endpoint = with_latency(latency);
+        let id = endpoint.begin(Terms { kind: "block", ..terms(Priority::Block) }, ms(start));
 
-        let times = Vec::from_iter(hedge_times(&mut party, id, start).iter().map(|at| at - start));
+        let times = Vec::from_iter(hedge_times(&mut endpoint, id, start).iter().map(|at| at - start));
         assert_eq!(times.len(), expected, "{latency} {start}: {times:?}");
         assert!(times.starts_with(&[500, 1_500]) && times.ends_with(&[4_500]), "{times:?}");
     }
@@ -91,172 +91,172 @@ fn a_silent_endpoint_is_probed_at_doubling_intervals_that_grow_with_its_latency(
     for (latency, expected) in
         [(10, &[1_500, 2_500, 4_500, 8_500][..]), (100, &[1_500, 4_500, 10_500]), (600, &[1_900])]
     {
-        let mut party = with_latency(latency);
-        let id = begin(&mut party, 1_000);
-        assert_eq!(hedge_times(&mut party, id, 1_000), expected, "{latency}");
+        let mut endpoint = with_latency(latency);
+        let id = begin(&mut endpoint, 1_000);
+        assert_eq!(hedge_times(&mut endpoint, id, 1_000), expected, "{latency}");
     }
 }
 
 #[test]
 fn after_a_lost_request_the_probes_keep_their_interval_for_a_while() {
-    let mut party = with_latency(10);
-    let lost = begin(&mut party, 100);
-    assert_eq!(party.next_hedge(lost, ms(600)), Next::Send);
-    respond(&mut party, lost, Try::Hedge, 610);
+    let mut endpoint = with_latency(10);
+    let lost = begin(&mut endpoint, 100);
+    assert_eq!(endpoint.next_hedge(lost, ms(600)), Next::Send);
+    respond(&mut endpoint, lost, Try::Hedge, 610);
 
-    let id = begin(&mut party, 1_000);
+    let id = begin(&mut endpoint, 1_000);
     let steady = (1_500..=10_500).step_by(1_000);
-    assert_eq!(hedge_times(&mut party, id, 1_000), Vec::from_iter(steady.chain([12_500])));
+    assert_eq!(hedge_times(&mut endpoint, id, 1_000), Vec::from_iter(steady.chain([12_500])));
 }
 
 #[test]
 fn a_hedge_is_replaced_once_a_later_request_of_its_kind_has_overtaken_it() {
-    let mut party = with_latency(10);
-    let id = begin(&mut party, 1_000);
-    assert_eq!(party.next_hedge(id, ms(1_500)), Next::Send);
+    let mut endpoint = with_latency(10);
+    let id = begin(&mut endpoint, 1_000);
+    assert_eq!(endpoint.next_hedge(id, ms(1_500)), Next::Send);
 
-    let other_kind = party.begin(Terms { kind: "other", ..terms(Priority::Usual) }, ms(1_500));
-    respond(&mut party, other_kind, Try::Main, 1_500);
-    let later = begin(&mut party, 1_690);
-    respond(&mut party, later, Try::Main, 1_700);
+    let other_kind = endpoint.begin(Terms { kind: "other", ..terms(Priority::Usual) }, ms(1_500));
+    respond(&mut endpoint, other_kind, Try::Main, 1_500);
+    let later = begin(&mut endpoint, 1_690);
+    respond(&mut endpoint, later, Try::Main, 1_700);
 
-    assert_eq!(party.next_hedge(id, ms(2_199)), Next::WaitUntil(ms(2_299)));
-    assert_eq!(party.next_hedge(id, ms(2_200)), Next::Replace);
+    assert_eq!(endpoint.next_hedge(id, ms(2_199)), Next::WaitUntil(ms(2_299)));
+    assert_eq!(endpoint.next_hedge(id, ms(2_200)), Next::Replace);
 }
 
 #[test]
 fn a_hedge_that_is_rejected_as_a_duplicate_ends_the_hedging_until_the_next_retry() {
-    let mut party = Party::default();
-    let id = party.begin(terms(Priority::Block), ms(0));
-    assert_eq!(party.next_hedge(id, ms(500)), Next::Send);
-    party.note_rejected_hedge(id);
-    assert_eq!(party.next_hedge(id, ms(1_000)), Next::Never);
+    let mut endpoint = EndpointState::default();
+    let id = endpoint.begin(terms(Priority::Block), ms(0));
+    assert_eq!(endpoint.next_hedge(id, ms(500)), Next::Send);
+    endpoint.note_rejected_hedge(id);
+    assert_eq!(endpoint.next_hedge(id, ms(1_000)), Next::Never);
 
-    party.note_failure(id, None, ms(1_000));
-    assert_eq!(party.next_try(id, ms(1_100)), Next::Send);
-    assert_eq!(party.next_hedge(id, ms(1_100)), Next::WaitUntil(ms(1_600)));
+    endpoint.note_failure(id, None, ms(1_000));
+    assert_eq!(endpoint.next_try(id, ms(1_100)), Next::Send);
+    assert_eq!(endpoint.next_hedge(id, ms(1_100)), Next::WaitUntil(ms(1_600)));
 }
 
 #[test]
 fn a_failed_hedge_is_repeated_after_a_backoff() {
-    let mut party = with_latency(10);
-    let id = begin(&mut party, 1_000);
-    assert_eq!(party.next_hedge(id, ms(1_500)), Next::Send);
-    party.note_failed_hedge(id, ms(1_600));
-    assert_eq!(hedge_times(&mut party, id, 1_600)[0], 2_200);
+    let mut endpoint = with_latency(10);
+    let id = begin(&mut endpoint, 1_000);
+    assert_eq!(endpoint.next_hedge(id, ms(1_500)), Next::Send);
+    endpoint.note_failed_hedge(id, ms(1_600));
+    assert_eq!(hedge_times(&mut endpoint, id, 1_600)[0], 2_200);
 }
 
 #[test]
 fn retries_back_off_and_get_closer_again_before_the_deadline() {
-    let mut party = Party::default();
-    let id = begin(&mut party, 0);
-    let times = retry_times(&mut party, id, 0);
+    let mut endpoint = EndpointState::default();
+    let id = begin(&mut endpoint, 0);
+    let times = retry_times(&mut endpoint, id, 0);
     assert_eq!(times[..6], [100, 300, 700, 1_500, 3_100, 6_067]);
     assert!(times.last().is_some_and(|last| (11_800..12_000).contains(last)), "{times:?}");
 }
 
 #[test]
 fn while_all_requests_fail_they_take_turns_but_blocks_do_not_wait() {
-    let mut party = Party::default();
-    let [first, second] = [(); 2].map(|()| begin(&mut party, 0));
-    let block = party.begin(terms(Priority::Block), ms(0));
+    let mut endpoint = EndpointState::default();
+    let [first, second] = [(); 2].map(|()| begin(&mut endpoint, 0));
+    let block = endpoint.begin(terms(Priority::Block), ms(0));
     for id in [first, second, block] {
-        party.note_failure(id, None, ms(0));
+        endpoint.note_failure(id, None, ms(0));
     }
 
-    assert_eq!(party.next_try(first, ms(1_000)), Next::Send);
-    assert_eq!(party.next_try(second, ms(1_499)), Next::WaitUntil(ms(1_599)));
-    assert_eq!(party.next_try(second, ms(1_500)), Next::Send);
-    assert_eq!(party.next_try(block, ms(1_500)), Next::Send);
+    assert_eq!(endpoint.next_try(first, ms(1_000)), Next::Send);
+    assert_eq!(endpoint.next_try(second, ms(1_499)), Next::WaitUntil(ms(1_599)));
+    assert_eq!(endpoint.next_try(second, ms(1_500)), Next::Send);
+    assert_eq!(endpoint.next_try(block, ms(1_500)), Next::Send);
 }
 
 /// An endpoint with 100 pending requests that a later one has overtaken, so that only the budget limits their hedges.
-fn with_lost_requests() -> (Party, Vec<RequestId>) {
-    let mut party = Party::default();
-    let lost = Vec::from_iter((0..100).map(|_| begin(&mut party, 0)));
-    let later = begin(&mut party, 0);
-    respond(&mut party, later, Try::Main, 0);
-    (party, lost)
+fn with_lost_requests() -> (EndpointState, Vec<RequestId>) {
+    let mut endpoint = EndpointState::default();
+    let lost = Vec::from_iter((0..100).map(|_| begin(&mut endpoint, 0)));
+    let later = begin(&mut endpoint, 0);
+    respond(&mut endpoint, later, Try::Main, 0);
+    (endpoint, lost)
 }
 
-fn hedged(party: &mut Party, requests: &[RequestId], now: u64) -> usize {
-    requests.iter().filter(|id| party.next_hedge(**id, ms(now)) == Next::Replace).count()
+fn hedged(endpoint: &mut EndpointState, requests: &[RequestId], now: u64) -> usize {
+    requests.iter().filter(|id| endpoint.next_hedge(**id, ms(now)) == Next::Replace).count()
 }
 
 #[test]
 fn the_budget_holds_30_hedges_and_earns_one_in_four_seconds_and_one_for_ten_requests() {
-    let (mut party, lost) = with_lost_requests();
-    assert_eq!(hedged(&mut party, &lost[..50], 800), 30);
-    assert_eq!(hedged(&mut party, &lost[50..], 4_799), 0);
-    assert_eq!(hedged(&mut party, &lost[50..60], 4_800), 1);
+    let (mut endpoint, lost) = with_lost_requests();
+    assert_eq!(hedged(&mut endpoint, &lost[..50], 800), 30);
+    assert_eq!(hedged(&mut endpoint, &lost[50..], 4_799), 0);
+    assert_eq!(hedged(&mut endpoint, &lost[50..60], 4_800), 1);
 
     for _ in 0..20 {
-        begin(&mut party, 4_800);
+        begin(&mut endpoint, 4_800);
     }
-    assert_eq!(hedged(&mut party, &lost[60..], 4_800), 2);
+    assert_eq!(hedged(&mut endpoint, &lost[60..], 4_800), 2);
 }
 
 #[test]
 fn only_a_hedge_that_gets_the_response_is_refunded_and_earns_three_more() {
     for (answered, by, expected) in [(0, Try::Hedge, 4), (0, Try::Main, 0), (40, Try::Main, 0)] {
-        let (mut party, lost) = with_lost_requests();
-        assert_eq!(hedged(&mut party, &lost[..30], 800), 30);
-        respond(&mut party, lost[answered], by, 800);
-        assert_eq!(hedged(&mut party, &lost[50..], 2_000), expected, "{answered} {by:?}");
+        let (mut endpoint, lost) = with_lost_requests();
+        assert_eq!(hedged(&mut endpoint, &lost[..30], 800), 30);
+        respond(&mut endpoint, lost[answered], by, 800);
+        assert_eq!(hedged(&mut endpoint, &lost[50..], 2_000), expected, "{answered} {by:?}");
     }
 }
 
 #[test]
 fn second_hedges_leave_a_third_of_the_budget_to_first_ones() {
-    let (mut party, lost) = with_lost_requests();
-    assert_eq!(hedged(&mut party, &lost[..15], 500), 15);
-    let later = begin(&mut party, 500);
-    respond(&mut party, later, Try::Main, 500);
+    let (mut endpoint, lost) = with_lost_requests();
+    assert_eq!(hedged(&mut endpoint, &lost[..15], 500), 15);
+    let later = begin(&mut endpoint, 500);
+    respond(&mut endpoint, later, Try::Main, 500);
 
-    assert_eq!(hedged(&mut party, &lost[..15], 1_000), 5);
-    assert_eq!(hedged(&mut party, &lost[15..], 1_000), 10);
+    assert_eq!(hedged(&mut endpoint, &lost[..15], 1_000), 5);
+    assert_eq!(hedged(&mut endpoint, &lost[15..], 1_000), 10);
 }
 
 #[test]
 fn blocks_have_a_budget_of_40_that_other_requests_cannot_use_up() {
-    let (mut party, lost) = with_lost_requests();
-    let blocks = Vec::from_iter((0..50).map(|_| party.begin(terms(Priority::Block), ms(0))));
-    assert_eq!(hedged(&mut party, &lost, 500), 30);
-    assert_eq!(blocks.iter().filter(|id| party.next_hedge(**id, ms(500)) == Next::Send).count(), 40);
+    let (mut endpoint, lost) = with_lost_requests();
+    let blocks = Vec::from_iter((0..50).map(|_| endpoint.begin(terms(Priority::Block), ms(0))));
+    assert_eq!(hedged(&mut endpoint, &lost, 500), 30);
+    assert_eq!(blocks.iter().filter(|id| endpoint.next_hedge(**id, ms(500)) == Next::Send).count(), 40);
 }
 
 #[test]
 fn retries_that_end_with_a_response_are_all_refunded() {
-    let (mut party, lost) = with_lost_requests();
+    let (mut endpoint, lost) = with_lost_requests();
     let retried = lost[99];
     for now in [100, 300] {
-        party.note_failure(retried, None, ms(0));
-        assert_eq!(party.next_try(retried, ms(now)), Next::Send);
+        endpoint.note_failure(retried, None, ms(0));
+        assert_eq!(endpoint.next_try(retried, ms(now)), Next::Send);
     }
-    assert_eq!(hedged(&mut party, &lost[..40], 800), 28);
+    assert_eq!(hedged(&mut endpoint, &lost[..40], 800), 28);
 
-    respond(&mut party, retried, Try::Main, 800);
-    assert_eq!(hedged(&mut party, &lost[50..99], 2_000), 5);
+    respond(&mut endpoint, retried, Try::Main, 800);
+    assert_eq!(hedged(&mut endpoint, &lost[50..99], 2_000), 5);
 }
 
 #[test]
 fn a_retry_counts_as_later_than_the_requests_before_it() {
-    let mut party = with_latency(10);
-    let [retried, pending] = [(); 2].map(|()| begin(&mut party, 1_000));
-    party.note_failure(retried, None, ms(1_000));
-    assert_eq!(party.next_try(retried, ms(1_100)), Next::Send);
-    respond(&mut party, retried, Try::Main, 1_110);
+    let mut endpoint = with_latency(10);
+    let [retried, pending] = [(); 2].map(|()| begin(&mut endpoint, 1_000));
+    endpoint.note_failure(retried, None, ms(1_000));
+    assert_eq!(endpoint.next_try(retried, ms(1_100)), Next::Send);
+    respond(&mut endpoint, retried, Try::Main, 1_110);
 
-    assert_eq!(party.next_hedge(pending, ms(1_610)), Next::Replace);
+    assert_eq!(endpoint.next_hedge(pending, ms(1_610)), Next::Replace);
 }
 
 #[test]
 fn a_slow_response_lengthens_the_timeout_only_until_the_endpoint_is_idle_again() {
-    let mut party = with_latency(2_000);
-    party.begin(Terms { kind: "other", ..terms(Priority::Usual) }, ms(3_000));
-    let quick = begin(&mut party, 3_000);
-    respond(&mut party, quick, Try::Main, 3_010);
+    let mut endpoint = with_latency(2_000);
+    endpoint.begin(Terms { kind: "other", ..terms(Priority::Usual) }, ms(3_000));
+    let quick = begin(&mut endpoint, 3_000);
+    respond(&mut endpoint, quick, Try::Main, 3_010);
 
-    let id = begin(&mut party, 4_000);
-    assert_eq!(hedge_times(&mut party, id, 4_000)[0], 4_500);
+    let id = begin(&mut endpoint, 4_000);
+    assert_eq!(hedge_times(&mut endpoint, id, 4_000)[0], 4_500);
 }

@@ -5,7 +5,7 @@ use super::*;
 const BLOCK: Work = Work::Duty(DutyKind::Proposer);
 
 fn fail(attempts: &mut Attempts, work: Work, slot: u64) {
-    attempts.note(Party::ValidatorClient, work, Slot(slot), Some(Fault::Unsigned));
+    attempts.note(Component::ValidatorClient, work, Slot(slot), Some(Fault::Unsigned));
 }
 
 fn failed_slots(attempts: &Attempts) -> Vec<u64> {
@@ -16,12 +16,12 @@ fn failed_slots(attempts: &Attempts) -> Vec<u64> {
 fn only_a_later_success_of_the_same_party_at_the_same_work_ends_a_failure() {
     let mut attempts = Attempts::default();
     fail(&mut attempts, BLOCK, 5);
-    attempts.note(Party::ValidatorClient, BLOCK, Slot(4), None);
-    attempts.note(Party::Cluster, BLOCK, Slot(6), None);
-    attempts.note(Party::ValidatorClient, Work::Duty(DutyKind::Payload), Slot(6), None);
+    attempts.note(Component::ValidatorClient, BLOCK, Slot(4), None);
+    attempts.note(Component::Cluster, BLOCK, Slot(6), None);
+    attempts.note(Component::ValidatorClient, Work::Duty(DutyKind::Payload), Slot(6), None);
     assert_eq!(failed_slots(&attempts), [5]);
 
-    attempts.note(Party::ValidatorClient, BLOCK, Slot(7), None);
+    attempts.note(Component::ValidatorClient, BLOCK, Slot(7), None);
     fail(&mut attempts, BLOCK, 5);
     assert_eq!(attempts.failures().count(), 0);
 }
@@ -55,7 +55,7 @@ fn former_parties_make_room_and_displace_no_failure() {
     let mut attempts = Attempts::default();
     fail(&mut attempts, BLOCK, 1);
     for number in 0..MOST_ATTEMPTS + 10 {
-        attempts.note(Party::Peer(number.to_string()), BLOCK, Slot(2), None);
+        attempts.note(Component::Peer(number.to_string()), BLOCK, Slot(2), None);
     }
     assert_eq!((attempts.all().len(), failed_slots(&attempts)), (MOST_ATTEMPTS, vec![1]));
 }
@@ -80,7 +80,7 @@ fn a_failed_publication_keeps_its_stored_format() {
     let mut attempts = Attempts::default();
     let fault = Fault::Publishing { status: Some(413) };
     attempts.note(
-        Party::BeaconNode("a".to_owned()),
+        Component::BeaconNode("a".to_owned()),
         Work::Publishing(DutyKind::Proposer),
         Slot(8),
         Some(fault),

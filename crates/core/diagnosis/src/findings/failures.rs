@@ -5,7 +5,7 @@ use duty::{DutyKind, Reason};
 use eth::Slot;
 
 use super::income::{LATER_FEES, WITHOUT_BUILDERS, broken_promise, of_loss};
-use crate::attempts::{BuildFault, Fault, FeeLoss, LostBids, Miss, Party, Work};
+use crate::attempts::{BuildFault, Component, Fault, FeeLoss, LostBids, Miss, Work};
 use crate::beacon_nodes::remedy;
 use crate::facts::{Facts, Failure};
 use crate::losses::{self, Loss, RULES};
@@ -111,7 +111,7 @@ fn missed(failure: &Failure, miss: &Miss, kind: DutyKind) -> Option<Finding> {
 }
 
 fn building(failure: &Failure, fault: BuildFault) -> Option<Finding> {
-    let Party::BeaconNode(name) = &failure.party else { return None };
+    let Component::BeaconNode(name) = &failure.component else { return None };
     let (what, step) = match fault {
         BuildFault::NoBlock => ("failed to build a block in time".to_owned(), Step::RepairBuilding),
         BuildFault::Slow(ms) => (format!("took {} to build a block", seconds(ms)), Step::SpeedUpBuilding),
@@ -131,7 +131,7 @@ fn building(failure: &Failure, fault: BuildFault) -> Option<Finding> {
 }
 
 fn publishing(failure: &Failure, kind: DutyKind, status: Option<u16>) -> Option<Finding> {
-    let Party::BeaconNode(name) = &failure.party else { return None };
+    let Component::BeaconNode(name) = &failure.component else { return None };
     let what = if kind == DutyKind::Payload { "payload" } else { "block" };
     let response = status.map_or_else(|| "no response".to_owned(), |code| format!("HTTP {code}"));
     let step = match status {
@@ -150,10 +150,10 @@ fn publishing(failure: &Failure, kind: DutyKind, status: Option<u16>) -> Option<
 }
 
 fn unsigned(failure: &Failure, kind: DutyKind, facts: &Facts) -> Option<Finding> {
-    let (position, who, step) = match &failure.party {
-        Party::Signer(name) => (facts.me, name.clone(), Step::ReadSignerLog),
-        Party::ValidatorClient => (facts.me, "the validator client".to_owned(), Step::ReadSignerLog),
-        Party::Peer(_) => {
+    let (position, who, step) = match &failure.component {
+        Component::Signer(name) => (facts.me, name.clone(), Step::ReadSignerLog),
+        Component::ValidatorClient => (facts.me, "the validator client".to_owned(), Step::ReadSignerLog),
+        Component::Peer(_) => {
             let operator = facts.operator(failure.position?);
             (failure.position?, operator.clone(), Step::AskToSign(operator))
         }

@@ -6,7 +6,7 @@ use cluster::utc_time;
 
 use crate::attempts::Fault;
 use crate::facts::Facts;
-use crate::gloas::{ForkReadiness, GapKinds, Grade, Party, announcement_missed, builders_unlisted};
+use crate::gloas::{Component, ForkReadiness, GapKinds, Grade, announcement_missed, builders_unlisted};
 use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 use crate::words::Advice;
@@ -60,9 +60,9 @@ pub(crate) fn fork_readiness(facts: &Facts) -> ForkReadiness {
 
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut worst = if facts.has_passed_gloas_tests { ForkReadiness::Ready } else { ForkReadiness::Untested };
-    for (party, grade) in GapKinds::all() {
-        if own.has(party, grade)
-            || facts.nodes.iter().any(|node| node.is_connected && node.gloas_gaps.has(party, grade))
+    for (component, grade) in GapKinds::all() {
+        if own.has(component, grade)
+            || facts.nodes.iter().any(|node| node.is_connected && node.gloas_gaps.has(component, grade))
         {
             worst = worst.max(grade.into());
         }
@@ -103,16 +103,17 @@ fn causes_in_cluster(facts: &Facts) -> Vec<Advice> {
 fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut causes = Vec::new();
-    for (party, grade) in GapKinds::all() {
+    for (component, grade) in GapKinds::all() {
         // All nodes ask the same builders, and this node's own finding has the details.
-        if party == Party::Builder && own.has(party, grade) {
+        if component == Component::Builder && own.has(component, grade) {
             continue;
         }
-        let Some(operators) = facts.operators(|node| node.is_connected && node.gloas_gaps.has(party, grade))
+        let Some(operators) =
+            facts.operators(|node| node.is_connected && node.gloas_gaps.has(component, grade))
         else {
             continue;
         };
-        let name = party.name();
+        let name = component.name();
         let cause = match grade {
             Grade::Unmet => format!("the {name} of {operators} is not ready for Gloas"),
             Grade::Unknown => format!("could not verify that the {name} of {operators} is ready for Gloas"),
@@ -126,14 +127,14 @@ fn gaps_of_peers(facts: &Facts) -> Vec<Advice> {
 pub fn gap_names(facts: &Facts) -> BTreeSet<String> {
     let own = GapKinds::of(&facts.gloas_gaps);
     let mut names = BTreeSet::new();
-    for (party, grade) in GapKinds::all() {
+    for (component, grade) in GapKinds::all() {
         let name = match grade {
-            Grade::Unmet => party.name().to_owned(),
-            Grade::Unknown => format!("untested {}", party.name()),
+            Grade::Unmet => component.name().to_owned(),
+            Grade::Unknown => format!("untested {}", component.name()),
         };
-        if own.has(party, grade) {
+        if own.has(component, grade) {
             names.extend([format!("own {name}"), name]);
-        } else if facts.nodes.iter().any(|node| node.is_connected && node.gloas_gaps.has(party, grade)) {
+        } else if facts.nodes.iter().any(|node| node.is_connected && node.gloas_gaps.has(component, grade)) {
             names.insert(name);
         }
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A program on which a node's blocks depend. The numbers are positions of bits in the peer information, so they never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Party {
+pub enum Component {
     /// A beacon node, also a fallback or a spare.
     BeaconNode = 0,
     /// An external validator client.
@@ -18,23 +18,23 @@ pub enum Party {
     ExecutionClient = 4,
 }
 
-impl Party {
-    const ALL: [Party; 5] = [
-        Party::BeaconNode,
-        Party::ValidatorClient,
-        Party::RemoteSigner,
-        Party::Builder,
-        Party::ExecutionClient,
+impl Component {
+    const ALL: [Component; 5] = [
+        Component::BeaconNode,
+        Component::ValidatorClient,
+        Component::RemoteSigner,
+        Component::Builder,
+        Component::ExecutionClient,
     ];
 
     /// Its name within a sentence.
     pub fn name(self) -> &'static str {
         match self {
-            Party::BeaconNode => "beacon node",
-            Party::ValidatorClient => "validator client",
-            Party::RemoteSigner => "remote signer",
-            Party::Builder => "builder",
-            Party::ExecutionClient => "execution client",
+            Component::BeaconNode => "beacon node",
+            Component::ValidatorClient => "validator client",
+            Component::RemoteSigner => "remote signer",
+            Component::Builder => "builder",
+            Component::ExecutionClient => "execution client",
         }
     }
 }
@@ -124,28 +124,28 @@ pub enum ExecutionProblem {
 
 impl Gap {
     /// Who has to meet the condition.
-    pub fn party(&self) -> Party {
+    pub fn component(&self) -> Component {
         match self {
             Gap::ClientFeeRecipient(..)
             | Gap::ClientGasLimit(..)
             | Gap::ClientSignsNoPreferences
             | Gap::ClientSignsNoRequests(..)
             | Gap::ClientUnreadable
-            | Gap::ClientSilent => Party::ValidatorClient,
+            | Gap::ClientSilent => Component::ValidatorClient,
             Gap::SignerRefuses(..) | Gap::SignerLimitsSize(_) | Gap::SignerUntested(..) => {
-                Party::RemoteSigner
+                Component::RemoteSigner
             }
             Gap::BeaconNodeLacksFork(..)
             | Gap::BeaconNodeRefusesTest(_)
             | Gap::BeaconNodeLacksRoutes(..)
-            | Gap::BeaconNodeUntested(..) => Party::BeaconNode,
+            | Gap::BeaconNodeUntested(..) => Component::BeaconNode,
             Gap::BuilderWithoutAddress(..)
             | Gap::BuilderSilent(..)
             | Gap::BuildersNeverWin(..)
             | Gap::BuilderKeyInactive(..)
             | Gap::BuilderKeysNotServed(..)
-            | Gap::BuilderKeysUnusable(..) => Party::Builder,
-            Gap::NoExecutionClient | Gap::ExecutionClient(..) => Party::ExecutionClient,
+            | Gap::BuilderKeysUnusable(..) => Component::Builder,
+            Gap::NoExecutionClient | Gap::ExecutionClient(..) => Component::ExecutionClient,
         }
     }
 
@@ -188,21 +188,23 @@ pub struct GapKinds(pub u32);
 impl GapKinds {
     /// The kinds of these gaps.
     pub fn of(gaps: &[Gap]) -> GapKinds {
-        GapKinds(gaps.iter().fold(0, |bits, gap| bits | bit(gap.party(), gap.grade())))
+        GapKinds(gaps.iter().fold(0, |bits, gap| bits | bit(gap.component(), gap.grade())))
     }
 
     /// Every kind that this release knows, the unmet ones first.
-    pub(crate) fn all() -> impl Iterator<Item = (Party, Grade)> {
-        [Grade::Unmet, Grade::Unknown].into_iter().flat_map(|grade| Party::ALL.map(|party| (party, grade)))
+    pub(crate) fn all() -> impl Iterator<Item = (Component, Grade)> {
+        [Grade::Unmet, Grade::Unknown]
+            .into_iter()
+            .flat_map(|grade| Component::ALL.map(|component| (component, grade)))
     }
 
-    pub(crate) fn has(self, party: Party, grade: Grade) -> bool {
-        self.0 & bit(party, grade) != 0
+    pub(crate) fn has(self, component: Component, grade: Grade) -> bool {
+        self.0 & bit(component, grade) != 0
     }
 }
 
-fn bit(party: Party, grade: Grade) -> u32 {
-    1 << (party as u32 + grade as u32)
+fn bit(component: Component, grade: Grade) -> u32 {
+    1 << (component as u32 + grade as u32)
 }
 
 #[cfg(test)]
@@ -211,7 +213,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_gap_keeps_its_bit_on_the_wire() {
-        let unmet = Party::ALL.map(|party| bit(party, Grade::Unmet));
+        let unmet = Component::ALL.map(|component| bit(component, Grade::Unmet));
         assert_eq!(unmet, [1, 2, 4, 8, 16]);
         let gaps = [
             Gap::SignerUntested(String::new(), TestAnswer::Nothing),

@@ -5,7 +5,7 @@ use duty::{BeaconNodeId, Content, Duty, DutyKind, Engine, Time};
 use eth::{Slot, Spec};
 
 use super::Observations;
-use crate::attempts::{Fault, FeeLoss, LostBids, Party, Work};
+use crate::attempts::{Component, Fault, FeeLoss, LostBids, Work};
 use crate::beacon_nodes::remedy;
 use crate::history::Build;
 
@@ -56,7 +56,7 @@ impl Observations {
 
         if fault.is_none() || is_healthy {
             self.attempts.note(
-                Party::BeaconNode(name.clone()),
+                Component::BeaconNode(name.clone()),
                 Work::Publishing(duty.kind),
                 duty.slot,
                 fault,
@@ -66,31 +66,37 @@ impl Observations {
 
     /// Notes how a request for a block has ended. If one of the node's beacon nodes has asked all builders, the slot has lost no bid.
     pub fn note_bids(&mut self, slot: Slot, lost: Option<LostBids>) {
-        let party = Party::Builders(self.builders.asked.clone());
-        let latest = self.attempts.latest(&party, &Work::Bids);
+        let component = Component::Builders(self.builders.asked.clone());
+        let latest = self.attempts.latest(&component, &Work::Bids);
         if latest.is_none_or(|latest| latest.slot != slot || latest.fault.is_some()) {
-            self.attempts.note(party, Work::Bids, slot, lost.map(Fault::Bids));
+            self.attempts.note(component, Work::Bids, slot, lost.map(Fault::Bids));
         }
     }
 
     /// Notes what a block has paid. A block that pays speaks only for its own builder and for the node that has chosen it.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
-        let builder = builder.filter(|name| self.builders.asked.contains(name)).cloned().map(Party::Builder);
+        let builder =
+            builder.filter(|name| self.builders.asked.contains(name)).cloned().map(Component::Builder);
         let author =
             self.history.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(|steps| steps.author);
         let author =
-            author.and_then(|peer| self.peer_names.get(usize::from(peer.0))).cloned().map(Party::Peer);
+            author.and_then(|peer| self.peer_names.get(usize::from(peer.0))).cloned().map(Component::Peer);
 
         let Some(loss) = loss else {
-            for party in builder.into_iter().chain(author) {
-                self.attempts.note(party, Work::Fees, slot, None);
+            for component in builder.into_iter().chain(author) {
+                self.attempts.note(component, Work::Fees, slot, None);
             }
             return;
         };
-        let party = match loss {
+        let component = match loss {
             FeeLoss::BrokenPromise(_) => builder.or(author),
             _ => author,
         };
-        self.attempts.note(party.unwrap_or(Party::Cluster), Work::Fees, slot, Some(Fault::Fees(loss)));
+        self.attempts.note(
+            component.unwrap_or(Component::Cluster),
+            Work::Fees,
+            slot,
+            Some(Fault::Fees(loss)),
+        );
     }
 }

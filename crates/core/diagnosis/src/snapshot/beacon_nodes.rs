@@ -4,7 +4,7 @@ use duty::DutyKind;
 use duty::beacon_nodes::{BeaconReport, Condition, EndpointDetail, EndpointReport, Harm};
 use qbft::PeerIndex;
 
-use crate::attempts::{Attempts, Party, Work};
+use crate::attempts::{Attempts, Component, Work};
 use crate::beacon_nodes as words;
 use crate::facts::Isolation;
 use crate::observations::Observations;
@@ -67,7 +67,7 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
     let EndpointReport { role, clients, condition, .. } = detail.report;
     let role = role.name().to_owned();
     let clients = words::clients(clients);
-    let build = attempts.latest(&Party::BeaconNode(name.to_owned()), &Work::Duty(DutyKind::Proposer));
+    let build = attempts.latest(&Component::BeaconNode(name.to_owned()), &Work::Duty(DutyKind::Proposer));
 
     let mut text = words::condition(condition).to_owned();
     let mut remedy = words::remedy(condition).map(|step| step.to_string());
@@ -117,8 +117,8 @@ mod tests {
         let mut detail = in_trouble().local[0];
         detail.report.condition = Condition::Healthy;
         let mut attempts = Attempts::default();
-        let (party, work) = (Party::BeaconNode("one".to_owned()), Work::Duty(DutyKind::Proposer));
-        attempts.note(party, work, eth::Slot(7), Some(Fault::Building(BuildFault::NoBlock)));
+        let (component, work) = (Component::BeaconNode("one".to_owned()), Work::Duty(DutyKind::Proposer));
+        attempts.note(component, work, eth::Slot(7), Some(Fault::Building(BuildFault::NoBlock)));
 
         let row = own("one", &detail, &attempts);
         assert_eq!(

@@ -71,19 +71,19 @@ impl Trial {
         Ok(())
     }
 
-    /// Rule 2: the first finding at each of the `readers` names the `party`, and leads to the `cause`.
+    /// Rule 2: the first finding at each of the `readers` names the `component`, and leads to the `cause`.
     /// Rule 3: following that finding's step brings the good verdict back, with no further loss.
     pub(crate) fn require_remedy(
         &mut self,
         readers: &[usize],
-        party: &str,
+        component: &str,
         cause: &str,
     ) -> Result<(), String> {
         let verdicts: Vec<Verdict> = readers.iter().map(|node| self.cluster.verdict(*node)).collect();
         for (node, verdict) in readers.iter().zip(&verdicts) {
             let first = verdict.troubles.first().ok_or(format!("node {node} finds nothing"))?;
             let causes = follow(&mut self.cluster, *node, first);
-            if !first.cause.contains(party) || !causes.contains(cause) || first.consequence.is_empty() {
+            if !first.cause.contains(component) || !causes.contains(cause) || first.consequence.is_empty() {
                 return Err(format!("node {node} reads \"{causes}\" under \"{}\"", first.title));
             }
         }

@@ -38,19 +38,19 @@ struct Situation {
     /// The operators who read their first finding, and follow its step.
     readers: &'static [usize],
     /// Whom or what that finding has to name.
-    party: &'static str,
+    component: &'static str,
     /// What they have to read there, or at the peer to which the step sends them.
     cause: &'static str,
 }
 
 /// The operators who have the fault read of it themselves.
 fn own(fault: Fault, at: &'static [usize], cause: &'static str) -> Situation {
-    Situation { settings: usual(), fault, at, epochs: 3, readers: at, party: cause, cause }
+    Situation { settings: usual(), fault, at, epochs: 3, readers: at, component: cause, cause }
 }
 
 /// Anna reads of the fault of Ben, and maybe of others.
 fn of_peers(fault: Fault, at: &'static [usize], cause: &'static str) -> Situation {
-    Situation { readers: &[0], party: "(ben, ", ..own(fault, at, cause) }
+    Situation { readers: &[0], component: "(ben, ", ..own(fault, at, cause) }
 }
 
 impl Situation {
@@ -60,7 +60,7 @@ impl Situation {
             assert!(trial.cluster.world.inject_fault(self.fault, *node), "{:?} changes nothing", self.fault);
         }
         trial.run(self.epochs * trial.epoch())?;
-        trial.require_remedy(self.readers, self.party, self.cause)
+        trial.require_remedy(self.readers, self.component, self.cause)
     }
 }
 
@@ -154,13 +154,13 @@ fn faults_of_beacon_nodes_and_of_the_chain_are_named() {
 #[test]
 #[ignore = "takes over five seconds"]
 fn wrong_settings_are_named() {
-    let second_node = |of, party| {
+    let second_node = |of, component| {
         let mut trial = Trial::settled(usual())?;
         let world = &mut trial.cluster.world;
         let second = world.add_duplicate(of, world.backup(of));
         world.start(second);
         trial.run(EPOCH)?;
-        trial.require_remedy(&[0], party, "key")
+        trial.require_remedy(&[0], component, "key")
     };
     let two_client_rule = |at: &[usize]| {
         let mut setup = BeaconSetup::of(&[Role::Main]);

@@ -135,7 +135,7 @@ fn a_beacon_node_that_stalls_on_the_last_block_of_an_epoch_is_no_split() {
 fn beacon_nodes_that_never_respond_cause_few_wake_ups_and_requests() {
     let beacon_nodes = BeaconRules { roles: THREE.to_vec(), quorum: Some(2), two_clients: true };
     let mut scene = Scene::started(Fork::Fulu, SLOT, |config| config.beacon_nodes = beacon_nodes);
-    scene.hold_back(crate::scene::Party::Values);
+    scene.hold_back(crate::scene::Responder::Values);
     scene.learn_duties();
     let (end, mut wakes) = (scene.node.time(SLOT + 16, 0), 0);
     while scene.node.now < end {

@@ -10,7 +10,7 @@ use sim::world::chain::validator_index;
 
 use crate::node::data;
 use crate::samples::{Sample, due_ms};
-use crate::scene::{Party, Scene};
+use crate::scene::{Responder, Scene};
 
 /// The node starts in the slot before.
 const SLOT: u64 = 10;
@@ -64,7 +64,7 @@ impl Guarded {
             }
         });
         scene.node.engine = scene.node.engine.restored(has(Restored));
-        scene.hold_back(Party::Values);
+        scene.hold_back(Responder::Values);
         scene.learn_duties();
         scene.jump_to(scene.node.time(SLOT, due_ms(Fork::Fulu, kind)));
         let mut guarded = Guarded { scene, holding: guards.into() };
@@ -77,7 +77,7 @@ impl Guarded {
             guarded.beacon_node_names_source(false);
         }
         if has(SlowLedger) {
-            guarded.scene.hold_back(Party::Ledger);
+            guarded.scene.hold_back(Responder::Ledger);
         }
         guarded
     }
@@ -130,7 +130,7 @@ impl Guarded {
                 self.scene.peers_sign(&[1, 2, 3], earlier.duty, &earlier.signed);
             }
             OtherSource => self.beacon_node_names_source(true),
-            SlowLedger => self.scene.release(Party::Ledger),
+            SlowLedger => self.scene.release(Responder::Ledger),
         }
     }
 

@@ -11,7 +11,7 @@ use sim::world::leader;
 use slashing::Signable;
 
 use crate::samples::{SLOT, Sample, agreed_kinds, due_ms};
-use crate::scene::{Party, Scene, slot_as_leader};
+use crate::scene::{Responder, Scene, slot_as_leader};
 
 /// How a value reaches a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ fn is_taken(scene: &mut Scene, asked: &Sample, offered: &Sample, way: Way) -> bo
 fn when_due(fork: Fork, slot: u64, kind: DutyKind, way: Way) -> (Scene, Sample) {
     let mut scene = Scene::before(fork, slot);
     if way == Way::Own {
-        scene.hold_back(Party::Values);
+        scene.hold_back(Responder::Values);
     }
     scene.jump_to(scene.node.time(slot, due_ms(fork, kind)));
     let sample = Sample::new(&scene.node, slot, kind);
@@ -106,7 +106,7 @@ fn a_block_pays_a_recipient_that_is_valid_in_its_own_epoch_on_every_way() {
                 change_recipient(&mut scene);
                 scene.beacon.fee_recipient = NEW;
                 if way == Way::Own {
-                    scene.hold_back(Party::Values);
+                    scene.hold_back(Responder::Values);
                 }
                 scene.jump_to(scene.node.time(slot, 0));
                 let block = Sample::seen_by(&scene.node, slot, DutyKind::Proposer, &beacon);
@@ -170,20 +170,20 @@ fn with_duties_alive(
         duties.iter().map(|(slot, kind)| Sample::new(&scene.node, *slot, *kind)).collect();
     let mut permits = Vec::new();
     if stage == Stage::PermitOnItsWay {
-        scene.hold_back(Party::Ledger);
+        scene.hold_back(Responder::Ledger);
         samples.iter().for_each(|sample| scene.fulfil(sample));
         for output in std::mem::take(&mut scene.waiting.0) {
             let duty::Output::Permit { duty, request } = output else { continue };
             permits.push(Input::Permitted { duty, permit: scene.node.ledger.permit(request) });
         }
         assert_eq!(permits.len(), samples.len());
-        scene.release(Party::Ledger);
+        scene.release(Responder::Ledger);
     }
     if stage >= Stage::Permitted {
         samples.iter().for_each(|sample| scene.fulfil(sample));
     }
     if stage == Stage::Verifying {
-        scene.hold_back(Party::Workers);
+        scene.hold_back(Responder::Workers);
         samples.iter().for_each(|sample| scene.client_signs(sample));
     }
     (scene, samples, permits)
@@ -211,7 +211,7 @@ fn what_a_former_process_has_signed_is_stopped_in_every_stage_of_every_duty_that
                 }
                 scene.peer_tells(3, heights);
                 permits.into_iter().for_each(|permit| scene.step(permit));
-                scene.release(Party::Workers);
+                scene.release(Responder::Workers);
                 for (place, sample) in samples.iter().enumerate() {
                     let what = format!("{fork} {} in slot {now}, {stage:?}, {seen:?} seen", sample.duty);
                     assert_may_be_signed(&mut scene, sample, !seen.contains(&place), &what);

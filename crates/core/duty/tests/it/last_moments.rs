@@ -5,7 +5,7 @@ use eth::{Epoch, Fork};
 
 use crate::node::spec;
 use crate::samples::{SLOT, Sample, due_ms, every_kind, signed_kinds};
-use crate::scene::{Party, Scene};
+use crate::scene::{Responder, Scene};
 
 /// The times of a kind as docs/protocol/wire.md 3.3 has them, with slots of twelve seconds and epochs of eight slots.
 struct Times {
@@ -163,12 +163,12 @@ fn a_signature_that_comes_or_is_verified_after_the_end_does_not_leave() {
             let over = scene.node.time(SLOT, over_ms);
             let last = if kind == DutyKind::Payload { scene.node.time(SLOT + 1, 0) } else { over };
             scene.wake_through(if is_handed_in_before { just_before(last) } else { over });
-            scene.hold_back(Party::Workers);
+            scene.hold_back(Responder::Workers);
             scene.client_signs(&sample);
             let verifications = if is_handed_in_before { sample.signed.len() } else { 0 };
             assert_eq!(scene.waiting.verified().len(), verifications, "{fork} {kind}");
             scene.wake_through(over);
-            scene.release(Party::Workers);
+            scene.release(Responder::Workers);
             assert_eq!(scene.sent(sample.duty), 0, "{fork} {kind}");
         }
     }

@@ -9,7 +9,7 @@ use sim::world::fake::key;
 use slashing::Refusal;
 
 use crate::samples::{SLOT, Sample, due_ms, every_kind};
-use crate::scene::{Party, Scene};
+use crate::scene::{Responder, Scene};
 
 const EPOCH_MS: i64 = 96_000;
 
@@ -45,7 +45,7 @@ fn stuck(fork: Fork, kind: DutyKind, stage: Stuck) -> (Scene, Sample) {
                 scene.peers_sign(&[1, 2], sample.duty, &sample.signed);
             }
             Stuck::Ledger => {
-                scene.hold_back(Party::Ledger);
+                scene.hold_back(Responder::Ledger);
                 scene.fulfil(&sample);
                 scene.step(Input::Permitted { duty: sample.duty, permit: Err(Refusal::LedgerClosed) });
             }
@@ -53,7 +53,7 @@ fn stuck(fork: Fork, kind: DutyKind, stage: Stuck) -> (Scene, Sample) {
         }
     }
     if stage == Stuck::Workers {
-        scene.hold_back(Party::Workers);
+        scene.hold_back(Responder::Workers);
         scene.peers_sign(&[1, 2, 3], sample.duty, &sample.signed);
     }
     scene.client_signs(&sample);
@@ -92,7 +92,9 @@ fn a_process_that_was_suspended_ends_its_duties_in_one_step_and_sends_nothing_fo
             scene.step(sim::world::head_event(scene.node.chain.head(slot, &Beacon::default())));
         },
         |scene| {
-            [Party::Ledger, Party::Workers].into_iter().for_each(|party| scene.release(party));
+            [Responder::Ledger, Responder::Workers]
+                .into_iter()
+                .for_each(|responder| scene.release(responder));
             scene.step(Input::Tick);
         },
     ];
@@ -141,7 +143,7 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
     // Without a peer nothing is told. With one the floors are due but the clock is not confirmed. With two the ledger fails.
     for (peers, pause_ms) in (0..3).flat_map(|peers| [0, 3_600_000].map(|pause_ms| (peers, pause_ms))) {
         let mut scene = Scene::started(Fork::Fulu, SLOT, |config| config.trusts_ledger = false);
-        scene.hold_back(Party::Ledger);
+        scene.hold_back(Responder::Ledger);
         for peer in 1..=peers {
             scene.step(Input::Connected(PeerIndex(peer)));
             scene.peer_tells(peer, Watermarks::from([(key(0), seen)]));

@@ -8,9 +8,10 @@ use sim::world::fake::Random;
 use crate::last_moments::all_at_once;
 use crate::node::said;
 use crate::samples::{SLOT, Sample, agreed_kinds, signed_kinds};
-use crate::scene::{Party, Scene};
+use crate::scene::{Responder, Scene};
 
-const PARTIES: [Party; 4] = [Party::Values, Party::Blocks, Party::Ledger, Party::Workers];
+const RESPONDERS: [Responder; 4] =
+    [Responder::Values, Responder::Blocks, Responder::Ledger, Responder::Workers];
 
 /// What the node has reported of the sample's duty, one entry for each report: whether it was done.
 fn outcomes(scene: &Scene, sample: &Sample) -> Vec<bool> {
@@ -23,17 +24,20 @@ fn outcomes(scene: &Scene, sample: &Sample) -> Vec<bool> {
 
 #[test]
 fn a_duty_is_done_at_once_when_a_paused_part_goes_on_in_time() {
-    for ((fork, kind), party) in signed_kinds().flat_map(|case| PARTIES.map(|party| (case, party))) {
+    for ((fork, kind), responder) in
+        signed_kinds().flat_map(|case| RESPONDERS.map(|responder| (case, responder)))
+    {
         for pause_ms in [1, 300, 1_100, 2_600] {
             let (mut scene, sample) = Scene::when_due(fork, SLOT, kind);
-            scene.hold_back(party);
+            scene.hold_back(responder);
             sample.value.iter().for_each(|_| scene.fulfil(&sample));
             scene.client_asks(&sample);
             scene.peers_sign(&[1, 2], sample.duty, &sample.signed);
             scene.wait(pause_ms);
-            scene.release(party);
+            scene.release(responder);
             scene.client_signs(&sample);
-            let (seats, case) = (sample.signed.len(), format!("{fork} {kind}, {party:?} for {pause_ms} ms"));
+            let (seats, case) =
+                (sample.signed.len(), format!("{fork} {kind}, {responder:?} for {pause_ms} ms"));
             assert_eq!((scene.sent(sample.duty), scene.done(sample.duty)), (seats, seats), "{case}");
             assert_eq!(scene.permits(sample.duty), usize::from(kind.is_slashable()), "{case}");
         }
@@ -43,15 +47,15 @@ fn a_duty_is_done_at_once_when_a_paused_part_goes_on_in_time() {
 #[test]
 fn answers_of_a_part_that_was_paused_beyond_a_dutys_end_release_nothing_and_change_no_report() {
     for (fork, kind) in agreed_kinds().filter(|(_, kind)| kind.is_signed()) {
-        let parties = if kind.is_slashable() { &PARTIES[2..] } else { &PARTIES[3..] };
-        for party in parties {
+        let responders = if kind.is_slashable() { &RESPONDERS[2..] } else { &RESPONDERS[3..] };
+        for responder in responders {
             let (mut scene, sample) = Scene::when_due(fork, SLOT, kind);
-            scene.hold_back(*party);
+            scene.hold_back(*responder);
             all_at_once(&mut scene, &sample);
             scene.wake_through(Time(scene.node.engine.deadline_of(sample.duty).0).plus_ms(12_000));
-            let (reported, case) = (outcomes(&scene, &sample), format!("{fork} {kind}, {party:?}"));
+            let (reported, case) = (outcomes(&scene, &sample), format!("{fork} {kind}, {responder:?}"));
             assert!(!reported.is_empty() && !reported.contains(&true), "{case}: {reported:?}");
-            scene.release(*party);
+            scene.release(*responder);
             assert_eq!((scene.sent(sample.duty), scene.done(sample.duty)), (0, 0), "{case}");
             assert_eq!(outcomes(&scene, &sample), reported, "{case}");
         }
@@ -69,7 +73,7 @@ fn answers_about_an_earlier_round_count_for_its_value_in_whatever_order_they_com
             let (duty, mut random) = (first.duty, Random::new(seed));
             // This node leads round 2 of the attestation and round 3 of the block, and must not propose its own value in between.
             let later = if kind == DutyKind::Attester { 3 } else { 2 };
-            PARTIES.into_iter().for_each(|party| scene.hold_back(party));
+            RESPONDERS.into_iter().for_each(|responder| scene.hold_back(responder));
             scene.with(|node| node.proposed(duty, 1, first.value()));
             scene.with(|node| node.proposed(duty, later, second.value()));
             scene.answer_waiting(|count| random.below(count));

@@ -22,7 +22,7 @@ use crate::samples::{Sample, due_ms, prerequisites};
 
 /// Who answers an output of the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Party {
+pub(crate) enum Responder {
     /// The beacon node, when it is asked for a value.
     Values,
     /// The beacon node, when it is asked about a block.
@@ -31,12 +31,12 @@ pub(crate) enum Party {
     Workers,
 }
 
-fn party_of(output: &Output) -> Option<Party> {
+fn responder_of(output: &Output) -> Option<Responder> {
     match output {
-        Output::Fetch { .. } => Some(Party::Values),
-        Output::CheckBlock { .. } => Some(Party::Blocks),
-        Output::Consult { .. } | Output::Permit { .. } | Output::FastForward(_) => Some(Party::Ledger),
-        Output::Verify { .. } | Output::Combine { .. } => Some(Party::Workers),
+        Output::Fetch { .. } => Some(Responder::Values),
+        Output::CheckBlock { .. } => Some(Responder::Blocks),
+        Output::Consult { .. } | Output::Permit { .. } | Output::FastForward(_) => Some(Responder::Ledger),
+        Output::Verify { .. } | Output::Combine { .. } => Some(Responder::Workers),
         _ => None,
     }
 }
@@ -53,7 +53,7 @@ pub(crate) struct Scene {
     pub(crate) log: Outputs,
     /// What waits for a party that is held back.
     pub(crate) waiting: Outputs,
-    held_back: BTreeSet<Party>,
+    held_back: BTreeSet<Responder>,
 }
 
 impl Scene {
@@ -98,8 +98,8 @@ impl Scene {
     pub(crate) fn with(&mut self, action: impl FnOnce(&mut Node) -> Outputs) {
         let outputs = action(&mut self.node);
         self.waiting.0.extend(outputs.0);
-        let is_ready = |held_back: &BTreeSet<Party>, output: &Output| {
-            party_of(output).is_none_or(|party| !held_back.contains(&party))
+        let is_ready = |held_back: &BTreeSet<Responder>, output: &Output| {
+            responder_of(output).is_none_or(|responder| !held_back.contains(&responder))
         };
         while let Some(place) = self.waiting.0.iter().position(|output| is_ready(&self.held_back, output)) {
             let output = Outputs(vec![self.waiting.0.remove(place)]);
@@ -130,13 +130,13 @@ impl Scene {
         self.with(|node| node.step(input));
     }
 
-    pub(crate) fn hold_back(&mut self, party: Party) {
-        self.held_back.insert(party);
+    pub(crate) fn hold_back(&mut self, responder: Responder) {
+        self.held_back.insert(responder);
     }
 
     /// The party answers what has waited for it, and from now on at once.
-    pub(crate) fn release(&mut self, party: Party) {
-        self.held_back.remove(&party);
+    pub(crate) fn release(&mut self, responder: Responder) {
+        self.held_back.remove(&responder);
         self.with(|_| Outputs(Vec::new()));
     }
 

@@ -11,7 +11,7 @@ use sim::world::fake::keys;
 use slashing::Refusal;
 
 use crate::samples::Sample;
-use crate::scene::{Party, Scene};
+use crate::scene::{Responder, Scene};
 
 const OLDER: InstanceId = InstanceId { began: Time(1), nonce: [9; 16] };
 const NEWER: InstanceId = InstanceId { began: Time(i64::MAX), nonce: [9; 16] };
@@ -144,7 +144,7 @@ fn each_time_the_floors_cannot_be_written_nothing_is_permitted_until_they_are() 
     let mut scene = running(false);
     for epoch in EPISODES {
         older_process_comes_and_goes(&mut scene, epoch, false);
-        scene.hold_back(Party::Ledger);
+        scene.hold_back(Responder::Ledger);
         (1..4).for_each(|peer| scene.peer_tells(peer, votes_of(epoch)));
         let block = Sample::new(&scene.node, epoch * 8 + 4, DutyKind::Proposer);
         go_to(&mut scene, epoch * 8 + 4, 0);
@@ -156,7 +156,7 @@ fn each_time_the_floors_cannot_be_written_nothing_is_permitted_until_they_are() 
             scene.wait(500);
             assert_eq!(scene.permits(block.duty), 0, "epoch {epoch}");
         }
-        scene.release(Party::Ledger);
+        scene.release(Responder::Ledger);
         assert_eq!(scene.permits(block.duty), 1, "epoch {epoch}");
         go_to(&mut scene, epoch * 8 + 5, 4_000);
         assert!(!signs(&mut scene, DutyKind::Attester), "epoch {epoch}: the floors are on disk");

@@ -38,7 +38,7 @@ pub(crate) struct Endpoint {
     pub(super) verified: AtomicBool,
     /// The unsupported event topics that have been logged.
     pub(super) logged_topics: Mutex<BTreeSet<String>>,
-    pub(super) party: https::retries::Party,
+    pub(super) retrier: https::retries::Retrier,
     pub(super) gloas_routes: GloasRoutes,
     /// The names of the requests that have last worked in their plainer form, and since when.
     plainer_forms: Mutex<BTreeMap<&'static str, Instant>>,
@@ -90,7 +90,7 @@ impl Endpoint {
             latencies: Mutex::default(),
             verified: AtomicBool::new(false),
             logged_topics: Mutex::default(),
-            party: Default::default(),
+            retrier: Default::default(),
             gloas_routes: GloasRoutes::default(),
             plainer_forms: Mutex::default(),
         })

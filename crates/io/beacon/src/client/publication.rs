@@ -222,7 +222,7 @@ impl Client {
     ) -> Result<(), Problem> {
         let lifetime = publication.until.saturating_duration_since(Instant::now());
         let retried =
-            endpoint.party.start(Terms { priority: Priority::Block, ..publication.ssz.terms(lifetime) });
+            endpoint.retrier.start(Terms { priority: Priority::Block, ..publication.ssz.terms(lifetime) });
         let mut media = if endpoint.takes_plainer_form(publication.ssz.name, Duration::MAX) {
             MediaType::Json
         } else {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cluster::Signed;
 use custody::{Message, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
-use https::retries::Party;
+use https::retries::Retrier;
 use parking_lot::Mutex;
 use retry::{Backoff, Priority, Terms};
 use tokio::sync::Notify;
@@ -33,7 +33,7 @@ pub(super) const REST: Duration = Duration::from_secs(30);
 pub(super) struct WatchedSigner {
     pub(super) signer: Arc<dyn Signer>,
     pub(super) health: Mutex<Health>,
-    party: Party,
+    retrier: Retrier,
 }
 
 /// Tells that a signature is held up, so that another signer can be asked as well.
@@ -57,7 +57,7 @@ pub(super) struct Health {
 
 impl WatchedSigner {
     pub(super) fn new(signer: Arc<dyn Signer>) -> WatchedSigner {
-        WatchedSigner { signer, health: Mutex::default(), party: Party::default() }
+        WatchedSigner { signer, health: Mutex::default(), retrier: Retrier::default() }
     }
 
     pub(super) fn has_failed_recently(&self) -> bool {
@@ -71,7 +71,7 @@ impl WatchedSigner {
         delays: &Delays,
     ) -> Result<SignatureBytes, SignerError> {
         let began = Instant::now();
-        let retried = self.party.start(terms(order));
+        let retried = self.retrier.start(terms(order));
         loop {
             let hedge = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             let result = tokio::select! {

@@ -3,7 +3,7 @@
 use beacon::api::ProposerPreparation;
 use beacon::server::ClientSettings;
 use cluster::GroupKey;
-use diagnosis::attempts::{Party, Work};
+use diagnosis::attempts::{Component, Work};
 use diagnosis::gloas::{Gap, first_epoch};
 use diagnosis::observations::GloasTest;
 use diagnosis::validator_status::Stage;
@@ -46,7 +46,7 @@ pub(super) async fn watch(chain: &ChainClient) {
         });
         if let Some((slot, gaps)) = proposal {
             status.note_gloas_attempt(
-                Party::ValidatorClient,
+                Component::ValidatorClient,
                 Work::Duty(DutyKind::ProposerPreferences),
                 slot,
                 gaps,

@@ -41,8 +41,8 @@ async fn restore(chain: &ChainClient, data: DataDirectory) {
     let mut attempts = Attempts::restore(stored, last);
     attempts.dismiss(|attempt| dismissed.contains(&attempt.slot));
     chain.config.status.update(|state| {
-        for Attempt { party, work, slot, fault, .. } in state.attempts.all().iter().cloned() {
-            attempts.note(party, work, slot, fault);
+        for Attempt { component, work, slot, fault, .. } in state.attempts.all().iter().cloned() {
+            attempts.note(component, work, slot, fault);
         }
         state.attempts = attempts;
     });

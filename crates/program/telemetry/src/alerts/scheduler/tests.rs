@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster::GroupKey;
 use diagnosis::facts::Tally;
-use diagnosis::gloas::{Gap, Party};
+use diagnosis::gloas::{Component, Gap};
 use diagnosis::samples::{healthy, restart, tally};
 use diagnosis::status::Change;
 use diagnosis::validator_status::CredentialKind;
@@ -487,15 +487,17 @@ fn the_stored_memory_keeps_its_format() {
 fn the_alert_for_gloas_comes_once_for_each_party_and_ends_with_the_last_gap() {
     let mut node = Node::new();
     node.facts.gloas_begins = Some(0);
-    for (party, messages) in [(Party::Builder, 1), (Party::RemoteSigner, 1), (Party::Builder, 0)] {
+    for (component, messages) in
+        [(Component::Builder, 1), (Component::RemoteSigner, 1), (Component::Builder, 0)]
+    {
         let name = "one".to_owned();
-        let gap = if party == Party::Builder {
+        let gap = if component == Component::Builder {
             Gap::BuildersNeverWin(vec![name], 9)
         } else {
             Gap::SignerRefuses(name, vec!["bids".to_owned()])
         };
         node.facts.gloas_gaps = vec![gap];
-        assert_eq!(node.run(60).len(), messages, "{party:?}");
+        assert_eq!(node.run(60).len(), messages, "{component:?}");
     }
     let stored = serde_json::json!(node.scheduler.memory());
     let causes = serde_json::json!(["builder", "own builder", "own remote signer", "remote signer"]);

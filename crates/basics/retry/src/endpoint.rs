@@ -31,7 +31,7 @@ pub struct Terms {
     pub lifetime: Duration,
 }
 
-/// Names an open request. The methods of [`Party`] panic if it has ended.
+/// Names an open request. The methods of [`EndpointState`] panic if it has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId(u64);
 
@@ -59,7 +59,7 @@ pub enum Next {
 
 /// One signer or beacon node.
 #[derive(Debug, Default)]
-pub struct Party {
+pub struct EndpointState {
     budget: Budget,
     queues: BTreeMap<&'static str, Queue>,
     requests: BTreeMap<RequestId, Request>,
@@ -74,7 +74,7 @@ struct Request {
     main: Sent,
     hedge: Option<Sent>,
     /// Whether the party has shown that it has the main try.
-    is_known_to_party: bool,
+    is_known_to_endpoint: bool,
     /// Whether it has found no open request of its kind.
     was_alone: bool,
     failures: u32,
@@ -99,8 +99,8 @@ impl Sent {
     }
 }
 
-impl Party {
-    /// Notes that a request is sent for the first time. It is open until [`Party::end`].
+impl EndpointState {
+    /// Notes that a request is sent for the first time. It is open until [`EndpointState::end`].
     pub fn begin(&mut self, terms: Terms, now: Duration) -> RequestId {
         self.budget.note_request();
         self.tries += 1;
@@ -111,7 +111,7 @@ impl Party {
             until: now.saturating_add(terms.lifetime),
             main: Sent::new(now, self.tries),
             hedge: None,
-            is_known_to_party: false,
+            is_known_to_endpoint: false,
             was_alone: self.requests.values().rev().all(|other| other.terms.kind != terms.kind),
             failures: 0,
             hedges: 0,
@@ -130,7 +130,7 @@ impl Party {
         let timer = self.block_timer(&self.requests[&id], now);
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.terms.kind).or_default();
-        if now >= request.until || request.is_known_to_party {
+        if now >= request.until || request.is_known_to_endpoint {
             return Next::Never;
         }
 
@@ -185,7 +185,7 @@ impl Party {
 
     /// Notes that the companion was refused as a duplicate. The party has the main try then, so no further companion can help.
     pub fn note_rejected_hedge(&mut self, id: RequestId) {
-        self.requests.get_mut(&id).expect("the request is open").is_known_to_party = true;
+        self.requests.get_mut(&id).expect("the request is open").is_known_to_endpoint = true;
     }
 
     /// Notes that a try has brought the answer.
@@ -267,7 +267,7 @@ impl Party {
         self.tries += 1;
         request.main = Sent::new(now, self.tries);
         request.hedge = None;
-        request.is_known_to_party = false;
+        request.is_known_to_endpoint = false;
         Next::Send
     }
 
