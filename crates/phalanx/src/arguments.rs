@@ -68,7 +68,7 @@ pub(crate) use shared::{BeaconNodes, NewKeystores, NodeFiles, P2P_PORT, RunningN
 pub(crate) use slashing::{
     Slashing, SlashingExport, SlashingImport, SlashingInit, SlashingResume, SlashingShow,
 };
-pub(crate) use up::{TermsFlags, Up};
+pub(crate) use up::{ClusterFlags, Up};
 pub(crate) use validators::{ForWallet, Validators, ValidatorsList};
 use values::{Gas, Gwei, PathToWrite, WholeEth, address, ip_address, item, listen_address};
 

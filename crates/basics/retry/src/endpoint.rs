@@ -18,7 +18,7 @@ const SLOWNESS_LASTS: Duration = Duration::from_secs(800);
 
 /// How one request is pursued.
 #[derive(Clone, Copy, Debug)]
-pub struct Terms {
+pub struct RetryPolicy {
     /// Requests of one kind take about the same time, and share a queue.
     pub kind: &'static str,
     /// What the loss of the answer costs.
@@ -69,7 +69,7 @@ pub struct EndpointState {
 
 #[derive(Debug)]
 struct Request {
-    terms: Terms,
+    policy: RetryPolicy,
     until: Duration,
     main: Sent,
     hedge: Option<Sent>,
@@ -101,18 +101,18 @@ impl Sent {
 
 impl EndpointState {
     /// Notes that a request is sent for the first time. It is open until [`EndpointState::end`].
-    pub fn begin(&mut self, terms: Terms, now: Duration) -> RequestId {
+    pub fn begin(&mut self, policy: RetryPolicy, now: Duration) -> RequestId {
         self.budget.note_request();
         self.tries += 1;
 
         let id = RequestId(self.tries);
         let request = Request {
-            terms,
-            until: now.saturating_add(terms.lifetime),
+            policy,
+            until: now.saturating_add(policy.lifetime),
             main: Sent::new(now, self.tries),
             hedge: None,
             is_known_to_endpoint: false,
-            was_alone: self.requests.values().rev().all(|other| other.terms.kind != terms.kind),
+            was_alone: self.requests.values().rev().all(|other| other.policy.kind != policy.kind),
             failures: 0,
             hedges: 0,
             paused_until: now,
@@ -129,12 +129,12 @@ impl EndpointState {
     pub fn next_hedge(&mut self, id: RequestId, now: Duration) -> Next {
         let timer = self.block_timer(&self.requests[&id], now);
         let request = self.requests.get_mut(&id).expect("the request is open");
-        let queue = self.queues.entry(request.terms.kind).or_default();
+        let queue = self.queues.entry(request.policy.kind).or_default();
         if now >= request.until || request.is_known_to_endpoint {
             return Next::Never;
         }
 
-        let Terms { priority, patience, .. } = request.terms;
+        let RetryPolicy { priority, patience, .. } = request.policy;
         let latest = request.hedge.unwrap_or(request.main);
         let earliest = latest.at + patience;
         if now < earliest {
@@ -168,7 +168,7 @@ impl EndpointState {
     /// The interval is fixed, unless the endpoint has lately needed longer than that for a response. It would then fall further behind with
     /// each copy, and delay the attestations.
     fn block_timer(&self, request: &Request, now: Duration) -> Option<Duration> {
-        let Terms { priority, patience, .. } = request.terms;
+        let RetryPolicy { priority, patience, .. } = request.policy;
         if priority != Priority::Block || request.hedges >= TIMED_HEDGES {
             return None;
         }
@@ -191,7 +191,7 @@ impl EndpointState {
     /// Notes that a try has brought the answer.
     pub fn note_answer(&mut self, id: RequestId, by: Try, now: Duration) {
         let request = &self.requests[&id];
-        let Terms { kind, priority, .. } = request.terms;
+        let RetryPolicy { kind, priority, .. } = request.policy;
         let sent = match (by, request.hedge) {
             (Try::Hedge, Some(hedge)) => hedge,
             _ => request.main,
@@ -204,7 +204,7 @@ impl EndpointState {
             queue.note_lost_request();
         }
 
-        let of_kind = self.requests.values_mut().filter(|other| other.terms.kind == kind);
+        let of_kind = self.requests.values_mut().filter(|other| other.policy.kind == kind);
         let copies = of_kind.flat_map(|other| std::iter::once(&mut other.main).chain(&mut other.hedge));
         for earlier in copies.filter(|copy| copy.number < sent.number) {
             earlier.overtaken_at.get_or_insert(now);
@@ -214,11 +214,11 @@ impl EndpointState {
     /// Notes that the main try has failed in a way that may pass. The party may have named a pause.
     pub fn note_failure(&mut self, id: RequestId, retry_after: Option<Duration>, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
-        let queue = self.queues.entry(request.terms.kind).or_default();
+        let queue = self.queues.entry(request.policy.kind).or_default();
         let left = request.until.saturating_sub(now);
 
-        let pause = request.terms.pauses.after(request.failures, left);
-        let asked = match request.terms.priority {
+        let pause = request.policy.pauses.after(request.failures, left);
+        let asked = match request.policy.priority {
             // The block would be lost by the end of any pause that a party can name.
             Priority::Block => None,
             // A duty loses value long before its answer is useless.
@@ -232,10 +232,10 @@ impl EndpointState {
     /// Notes that the companion has failed in a way that may pass. It is in no queue then, so another can take its place after a pause.
     pub fn note_failed_hedge(&mut self, id: RequestId, now: Duration) {
         let request = self.requests.get_mut(&id).expect("the request is open");
-        let queue = self.queues.entry(request.terms.kind).or_default();
+        let queue = self.queues.entry(request.policy.kind).or_default();
 
         let pause =
-            request.terms.pauses.fit(now.saturating_sub(request.main.at), request.until.saturating_sub(now));
+            request.policy.pauses.fit(now.saturating_sub(request.main.at), request.until.saturating_sub(now));
         request.paused_until = now + pause;
         request.hedge = None;
         queue.next_hedge_at = request.paused_until;
@@ -246,7 +246,7 @@ impl EndpointState {
     /// While all requests of a kind fail, one try in each pause shows as much as many. So the budget outlasts a party's restart.
     pub fn next_try(&mut self, id: RequestId, now: Duration) -> Next {
         let request = self.requests.get_mut(&id).expect("the request is open");
-        let queue = self.queues.entry(request.terms.kind).or_default();
+        let queue = self.queues.entry(request.policy.kind).or_default();
         if request.paused_until.max(now) >= request.until {
             return Next::Never;
         }
@@ -254,7 +254,7 @@ impl EndpointState {
             return Next::WaitUntil(request.paused_until);
         }
 
-        let Terms { priority, pauses, lifetime, .. } = request.terms;
+        let RetryPolicy { priority, pauses, lifetime, .. } = request.policy;
         let has_turn = priority == Priority::Block || queue.next_try_at.is_none_or(|at| at <= now);
         if !has_turn || !self.budget.spend(priority, request.failures == 1, now) {
             return Next::WaitUntil(now + LOOK_AGAIN);

@@ -18,4 +18,4 @@ mod queue;
 
 pub use backoff::{Backoff, with_retry_after};
 pub use budget::Priority;
-pub use endpoint::{EndpointState, Next, RequestId, Terms, Try};
+pub use endpoint::{EndpointState, Next, RequestId, RetryPolicy, Try};

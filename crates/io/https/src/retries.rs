@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use retry::{Next, RequestId, Terms, Try};
+use retry::{Next, RequestId, RetryPolicy, Try};
 use tokio::time::{Instant, sleep_until};
 
 /// A signer or a beacon node, with its open requests and its budget of repetitions.
@@ -30,8 +30,8 @@ impl Default for Retrier {
 
 impl Retrier {
     /// Opens a request. The caller sends its first try at once.
-    pub fn start(&self, terms: Terms) -> RetriedRequest<'_> {
-        RetriedRequest { retrier: self, id: self.rule.lock().begin(terms, self.started.elapsed()) }
+    pub fn start(&self, policy: RetryPolicy) -> RetriedRequest<'_> {
+        RetriedRequest { retrier: self, id: self.rule.lock().begin(policy, self.started.elapsed()) }
     }
 }
 
@@ -126,7 +126,7 @@ mod tests {
 
     use super::*;
 
-    const TERMS: Terms = Terms {
+    const POLICY: RetryPolicy = RetryPolicy {
         kind: "block",
         priority: Priority::Block,
         patience: Duration::ZERO,
@@ -139,7 +139,7 @@ mod tests {
         let results = Mutex::new(vec![Ok(7), Err(503)]);
         let hedge = || async { results.lock().pop().expect("none follows the answer") };
         assert_eq!(
-            Retrier::default().start(TERMS).ask(std::future::pending(), hedge, |_| false).await,
+            Retrier::default().start(POLICY).ask(std::future::pending(), hedge, |_| false).await,
             Ok(7)
         );
     }
@@ -156,7 +156,10 @@ mod tests {
             is_successor_refused.notify_one();
             Err(412)
         };
-        assert_eq!(Retrier::default().start(TERMS).ask(std::future::pending(), hedge, |_| true).await, Ok(7));
+        assert_eq!(
+            Retrier::default().start(POLICY).ask(std::future::pending(), hedge, |_| true).await,
+            Ok(7)
+        );
     }
 
     #[tokio::test]
@@ -183,7 +186,7 @@ mod tests {
                     }
                     of_hedge
                 };
-                assert_eq!(Retrier::default().start(TERMS).ask(main, hedge, |_| true).await, expected);
+                assert_eq!(Retrier::default().start(POLICY).ask(main, hedge, |_| true).await, expected);
             }
         }
     }
@@ -191,18 +194,18 @@ mod tests {
     #[tokio::test]
     async fn an_overtaken_hedge_gives_its_connection_to_the_next_one() {
         let retrier = Retrier::default();
-        let terms = Terms { priority: Priority::Usual, ..TERMS };
+        let policy = RetryPolicy { priority: Priority::Usual, ..POLICY };
         let connection = tokio::sync::Mutex::new(());
         let sent = AtomicUsize::new(0);
         let hedge = || async {
             let _connection = connection.lock().await;
             if sent.fetch_add(1, Ordering::Relaxed) == 0 {
-                retrier.start(terms).note_answer();
+                retrier.start(policy).note_answer();
                 std::future::pending::<()>().await;
             }
             Ok::<_, ()>(7)
         };
 
-        assert_eq!(retrier.start(terms).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
+        assert_eq!(retrier.start(policy).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
     }
 }

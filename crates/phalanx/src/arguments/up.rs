@@ -35,13 +35,13 @@ pub(crate) struct Up {
     #[arg(long, conflicts_with = "invitation", help_heading = "New cluster")]
     pub(crate) new: bool,
     #[command(flatten)]
-    pub(crate) terms: TermsFlags,
+    pub(crate) cluster: ClusterFlags,
 }
 
 /// What the first operator proposes.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "New cluster")]
-pub(crate) struct TermsFlags {
+pub(crate) struct ClusterFlags {
     /// Network: mainnet, hoodi, sepolia or rehearsal
     #[arg(long, env = "PHALANX_NETWORK", default_value = "mainnet")]
     pub(crate) network: String,

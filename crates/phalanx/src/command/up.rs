@@ -54,7 +54,7 @@ pub(crate) fn up(arguments: Up, settings: &mut Settings) -> anyhow::Result<ExitC
     // The other operators must not have done their part for a node that then does not start.
     let config = run::config_without_passphrase(&arguments.run, Default::default())?;
     node::check_settings(&config)?;
-    flags::warn_of_foreign_terms(&arguments, settings);
+    flags::warn_of_cluster_flags(&arguments, settings);
     settings.print_warnings();
     let program = std::env::current_exe().context("cannot find the phalanx executable")?;
     start_log(&terminal_log(&arguments.run.log))?;

@@ -41,9 +41,9 @@ impl Cluster {
         let slot_ms = crate::pace::choose_slot_ms(reference_ms);
         let (place, chain) = (tempfile::tempdir().expect("a directory"), Chain::with_slots_of(slot_ms));
         let directory = place.path().join("cluster").display().to_string();
-        let terms = ["create", "cluster", "--network=rehearsal", "--insecure-keys", "--num-validators=2"];
+        let params = ["create", "cluster", "--network=rehearsal", "--insecure-keys", "--num-validators=2"];
         let addresses = ["--withdrawal-addresses", ADDRESS, "--fee-recipient-addresses", ADDRESS];
-        run(terms.iter().chain(&addresses).chain(&["--cluster-dir", &directory])).well();
+        run(params.iter().chain(&addresses).chain(&["--cluster-dir", &directory])).well();
         let mut ports: Vec<String> =
             devnet::run::ports::free(8).expect("free ports").iter().map(ToString::to_string).collect();
         let cluster = Cluster { place, chain, monitoring: ports.split_off(4), ports };

@@ -84,8 +84,8 @@ fn a_chain_without_a_slot_length_tells_its_address_first_and_then_what_it_has_me
 fn the_chain_takes_only_intact_deposits_of_its_own_network_and_tells_of_them() {
     let (chain, place) = (Chain::start(), tempfile::tempdir().expect("a directory"));
     let cluster = place.path().join("cluster").display().to_string();
-    let terms = ["create", "cluster", "--network=rehearsal", "--insecure-keys", "--num-validators=2"];
-    run(terms.iter().chain(&[
+    let params = ["create", "cluster", "--network=rehearsal", "--insecure-keys", "--num-validators=2"];
+    run(params.iter().chain(&[
         "--cluster-dir",
         &cluster,
         "--withdrawal-addresses",

@@ -19,10 +19,10 @@ mod first;
 mod invitation;
 mod message;
 mod other;
+mod params;
 mod places;
 mod running;
 mod saved;
-mod terms;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -42,9 +42,9 @@ pub use first::First;
 pub use invitation::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 pub use message::is_usable_address;
 pub use other::Other;
+pub use params::{ClusterParams, fingerprint};
 pub use places::publication;
 pub use running::{Admission, Inviter, Newcomer, PendingInvitation};
-pub use terms::{Terms, fingerprint};
 
 /// How long a node goes on trying to tell the others that the set-up has ended. One of them may be restarting.
 const FAREWELL: Duration = Duration::from_secs(60);
@@ -89,7 +89,7 @@ pub enum Progress {
     /// The first operator sends these to the others.
     Invitations(BTreeMap<PeerIndex, Invitation>),
     /// What the first operator proposes.
-    Terms(Terms),
+    Params(ClusterParams),
     /// These operators have not joined yet.
     Missing(Vec<OperatorName>),
     /// These operators have not confirmed yet.
@@ -135,10 +135,10 @@ fn failed(why: impl Into<Explanation>) -> Error {
 }
 
 /// The definition that follows from the terms and all nodes.
-fn definition(terms: &Terms, members: &[Member]) -> Result<Definition, Error> {
+fn definition(params: &ClusterParams, members: &[Member]) -> Result<Definition, Error> {
     let enrs = members.iter().map(|member| member.clone().read().map(|(_, record)| record));
     let enrs = enrs.collect::<Result<Vec<_>, String>>().map_err(failed)?;
-    terms.definition(&enrs).map_err(|why| failed(format!("cannot create a cluster from these nodes: {why}")))
+    params.definition(&enrs).map_err(|why| failed(format!("cannot create a cluster from these nodes: {why}")))
 }
 
 /// Where the others are. The addresses are filtered here too, because the first operator's node may have kept others.

@@ -203,7 +203,8 @@ pub fn operators(lock: &Lock, content: &Content, after: &Definition) -> Vec<Stri
 
 /// What a change does to the threshold, and to the faults that the cluster survives.
 pub fn signers(before: &Definition, after: &Definition) -> Vec<String> {
-    let [old, new] = [before, after].map(|terms| format!("{} of {}", terms.threshold, terms.operators.len()));
+    let [old, new] =
+        [before, after].map(|params| format!("{} of {}", params.threshold, params.operators.len()));
     let threshold = if old == new {
         format!("signing threshold: {new} operators (unchanged)")
     } else {
@@ -234,7 +235,7 @@ pub fn new_tolerance(before: &Definition, after: &Definition) -> Option<String> 
 
 /// A warning if the cluster survives fewer failed nodes afterwards.
 pub fn lost_margin(before: &Definition, after: &Definition) -> Option<String> {
-    let spare = |terms: &Definition| (terms.operators.len() as u64).saturating_sub(terms.threshold);
+    let spare = |params: &Definition| (params.operators.len() as u64).saturating_sub(params.threshold);
     let afterwards = match spare(after) {
         0 => "after this change a single failure will stop it".to_owned(),
         fewer => format!("after this change it will tolerate only {fewer}"),

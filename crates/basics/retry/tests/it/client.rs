@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use retry::{Backoff, EndpointState, Next, Priority, RequestId, Terms, Try};
+use retry::{Backoff, EndpointState, Next, Priority, RequestId, RetryPolicy, Try};
 
 use crate::server::{Habits, Reply, Server};
 
@@ -89,14 +89,14 @@ impl Client {
         let first = (now / SLOT_MS) as usize * world.messages;
         for message in first..first + world.messages {
             let is_block = world.block == Some(message);
-            let terms = Terms {
+            let policy = RetryPolicy {
                 kind: if is_block { "block" } else { "attestation" },
                 priority: if is_block { Priority::Block } else { Priority::Usual },
                 patience: Duration::from_millis(world.patience_ms),
                 pauses: Backoff::between_ms(100, if is_block { 400 } else { 4_000 }),
                 lifetime: Duration::from_millis(SLOT_MS),
             };
-            let id = self.endpoint.begin(terms, Duration::from_millis(now));
+            let id = self.endpoint.begin(policy, Duration::from_millis(now));
             let interval_ms = world.patience_ms.max(self.latency_ms * 3 / 2);
             let wake_at = if matches!(self.way, Way::Doubling) { now + interval_ms } else { now };
             self.open

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use retry::{Backoff, EndpointState, Next, Priority, Terms};
+use retry::{Backoff, EndpointState, Next, Priority, RetryPolicy};
 
 use crate::client::{SLOT_MS, TICK_MS, Way, World};
 use crate::server::Habits;
@@ -173,7 +173,7 @@ fn a_block_leaves_a_slow_serial_signer_the_time_for_the_attestation() {
 #[test]
 fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_most() {
     for (priority, expected_ms) in [(Priority::Block, 100), (Priority::Usual, 6_000)] {
-        let terms = Terms {
+        let policy = RetryPolicy {
             kind: "any",
             priority,
             patience: Duration::from_millis(500),
@@ -181,7 +181,7 @@ fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_mos
             lifetime: Duration::from_millis(SLOT_MS),
         };
         let mut endpoint = EndpointState::default();
-        let id = endpoint.begin(terms, Duration::ZERO);
+        let id = endpoint.begin(policy, Duration::ZERO);
 
         endpoint.note_failure(id, Some(Duration::from_secs(10)), Duration::ZERO);
         assert_eq!(

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use retry::{Backoff, EndpointState, Next, Priority, RequestId, Terms, Try};
+use retry::{Backoff, EndpointState, Next, Priority, RequestId, RetryPolicy, Try};
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-fn terms(priority: Priority) -> Terms {
-    Terms {
+fn policy(priority: Priority) -> RetryPolicy {
+    RetryPolicy {
         kind: "any",
         priority,
         patience: ms(500),
@@ -19,7 +19,7 @@ fn terms(priority: Priority) -> Terms {
 }
 
 fn begin(endpoint: &mut EndpointState, now: u64) -> RequestId {
-    endpoint.begin(terms(Priority::Usual), ms(now))
+    endpoint.begin(policy(Priority::Usual), ms(now))
 }
 
 fn respond(endpoint: &mut EndpointState, id: RequestId, by: Try, now: u64) {
@@ -68,7 +68,7 @@ fn retry_times(endpoint: &mut EndpointState, id: RequestId, mut now: u64) -> Vec
 #[test]
 fn a_block_is_hedged_once_a_second_and_five_times_at_most_without_evidence() {
     let mut endpoint = EndpointState::default();
-    let id = endpoint.begin(terms(Priority::Block), ms(0));
+    let id = endpoint.begin(policy(Priority::Block), ms(0));
     assert_eq!(hedge_times(&mut endpoint, id, 0), [500, 1_500, 2_500, 3_500, 4_500]);
 }
 
@@ -78,7 +78,7 @@ fn a_block_is_hedged_less_often_at_an_endpoint_that_was_slow_lately() {
         [(1_000, 2_000, 5), (1_001, 2_000, 3), (1_001, 780_000, 3), (1_001, 801_001, 5)]
     {
         let mut endpoint = with_latency(latency);
-        let id = endpoint.begin(Terms { kind: "block", ..terms(Priority::Block) }, ms(start));
+        let id = endpoint.begin(RetryPolicy { kind: "block", ..policy(Priority::Block) }, ms(start));
 
         let times = Vec::from_iter(hedge_times(&mut endpoint, id, start).iter().map(|at| at - start));
         assert_eq!(times.len(), expected, "{latency} {start}: {times:?}");
@@ -115,7 +115,7 @@ fn a_hedge_is_replaced_once_a_later_request_of_its_kind_has_overtaken_it() {
     let id = begin(&mut endpoint, 1_000);
     assert_eq!(endpoint.next_hedge(id, ms(1_500)), Next::Send);
 
-    let other_kind = endpoint.begin(Terms { kind: "other", ..terms(Priority::Usual) }, ms(1_500));
+    let other_kind = endpoint.begin(RetryPolicy { kind: "other", ..policy(Priority::Usual) }, ms(1_500));
     respond(&mut endpoint, other_kind, Try::Main, 1_500);
     let later = begin(&mut endpoint, 1_690);
     respond(&mut endpoint, later, Try::Main, 1_700);
@@ -127,7 +127,7 @@ fn a_hedge_is_replaced_once_a_later_request_of_its_kind_has_overtaken_it() {
 #[test]
 fn a_hedge_that_is_rejected_as_a_duplicate_ends_the_hedging_until_the_next_retry() {
     let mut endpoint = EndpointState::default();
-    let id = endpoint.begin(terms(Priority::Block), ms(0));
+    let id = endpoint.begin(policy(Priority::Block), ms(0));
     assert_eq!(endpoint.next_hedge(id, ms(500)), Next::Send);
     endpoint.note_rejected_hedge(id);
     assert_eq!(endpoint.next_hedge(id, ms(1_000)), Next::Never);
@@ -159,7 +159,7 @@ fn retries_back_off_and_get_closer_again_before_the_deadline() {
 fn while_all_requests_fail_they_take_turns_but_blocks_do_not_wait() {
     let mut endpoint = EndpointState::default();
     let [first, second] = [(); 2].map(|()| begin(&mut endpoint, 0));
-    let block = endpoint.begin(terms(Priority::Block), ms(0));
+    let block = endpoint.begin(policy(Priority::Block), ms(0));
     for id in [first, second, block] {
         endpoint.note_failure(id, None, ms(0));
     }
@@ -220,7 +220,7 @@ fn second_hedges_leave_a_third_of_the_budget_to_first_ones() {
 #[test]
 fn blocks_have_a_budget_of_40_that_other_requests_cannot_use_up() {
     let (mut endpoint, lost) = with_lost_requests();
-    let blocks = Vec::from_iter((0..50).map(|_| endpoint.begin(terms(Priority::Block), ms(0))));
+    let blocks = Vec::from_iter((0..50).map(|_| endpoint.begin(policy(Priority::Block), ms(0))));
     assert_eq!(hedged(&mut endpoint, &lost, 500), 30);
     assert_eq!(blocks.iter().filter(|id| endpoint.next_hedge(**id, ms(500)) == Next::Send).count(), 40);
 }
@@ -253,7 +253,7 @@ fn a_retry_counts_as_later_than_the_requests_before_it() {
 #[test]
 fn a_slow_response_lengthens_the_timeout_only_until_the_endpoint_is_idle_again() {
     let mut endpoint = with_latency(2_000);
-    endpoint.begin(Terms { kind: "other", ..terms(Priority::Usual) }, ms(3_000));
+    endpoint.begin(RetryPolicy { kind: "other", ..policy(Priority::Usual) }, ms(3_000));
     let quick = begin(&mut endpoint, 3_000);
     respond(&mut endpoint, quick, Try::Main, 3_010);
 

@@ -11,12 +11,13 @@ pub struct BlockPayment {
     /// The validator that has proposed it.
     pub proposer: ValidatorIndex,
     /// Its payload, or the promise of one.
-    pub terms: Terms,
+    #[serde(rename = "terms")]
+    pub kind: PaymentKind,
 }
 
 /// How a block pays.
 #[derive(Clone, Debug)]
-pub enum Terms {
+pub enum PaymentKind {
     /// Before Gloas the block has its payload.
     Payload(Payload),
     /// From Gloas on it has a bid.
@@ -95,12 +96,12 @@ impl TryFrom<Signed> for BlockPayment {
     fn try_from(
         Signed { message: Message { proposer_index, body } }: Signed,
     ) -> Result<BlockPayment, &'static str> {
-        let terms = match (body.signed_execution_payload_bid, body.execution_payload) {
-            (Some(signed), _) => Terms::Bid(read_bid(&signed).ok_or("the block's bid is malformed")?),
-            (None, Some(payload)) => Terms::Payload(payload),
+        let kind = match (body.signed_execution_payload_bid, body.execution_payload) {
+            (Some(signed), _) => PaymentKind::Bid(read_bid(&signed).ok_or("the block's bid is malformed")?),
+            (None, Some(payload)) => PaymentKind::Payload(payload),
             (None, None) => return Err("the block has neither a payload nor a bid"),
         };
-        Ok(BlockPayment { proposer: proposer_index, terms })
+        Ok(BlockPayment { proposer: proposer_index, kind })
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use eth::Fork;
 use reqwest::header::HeaderMap;
 use reqwest::{Method, StatusCode};
-use retry::{Backoff, Priority, Terms};
+use retry::{Backoff, Priority, RetryPolicy};
 use serde::Serialize;
 
 use super::config::ClientConfig;
@@ -189,8 +189,14 @@ impl Call {
     }
 
     /// How the request is repeated, if its answer keeps its value for so long.
-    pub(crate) fn terms(&self, lifetime: Duration) -> Terms {
-        Terms { kind: self.name, priority: self.priority, patience: self.timeout, pauses: PAUSES, lifetime }
+    pub(crate) fn retry_policy(&self, lifetime: Duration) -> RetryPolicy {
+        RetryPolicy {
+            kind: self.name,
+            priority: self.priority,
+            patience: self.timeout,
+            pauses: PAUSES,
+            lifetime,
+        }
     }
 
     /// Whether the answer takes much work: duties, validators or a block.

@@ -92,7 +92,7 @@ impl Client {
         };
 
         // A failure goes to the caller, who has other endpoints to try first.
-        let retried = endpoint.retrier.start(call.terms(limit));
+        let retried = endpoint.retrier.start(call.retry_policy(limit));
         retried.ask(main, || self.ask_within(limit, endpoint, call), |_| false).await
     }
 

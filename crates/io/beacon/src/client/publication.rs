@@ -10,7 +10,7 @@ use std::time::Duration;
 use eth::{Fork, Root, SignedOwnPayload, SignedProposal, Slot};
 use futures::FutureExt;
 use https::retries::RetriedRequest;
-use retry::{Priority, Terms};
+use retry::{Priority, RetryPolicy};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -221,8 +221,9 @@ impl Client {
         publication: &Arc<Publication>,
     ) -> Result<(), Problem> {
         let lifetime = publication.until.saturating_duration_since(Instant::now());
-        let retried =
-            endpoint.retrier.start(Terms { priority: Priority::Block, ..publication.ssz.terms(lifetime) });
+        let retried = endpoint
+            .retrier
+            .start(RetryPolicy { priority: Priority::Block, ..publication.ssz.retry_policy(lifetime) });
         let mut media = if endpoint.takes_plainer_form(publication.ssz.name, Duration::MAX) {
             MediaType::Json
         } else {

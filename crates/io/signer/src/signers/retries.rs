@@ -11,7 +11,7 @@ use custody::{Message, Signer, SignerError, SigningOrder};
 use eth::SignatureBytes;
 use https::retries::Retrier;
 use parking_lot::Mutex;
-use retry::{Backoff, Priority, Terms};
+use retry::{Backoff, Priority, RetryPolicy};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
@@ -71,7 +71,7 @@ impl WatchedSigner {
         delays: &Delays,
     ) -> Result<SignatureBytes, SignerError> {
         let began = Instant::now();
-        let retried = self.retrier.start(terms(order));
+        let retried = self.retrier.start(retry_policy(order));
         loop {
             let hedge = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             let result = tokio::select! {
@@ -169,7 +169,7 @@ fn is_for_the_operator(error: &SignerError, message: &Message) -> bool {
         )
 }
 
-fn terms(order: &SigningOrder) -> Terms {
+fn retry_policy(order: &SigningOrder) -> RetryPolicy {
     let (kind, priority, pauses) = match order.messages()[0].message() {
         Message::Duty(
             Signed::Randao { .. } | Signed::Block(_) | Signed::BlockRoot { .. } | Signed::Payload { .. },
@@ -180,7 +180,7 @@ fn terms(order: &SigningOrder) -> Terms {
         _ => ("unslashable", Priority::Usual, PAUSES),
     };
     let lifetime = order.until().saturating_duration_since(std::time::Instant::now());
-    Terms { kind, priority, patience: PATIENCE, pauses, lifetime }
+    RetryPolicy { kind, priority, patience: PATIENCE, pauses, lifetime }
 }
 
 fn copy_order(order: &SigningOrder) -> SigningOrder {

@@ -57,7 +57,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
 
     eprintln!("Contacting the inviting nodes for {}.", count(joining.len(), "cluster"));
     for (name, met) in fronts::at_once(&joining, NUMBERS_AT_ONCE, |name| up(name, Until::Number, None)) {
-        match met.and_then(|output| terms_and_number(name, &output)) {
+        match met.and_then(|output| params_and_number(name, &output)) {
             Ok(number) => _ = numbers.insert(name.as_str(), number),
             Err(error) => {
                 rows.push(((*name).clone(), Row::failed("Not joined", crate::errors::in_full(&error))))
@@ -125,13 +125,13 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
 }
 
 /// Shows the terms of a cluster, and returns its number. One that the operator has confirmed before has none.
-fn terms_and_number(name: &str, output: &Output) -> anyhow::Result<Option<String>> {
+fn params_and_number(name: &str, output: &Output) -> anyhow::Result<Option<String>> {
     ensure!(output.status.success(), fronts::failure(output));
     let said = String::from_utf8_lossy(&output.stdout);
-    let Some((terms, number)) = said.rsplit_once(until::NUMBER) else { return Ok(None) };
+    let Some((params, number)) = said.rsplit_once(until::NUMBER) else { return Ok(None) };
     terminal::say(&format!(
         "{name}\n{}  Verification code for this cluster only: {}\n",
-        terms.lines().map(|line| format!("  {line}\n")).collect::<String>(),
+        params.lines().map(|line| format!("  {line}\n")).collect::<String>(),
         number.trim()
     ))?;
     Ok(Some(number.trim().to_owned()))

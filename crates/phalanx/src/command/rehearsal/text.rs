@@ -78,12 +78,12 @@ pub(super) fn how_to_go_on(
     measured: Option<Pace>,
 ) -> String {
     let node = |(n, beacon_node): (usize, &SocketAddr)| {
-        let terms = match n {
+        let params = match n {
             0 => format!("--new --network rehearsal --withdrawal-addresses {OWNER} \\\n    "),
             _ => String::new(),
         };
         format!(
-            "  mkdir operator{n} && cd operator{n}\n  phalanx up {terms}--beacon-node http://{beacon_node} --no-validator-api \\\n    \
+            "  mkdir operator{n} && cd operator{n}\n  phalanx up {params}--beacon-node http://{beacon_node} --no-validator-api \\\n    \
              --p2p-tcp-address 127.0.0.1:461{n} --monitoring-address 127.0.0.1:462{n}\n\n"
         )
     };

@@ -10,7 +10,7 @@ use crate::arguments::{Run, Up};
 use crate::settings::Settings;
 
 /// The flags that only the first operator's proposal has, besides the withdrawal addresses and the network.
-const TERMS: [&str; 8] = [
+const CLUSTER_FLAGS: [&str; 8] = [
     "nodes",
     "threshold",
     "num-validators",
@@ -35,9 +35,9 @@ pub(super) fn require_usable(Run { node, p2p_tcp_address, .. }: &Run) -> anyhow:
 }
 
 /// For an operator who joins.
-pub(super) fn warn_of_foreign_terms(arguments: &Up, settings: &mut Settings) {
-    if !arguments.new && arguments.terms.withdrawal_addresses.is_empty() {
-        let given = TERMS.iter().filter_map(|flag| settings.given(flag));
+pub(super) fn warn_of_cluster_flags(arguments: &Up, settings: &mut Settings) {
+    if !arguments.new && arguments.cluster.withdrawal_addresses.is_empty() {
+        let given = CLUSTER_FLAGS.iter().filter_map(|flag| settings.given(flag));
         let warnings: Vec<_> = given
             .map(|flag| {
                 format!("{flag} has no effect without --new: the cluster's creator sets the configuration")
@@ -55,12 +55,12 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
              that contain spaces";
         settings.warnings.push(warning.to_owned());
     }
-    if TERMS.iter().chain(&["network"]).all(|flag| settings.given(flag).is_none()) {
+    if CLUSTER_FLAGS.iter().chain(&["network"]).all(|flag| settings.given(flag).is_none()) {
         return;
     }
     // The node itself reports a lock that cannot be read.
     let Ok(lock) = arguments.run.node.lock() else { return };
-    let terms = &arguments.terms;
+    let cluster = &arguments.cluster;
     let made = &lock.definition;
     let paid: BTreeSet<_> = (0..lock.validators.len())
         .filter_map(|one| made.addresses_of(one)?.fee_recipient.address())
@@ -69,24 +69,24 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
     for (flag, differs, remedy) in [
         (
             "fee-recipient-addresses",
-            paid != terms.fee_recipient_addresses.iter().copied().collect(),
+            paid != cluster.fee_recipient_addresses.iter().copied().collect(),
             "phalanx suggest",
         ),
-        ("target-gas-limit", terms.target_gas_limit.0 != made.target_gas_limit, "phalanx suggest"),
-        ("num-validators", terms.num_validators != lock.validators.len(), "phalanx suggest"),
-        ("nodes", usize::from(terms.nodes) != made.operators.len(), "phalanx suggest"),
+        ("target-gas-limit", cluster.target_gas_limit.0 != made.target_gas_limit, "phalanx suggest"),
+        ("num-validators", cluster.num_validators != lock.validators.len(), "phalanx suggest"),
+        ("nodes", usize::from(cluster.nodes) != made.operators.len(), "phalanx suggest"),
         (
             "threshold",
-            terms.threshold.is_some_and(|threshold| u64::from(threshold) != made.threshold),
+            cluster.threshold.is_some_and(|threshold| u64::from(threshold) != made.threshold),
             "phalanx suggest",
         ),
         (
             "deposit-amounts",
-            terms.deposit_amounts.iter().any(|amount| !amounts.contains(&amount.0)),
+            cluster.deposit_amounts.iter().any(|amount| !amounts.contains(&amount.0)),
             "phalanx deposit",
         ),
-        ("compounding", terms.compounding != made.compounding, "phalanx cluster show"),
-        ("name", terms.name != made.name, "phalanx cluster show"),
+        ("compounding", cluster.compounding != made.compounding, "phalanx cluster show"),
+        ("name", cluster.name != made.name, "phalanx cluster show"),
         (
             "network",
             made.network().is_some_and(|network| Some(&*network.name) != settings.text("network")),

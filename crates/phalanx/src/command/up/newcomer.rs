@@ -66,7 +66,12 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
             return Ok(());
         }
         let entry = admission.follow(|state| matches!(state, State::Open | State::Agreed)).await?;
-        terminal::say(&format!("{}{}{}", terms(&admission, &entry)?, until::NUMBER, fingerprint(&entry.id.0)))
+        terminal::say(&format!(
+            "{}{}{}",
+            params(&admission, &entry)?,
+            until::NUMBER,
+            fingerprint(&entry.id.0)
+        ))
     };
     let shown = runtime.block_on(async { tokio::time::timeout(MEETING_TIMEOUT, show).await });
     runtime.shutdown_background();
@@ -161,7 +166,7 @@ async fn confirm(arguments: &Up, admission: &mut Admission) -> anyhow::Result<()
     let number = fingerprint(&entry.id.0);
     terminal::say(&format!(
         "{}\n\n{}\n\n{}",
-        terms(admission, &entry)?,
+        params(admission, &entry)?,
         text::END_OF_BLS,
         comparison(&number)
     ))?;
@@ -176,7 +181,7 @@ async fn confirm(arguments: &Up, admission: &mut Admission) -> anyhow::Result<()
     }
 }
 
-fn terms(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
+fn params(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
     let lock = admission.lock();
     let content = entry.content();
     let after: Definition =

@@ -30,17 +30,17 @@ pub(super) enum Consent {
 impl Consent {
     fn of(arguments: &Up) -> Consent {
         match &arguments.accept_terms {
-            _ if arguments.seat.is_some() || arguments.terms.seats.is_some() => Consent::OwnMachines,
+            _ if arguments.seat.is_some() || arguments.cluster.seats.is_some() => Consent::OwnMachines,
             Some(hash) => Consent::To(hash.clone()),
             None => Consent::Ask,
         }
     }
 
     /// Whether it was given without knowing the nodes. `terms` is the hash of the terms.
-    fn accepts_any_nodes(&self, terms: &str) -> bool {
+    fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
             Consent::Ask => false,
-            Consent::To(given) => plain(given) == plain(terms),
+            Consent::To(given) => plain(given) == plain(params),
             Consent::OwnMachines => true,
         }
     }
@@ -51,8 +51,8 @@ pub(super) struct Person {
     place: Place,
     consent: Consent,
     /// The hash of the terms.
-    terms: String,
-    shows_terms_hash: bool,
+    params_hash: String,
+    shows_params_hash: bool,
     shows_qr_codes: bool,
     seats: Option<PathBuf>,
     /// This operator's position.
@@ -64,34 +64,36 @@ pub(super) struct Person {
 
 impl Person {
     pub(super) fn new(arguments: &Up, place: &Place, role: &Role, machine: Machine) -> Person {
-        let (terms, me, summary) = match role {
+        let (params_hash, me, summary) = match role {
             Role::First(first) => (
-                first.terms().hash(),
+                first.params().hash(),
                 0,
-                format!("{}.\n{}", text::summary(first.terms()), text::tolerance(first.terms())),
+                format!("{}.\n{}", text::summary(first.params()), text::tolerance(first.params())),
             ),
-            Role::Other(other) => (other.invitation().terms, other.invitation().operator.0, String::new()),
+            Role::Other(other) => {
+                (other.invitation().params_hash, other.invitation().operator.0, String::new())
+            }
         };
         if let Role::First(first) = role
-            && let Some(warning) = text::mainnet_warning(first.terms())
+            && let Some(warning) = text::mainnet_warning(first.params())
         {
             eprintln!("{warning}");
         }
         if let Role::First(first) = role {
-            terminal::warn(text::address_warnings(first.terms()));
+            terminal::warn(text::address_warnings(first.params()));
         }
         let consent = Consent::of(arguments);
         // The first operator can leave out the warning when it passes the hash on, so it is repeated where the hash is used.
-        if consent.accepts_any_nodes(&terms.to_string()) {
+        if consent.accepts_any_nodes(&params_hash.to_string()) {
             eprintln!("{}", text::UNCOMPARED);
         }
         Person {
             place: place.clone(),
             consent,
-            terms: terms.to_string(),
-            shows_terms_hash: arguments.terms.show_terms_hash,
-            shows_qr_codes: arguments.terms.qr,
-            seats: arguments.terms.seats.as_deref().map(Into::into),
+            params_hash: params_hash.to_string(),
+            shows_params_hash: arguments.cluster.show_terms_hash,
+            shows_qr_codes: arguments.cluster.qr,
+            seats: arguments.cluster.seats.as_deref().map(Into::into),
             me,
             summary,
             machine,
@@ -105,15 +107,15 @@ impl Operator for Person {
             Progress::Invitations(invitations) => match &self.seats {
                 Some(directory) => text::write_seats(&invitations, directory),
                 None => {
-                    let hash = if self.shows_terms_hash { Some(self.terms.as_str()) } else { None };
+                    let hash = if self.shows_params_hash { Some(self.params_hash.as_str()) } else { None };
                     terminal::say(&text::invitations(&invitations, &self.summary, self.shows_qr_codes, hash))
                 }
             },
-            Progress::Terms(terms) => {
-                if let Some(warning) = text::mainnet_warning(&terms) {
+            Progress::Params(params) => {
+                if let Some(warning) = text::mainnet_warning(&params) {
                     eprintln!("{warning}");
                 }
-                terminal::say(&text::terms(&terms))
+                terminal::say(&text::params(&params))
             }
             Progress::Missing(operators) => {
                 eprintln!("waiting for {} to join", listed(&operators));
@@ -149,7 +151,7 @@ impl Operator for Person {
         let (decision, receiver) = oneshot::channel();
         let definition = definition.clone();
         let consent = self.consent.clone();
-        let terms = self.terms.clone();
+        let params_hash = self.params_hash.clone();
         let place = self.place.clone();
         let me = self.me;
         // A question to a person takes any time, and nothing can interrupt it but the end of the process.
@@ -158,7 +160,7 @@ impl Operator for Person {
             let written = place.write_definition(&definition);
             let shown = written.and_then(|()| terminal::say(&text::agreement(&definition, &number, me)));
             let decided = match shown {
-                Ok(()) => decide(&consent, &[&terms, &definition.definition_hash.to_string(), &number]),
+                Ok(()) => decide(&consent, &[&params_hash, &definition.definition_hash.to_string(), &number]),
                 Err(error) => {
                     crate::errors::print(&error);
                     None

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use anyhow::bail;
 use diagnosis::lido;
 use error_help::Explanation;
-use setup::joining::{First, Invitation, Newcomer, Other, Terms};
+use setup::joining::{ClusterParams, First, Invitation, Newcomer, Other};
 use store::cluster_files;
 
 use super::machine::Machine;
 use super::place::Place;
 use super::{invitation, text};
-use crate::arguments::{TermsFlags, Up};
+use crate::arguments::{ClusterFlags, Up};
 use crate::command::create_cluster::{network, now, randomness};
 
 const REPLACED: &str = "this invitation replaces the earlier one";
@@ -77,7 +77,7 @@ impl Part {
         if arguments.new {
             return begin(arguments, place, machine).map(Part::from);
         }
-        if !arguments.terms.withdrawal_addresses.is_empty() {
+        if !arguments.cluster.withdrawal_addresses.is_empty() {
             bail!(
                 Explanation::new("--withdrawal-addresses requires --new")
                     .help("add --new to create a cluster, or remove --withdrawal-addresses to join one")
@@ -147,15 +147,15 @@ fn start_over(place: &Place) -> String {
 }
 
 fn begin(arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
-    let terms = terms(arguments)?;
-    require_lido_fee_recipient(arguments, &terms, "")?;
-    require_usable_chain(machine, &terms)?;
-    Ok(First::create(place.setup(), terms, arguments.terms.invitation_validity)?)
+    let params = params(arguments)?;
+    require_lido_fee_recipient(arguments, &params, "")?;
+    require_usable_chain(machine, &params)?;
+    Ok(First::create(place.setup(), params, arguments.cluster.invitation_validity)?)
 }
 
 fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
     let setup = place.setup().display();
-    let saved = first.terms();
+    let saved = first.params();
     if arguments.invitation.is_some() || arguments.seat.is_some() {
         bail!(
             Explanation::new("this node has already started creating its own cluster")
@@ -163,8 +163,8 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
         );
     }
     // Without a withdrawal address the flags state no terms: a service is started that way.
-    let states_terms = !arguments.terms.withdrawal_addresses.is_empty();
-    let changed = if states_terms { changed_flags(saved, &terms(arguments)?) } else { String::new() };
+    let states_params = !arguments.cluster.withdrawal_addresses.is_empty();
+    let changed = if states_params { changed_flags(saved, &params(arguments)?) } else { String::new() };
     if changed.is_empty() {
         // An earlier release may have saved the default. Once the DKG has begun it has to finish, and the fees are changed afterwards.
         if !place.journal().exists() {
@@ -211,7 +211,7 @@ fn resume_other(
             return join(place, newer);
         }
         Some(newer) => {
-            if other.has_confirmed() && newer.terms != other.invitation().terms {
+            if other.has_confirmed() && newer.params_hash != other.invitation().params_hash {
                 drop_journal(&other)?;
             }
             other.replace_invitation(newer)?;
@@ -225,13 +225,13 @@ fn resume_other(
 /// Warns if the flags mean another cluster than the one whose keys the node has. The node starts anyway: it may have duties.
 pub(super) fn warn_of_another_cluster(arguments: &Up) {
     let invitation = invitation::named(arguments).and_then(Result::ok);
-    let wanted: BTreeSet<_> = arguments.terms.withdrawal_addresses.iter().copied().collect();
+    let wanted: BTreeSet<_> = arguments.cluster.withdrawal_addresses.iter().copied().collect();
     if invitation.is_none() && wanted.is_empty() {
         return;
     }
     // The node itself reports a lock that cannot be read.
     let Ok(lock) = cluster_files::load_lock(&arguments.run.node.lock_file) else { return };
-    if invitation.as_ref().is_some_and(|invitation| invitation.terms == lock.lock_hash) {
+    if invitation.as_ref().is_some_and(|invitation| invitation.params_hash == lock.lock_hash) {
         eprintln!(
             "WARNING: the invitation has no effect: {} already contains a node in that cluster. To join again, choose another directory \
              with --data-dir",
@@ -255,7 +255,7 @@ pub(super) fn warn_of_another_cluster(arguments: &Up) {
 }
 
 /// The flags in which two terms differ, comma separated.
-fn changed_flags(saved: &Terms, given: &Terms) -> String {
+fn changed_flags(saved: &ClusterParams, given: &ClusterParams) -> String {
     let flags = [
         ("--name", saved.name != given.name),
         ("--network", saved.network != given.network),
@@ -272,10 +272,10 @@ fn changed_flags(saved: &Terms, given: &Terms) -> String {
     changed.collect::<Vec<_>>().join(", ")
 }
 
-fn terms(arguments: &Up) -> anyhow::Result<Terms> {
-    let flags = &arguments.terms;
+fn params(arguments: &Up) -> anyhow::Result<ClusterParams> {
+    let flags = &arguments.cluster;
     let testnet = &arguments.run.wallets.testnet;
-    let TermsFlags { name, withdrawal_addresses, fee_recipient_addresses, .. } = flags;
+    let ClusterFlags { name, withdrawal_addresses, fee_recipient_addresses, .. } = flags;
     if withdrawal_addresses.is_empty() {
         bail!(
             Explanation::new("a new cluster needs a withdrawal address")
@@ -289,7 +289,7 @@ fn terms(arguments: &Up) -> anyhow::Result<Terms> {
     let quorum = qbft::minimum_threshold(flags.nodes.into());
     let fee_recipients =
         if fee_recipient_addresses.is_empty() { withdrawal_addresses } else { fee_recipient_addresses };
-    Ok(Terms {
+    Ok(ClusterParams {
         name: name.clone(),
         id: eth::Root(id),
         created: now()?,
@@ -306,12 +306,16 @@ fn terms(arguments: &Up) -> anyhow::Result<Terms> {
 }
 
 /// Refuses the default fee recipient for Lido validators, which is Lido's withdrawal vault. `first_steps` is the start of the help.
-fn require_lido_fee_recipient(arguments: &Up, terms: &Terms, first_steps: &str) -> anyhow::Result<()> {
-    let chain = terms.network().map_err(anyhow::Error::msg)?.genesis_fork_version;
+fn require_lido_fee_recipient(
+    arguments: &Up,
+    params: &ClusterParams,
+    first_steps: &str,
+) -> anyhow::Result<()> {
+    let chain = params.network().map_err(anyhow::Error::msg)?.genesis_fork_version;
     let Some(vaults) = lido::vaults(chain) else { return Ok(()) };
-    let is_default = arguments.terms.fee_recipient_addresses.is_empty()
-        && terms.fee_recipient_addresses == terms.withdrawal_addresses;
-    if !is_default || !terms.withdrawal_addresses.contains(&vaults.withdrawal) {
+    let is_default = arguments.cluster.fee_recipient_addresses.is_empty()
+        && params.fee_recipient_addresses == params.withdrawal_addresses;
+    if !is_default || !params.withdrawal_addresses.contains(&vaults.withdrawal) {
         return Ok(());
     }
 
@@ -319,7 +323,7 @@ fn require_lido_fee_recipient(arguments: &Up, terms: &Terms, first_steps: &str) 
     let fitting = |address: &eth::Address| {
         cluster::shown_address(if *address == vaults.withdrawal { vaults.rewards } else { *address })
     };
-    let fee_recipients: Vec<_> = terms.withdrawal_addresses.iter().map(fitting).collect();
+    let fee_recipients: Vec<_> = params.withdrawal_addresses.iter().map(fitting).collect();
     bail!(
         Explanation::new("Lido validators need a fee recipient: Lido penalises every block that does not pay its execution layer rewards vault")
             .help(format!("{first_steps}add --fee-recipient-addresses {}", fee_recipients.join(",")))
@@ -327,8 +331,8 @@ fn require_lido_fee_recipient(arguments: &Up, terms: &Terms, first_steps: &str) 
 }
 
 /// Refuses terms for a chain on which this machine could not make keys or run a node.
-fn require_usable_chain(machine: &Machine, terms: &Terms) -> anyhow::Result<()> {
+fn require_usable_chain(machine: &Machine, params: &ClusterParams) -> anyhow::Result<()> {
     machine
-        .objection(&terms.network().map_err(anyhow::Error::msg)?)
+        .objection(&params.network().map_err(anyhow::Error::msg)?)
         .map_or(Ok(()), |why| Err(anyhow::Error::msg(why)))
 }

@@ -9,7 +9,7 @@ use cluster::{Definition, Lock, OperatorName, words};
 use diagnosis::lido;
 use diagnosis::probes::member::survival;
 use qbft::PeerIndex;
-use setup::joining::{Invitation, Terms};
+use setup::joining::{ClusterParams, Invitation};
 use staking::burn;
 use store::directory;
 
@@ -34,7 +34,7 @@ pub(super) fn invitations(
     invitations: &BTreeMap<PeerIndex, Invitation>,
     summary: &str,
     has_pictures: bool,
-    terms_hash: Option<&str>,
+    params_hash: Option<&str>,
 ) -> String {
     let mut lines = Vec::new();
     if has_pictures {
@@ -46,7 +46,7 @@ pub(super) fn invitations(
         }
     }
     lines.extend(
-        terms_hash.map(|hash| format!("{UNCOMPARED}\nConfiguration hash for --accept-terms: {hash}\n")),
+        params_hash.map(|hash| format!("{UNCOMPARED}\nConfiguration hash for --accept-terms: {hash}\n")),
     );
     lines.extend(
         invitations.iter().map(|(operator, invitation)| format!("Operator {operator}:\n{invitation}")),
@@ -87,18 +87,18 @@ pub(super) fn write_seats(invitations: &BTreeMap<PeerIndex, Invitation>, place: 
 }
 
 /// What the first operator proposes.
-pub(super) fn terms(terms: &Terms) -> String {
-    format!("You have been invited to run {}.\n{}.", summary(terms), tolerance(terms))
+pub(super) fn params(params: &ClusterParams) -> String {
+    format!("You have been invited to run {}.\n{}.", summary(params), tolerance(params))
 }
 
 /// What a cluster with these terms tolerates.
-pub(super) fn tolerance(terms: &Terms) -> String {
-    diagnosis::tolerance::tolerance(terms.nodes.into(), terms.threshold.into())
+pub(super) fn tolerance(params: &ClusterParams) -> String {
+    diagnosis::tolerance::tolerance(params.nodes.into(), params.threshold.into())
 }
 
 /// The README's warning, for terms on mainnet.
-pub(super) fn mainnet_warning(terms: &Terms) -> Option<&'static str> {
-    if terms.network().ok()?.name != "mainnet" {
+pub(super) fn mainnet_warning(params: &ClusterParams) -> Option<&'static str> {
+    if params.network().ok()?.name != "mainnet" {
         return None;
     }
     Some(
@@ -108,19 +108,19 @@ pub(super) fn mainnet_warning(terms: &Terms) -> Option<&'static str> {
 }
 
 /// Warnings about the addresses in the terms, so that the first operator can correct them before anybody joins.
-pub(super) fn address_warnings(terms: &Terms) -> Vec<String> {
-    let Ok(network) = terms.network() else { return Vec::new() };
-    burn::validator_warnings(network.genesis_fork_version, &terms.addresses())
+pub(super) fn address_warnings(params: &ClusterParams) -> Vec<String> {
+    let Ok(network) = params.network() else { return Vec::new() };
+    burn::validator_warnings(network.genesis_fork_version, &params.addresses())
 }
 
 /// The terms in half a sentence.
-pub(super) fn summary(terms: &Terms) -> String {
-    let network = terms.network().map_or_else(|why| why, |network| network.name.into_owned());
+pub(super) fn summary(params: &ClusterParams) -> String {
+    let network = params.network().map_or_else(|why| why, |network| network.name.into_owned());
     format!(
         "{} on {} with {} nodes",
-        words::count(terms.validators, "validator"),
+        words::count(params.validators, "validator"),
         terminal::one_line(&network),
-        terms.nodes
+        params.nodes
     )
 }
 

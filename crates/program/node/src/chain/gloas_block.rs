@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use beacon::api::payment::Terms;
+use beacon::api::payment::PaymentKind;
 use beacon::client::{Client, ProducedBlock};
 use diagnosis::attempts::LostBids;
 use duty::chain::BIDS_PATIENCE_MS;
@@ -206,9 +206,9 @@ impl ChainClient {
 
 /// The hash of the payload to which a block has committed, if the beacon node shows the block.
 async fn committed_payload(client: &Client, block: Root) -> Option<Hash32> {
-    match client.payment_if_shown(block).await.ok()??.terms {
-        Terms::Bid(bid) => Some(bid.block_hash),
-        Terms::Payload(_) => None,
+    match client.payment_if_shown(block).await.ok()??.kind {
+        PaymentKind::Bid(bid) => Some(bid.block_hash),
+        PaymentKind::Payload(_) => None,
     }
 }
 

@@ -7,7 +7,7 @@ use beacon::{Client, Problem};
 use diagnosis::attempts::Fault;
 use duty::{Duty, DutyKind, Input, Publication, Seat};
 use eth::{SignedVoluntaryExit, Slot};
-use retry::{Backoff, Priority, Terms};
+use retry::{Backoff, Priority, RetryPolicy};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -95,7 +95,7 @@ impl ChainClient {
         }
 
         let lifetime = until.saturating_duration_since(Instant::now());
-        let retried = self.state.submissions.start(Terms {
+        let retried = self.state.submissions.start(RetryPolicy {
             kind: duty.kind.name(),
             priority: Priority::Usual,
             patience: lifetime,

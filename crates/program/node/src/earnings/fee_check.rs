@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use beacon::api::payment::{Bid, Payload, Terms};
+use beacon::api::payment::{Bid, Payload, PaymentKind};
 use beacon::client::AtSlot;
 use cluster::GroupKey;
 use duty::ValidatorConfig;
@@ -116,12 +116,12 @@ impl FeeCheck {
             )
             .ok()??;
         let recipients = self.recipients(payment.proposer, slot)?;
-        match payment.terms {
-            Terms::Payload(payload) => {
+        match payment.kind {
+            PaymentKind::Payload(payload) => {
                 let execution = self.execution(&payload, &recipients).await;
                 Some(self.unchecked(slot).of_payload(&payload, &recipients, execution.as_ref()))
             }
-            Terms::Bid(bid) => self.check_bid(slot, block, &bid, &recipients).await,
+            PaymentKind::Bid(bid) => self.check_bid(slot, block, &bid, &recipients).await,
         }
     }
 
@@ -178,7 +178,7 @@ impl FeeCheck {
             match self.chain.config.client.payment_at(Slot(later)).await {
                 AtSlot::Block(next) => {
                     return Some(
-                        matches!(next.terms, Terms::Bid(next) if next.parent_block_hash == bid.block_hash),
+                        matches!(next.kind, PaymentKind::Bid(next) if next.parent_block_hash == bid.block_hash),
                     );
                 }
                 AtSlot::Empty => {}

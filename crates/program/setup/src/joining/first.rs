@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 
 use super::invitation::{self, Secret};
 use super::message::Member;
-use super::{AgreedDefinition, Connection, Invitation, Terms, failed, listed, peer_addresses, saved};
+use super::{AgreedDefinition, ClusterParams, Connection, Invitation, failed, listed, peer_addresses, saved};
 use crate::Error;
 
 /// The first operator's part, with all that it has promised.
@@ -29,7 +29,8 @@ pub struct First {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Saved {
-    terms: Terms,
+    #[serde(rename = "terms")]
+    params: ClusterParams,
     /// How long an invitation is valid, in seconds.
     valid_for: u32,
     /// The others, from position 1 on.
@@ -72,13 +73,13 @@ impl First {
     ///
     /// # Errors
     /// No cluster can be made with them, or the directory cannot be written.
-    pub fn create(directory: &Path, terms: Terms, valid_for: Duration) -> Result<First, Error> {
-        terms.check().map_err(failed)?;
+    pub fn create(directory: &Path, params: ClusterParams, valid_for: Duration) -> Result<First, Error> {
+        params.check().map_err(failed)?;
         let key = saved::node_key(directory)?;
         let valid_for = u32::try_from(valid_for.as_secs()).unwrap_or(u32::MAX);
-        let others = (1..terms.nodes).map(|_| Invitee::new(valid_for)).collect();
+        let others = (1..params.nodes).map(|_| Invitee::new(valid_for)).collect();
         let saved = Saved {
-            terms,
+            params,
             valid_for,
             others,
             me: None,
@@ -93,8 +94,8 @@ impl First {
     }
 
     /// The terms.
-    pub fn terms(&self) -> &Terms {
-        &self.saved.terms
+    pub fn params(&self) -> &ClusterParams {
+        &self.saved.params
     }
 
     /// Whether another operator has joined, and so knows the terms.
@@ -119,7 +120,7 @@ impl First {
         });
         Ok(Some(AgreedDefinition {
             definition,
-            network: self.saved.terms.network().map_err(failed)?,
+            network: self.saved.params.network().map_err(failed)?,
             peers: peer_addresses(&members, PeerIndex(0)),
             relays: connection.relays.clone(),
             invitations: invitations.collect::<Result<_, Error>>()?,
@@ -209,7 +210,7 @@ impl First {
                 first: self.key.public_key(),
                 operator: PeerIndex(operator),
                 expires: invitee.expires,
-                terms: self.saved.terms.hash(),
+                params_hash: self.saved.params.hash(),
                 addresses: me.addresses.clone(),
                 relays: connection.relays.clone(),
                 secret: invitee.secret()?,
@@ -226,7 +227,7 @@ impl First {
         else {
             return Ok(None);
         };
-        super::definition(&self.saved.terms, &members).map(|definition| Some((definition, members)))
+        super::definition(&self.saved.params, &members).map(|definition| Some((definition, members)))
     }
 }
 

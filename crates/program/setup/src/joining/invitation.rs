@@ -49,7 +49,7 @@ pub struct Invitation {
     /// When it expires, in Unix seconds.
     pub expires: u32,
     /// The hash of the terms.
-    pub terms: Root,
+    pub params_hash: Root,
     /// Where the first operator's node is: `host:port`, or a multiaddr.
     pub addresses: Vec<String>,
     /// Relays through which it can be reached.
@@ -185,7 +185,7 @@ impl Invitation {
         bytes.push(self.operator.0);
         bytes.extend(self.expires.to_be_bytes());
         bytes.extend(self.secret);
-        bytes.extend(self.terms.0);
+        bytes.extend(self.params_hash.0);
         let relays = self.relays.iter().filter_map(relay_text);
         for places in [self.addresses.clone(), relays.collect()] {
             let places = places.iter().filter(|place| place.len() <= u8::MAX.into()).take(MAX_PLACES);
@@ -208,7 +208,7 @@ impl Invitation {
             operator: PeerIndex(u8::from_be_bytes(array(&mut rest)?)),
             expires: u32::from_be_bytes(array(&mut rest)?),
             secret: array(&mut rest)?,
-            terms: Root(array(&mut rest)?),
+            params_hash: Root(array(&mut rest)?),
             addresses: places(&mut rest)?,
             relays: places(&mut rest)?.iter().map(|relay| relay.parse().ok()).collect::<Option<_>>()?,
         };
@@ -321,7 +321,7 @@ mod tests {
             first: NodeKey::from_bytes(&[1; 32]).expect("a key").public_key(),
             operator: PeerIndex(2),
             expires: 1_800_000_000,
-            terms: Root([3; 32]),
+            params_hash: Root([3; 32]),
             addresses: vec!["192.0.2.1:3610".to_owned(), "node.example.org:3610".to_owned()],
             relays: vec!["https://relay.example.org/".parse().expect("a relay")],
             secret: [4; 16],

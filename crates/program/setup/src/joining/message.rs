@@ -49,7 +49,8 @@ impl Member {
 pub(super) struct Request {
     pub(super) member: Member,
     /// Whether it already has the terms.
-    pub(super) knows_terms: bool,
+    #[serde(rename = "knows_terms")]
+    pub(super) knows_params: bool,
     /// Whether its operator refuses what all would agree on.
     pub(super) declines: bool,
     /// Whether it declines because the terms or the nodes are not those that it received before.
@@ -67,7 +68,8 @@ impl Request {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Response {
     /// The terms, if the node asked for them.
-    pub(super) terms: Option<String>,
+    #[serde(rename = "terms")]
+    pub(super) params: Option<String>,
     /// The nodes that have joined, by position.
     pub(super) members: Vec<Option<Member>>,
     /// Why the set-up has ended for all.

@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::message::{Member, Request, Response, is_usable_address};
 use super::{
-    AgreedDefinition, Connection, FAREWELL, Invitation, Operator, Progress, Terms, decided, failed, listed,
-    peer_addresses, places, saved,
+    AgreedDefinition, ClusterParams, Connection, FAREWELL, Invitation, Operator, Progress, decided, failed,
+    listed, peer_addresses, places, saved,
 };
 use crate::Error;
 use crate::ceremony::PATIENCE;
@@ -48,7 +48,8 @@ pub struct Other {
 struct Saved {
     invitation: String,
     /// The terms, once this node has taken its place.
-    terms: Option<Terms>,
+    #[serde(rename = "terms")]
+    params: Option<ClusterParams>,
     /// All nodes, when all have joined.
     members: Option<Vec<Member>>,
     /// Whether this operator has confirmed. From then on its node no longer uses the invitation.
@@ -62,7 +63,7 @@ impl Saved {
     fn new(invitation: &Invitation) -> Saved {
         Saved {
             invitation: invitation.to_string(),
-            terms: None,
+            params: None,
             members: None,
             is_accepted: false,
             refusal: None,
@@ -109,10 +110,10 @@ impl Other {
     /// This operator has confirmed another place in the same cluster, or a ceremony has left a journal, which may hold keys. Or the
     /// directory cannot be written.
     pub fn replace_invitation(&mut self, invitation: Invitation) -> Result<(), Error> {
-        let identity = |invitation: &Invitation| (invitation.key().public_key(), invitation.terms);
+        let identity = |invitation: &Invitation| (invitation.key().public_key(), invitation.params_hash);
         if identity(&invitation) != identity(&self.invitation) {
             let journal = self.path.with_file_name(names::CEREMONY_JOURNAL);
-            if self.saved.is_accepted && invitation.terms == self.invitation.terms {
+            if self.saved.is_accepted && invitation.params_hash == self.invitation.params_hash {
                 return Err(failed(
                     Explanation::new("you already confirmed this cluster with a different invitation")
                         .help("To continue, run the command without the new invitation"),
@@ -152,7 +153,7 @@ impl Other {
 
     /// Whether others count on this node: it has taken its place, and has not refused.
     pub fn is_member(&self) -> bool {
-        self.saved.terms.is_some() && self.saved.refusal.is_none()
+        self.saved.params.is_some() && self.saved.refusal.is_none()
     }
 
     /// Forgets the invitation. The node's key stays.
@@ -185,19 +186,19 @@ impl Other {
         stop: CancellationToken,
     ) -> Result<AgreedDefinition, Error> {
         let _vital = net::Vital::begin();
-        if let Some(terms) = &self.saved.terms
+        if let Some(params) = &self.saved.params
             && self.is_member()
         {
-            require_no_objection(terms, operator)?;
+            require_no_objection(params, operator)?;
         }
         if !self.saved.is_accepted {
             peers::require_free(&connection.listen)?;
             let (host, _requests) = Host::start(self.network(connection)?).await?;
             let me = places::of_this_node(&self.key, connection);
             // The first operator may have renewed the invitations of the missing operators. Its node then says so.
-            let valid_for = if self.saved.terms.is_none() { self.invitation.valid_for() } else { None };
+            let valid_for = if self.saved.params.is_none() { self.invitation.valid_for() } else { None };
             let mut joining = Joining {
-                has_seen_terms: self.saved.terms.is_some(),
+                has_seen_params: self.saved.params.is_some(),
                 until: unix_now() + valid_for.unwrap_or(PATIENCE).as_secs(),
                 has_shown_until: false,
                 other: self,
@@ -222,8 +223,8 @@ impl Other {
     /// # Errors
     /// Not all operators have joined.
     pub fn agreement(&self, connection: &Connection) -> Result<AgreedDefinition, Error> {
-        let agreed = self.saved.terms.as_ref().zip(self.saved.members.as_ref());
-        let (terms, members) = agreed.ok_or_else(|| {
+        let agreed = self.saved.params.as_ref().zip(self.saved.members.as_ref());
+        let (params, members) = agreed.ok_or_else(|| {
             failed(Explanation::new("the saved set-up state is incomplete").help("start over"))
         })?;
         let mut peers = peer_addresses(members, self.invitation.operator);
@@ -231,8 +232,8 @@ impl Other {
         let more = self.invitation.addresses.iter().filter(known);
         peers.extend(more.map(|address| PeerAddress { peer: FIRST.0, address: address.clone() }));
         Ok(AgreedDefinition {
-            definition: super::definition(terms, members)?,
-            network: terms.network().map_err(failed)?,
+            definition: super::definition(params, members)?,
+            network: params.network().map_err(failed)?,
             peers,
             relays: self.relays(connection),
             invitations: Default::default(),
@@ -284,7 +285,7 @@ struct Joining<'a> {
     /// This operator's decision.
     deciding: Option<oneshot::Receiver<bool>>,
     /// Whether the terms are known to suit this machine. Before that the node takes no place.
-    has_seen_terms: bool,
+    has_seen_params: bool,
     /// When this node stops waiting, in Unix seconds.
     until: u64,
     has_shown_until: bool,
@@ -317,8 +318,8 @@ fn differs(how: &str) -> End {
     End::Differs(format!("the first operator's node {how}"))
 }
 
-fn require_no_objection(terms: &Terms, operator: &dyn Operator) -> Result<(), Error> {
-    operator.objection(&terms.network().map_err(failed)?).map_or(Ok(()), |why| Err(failed(why)))
+fn require_no_objection(params: &ClusterParams, operator: &dyn Operator) -> Result<(), Error> {
+    operator.objection(&params.network().map_err(failed)?).map_or(Ok(()), |why| Err(failed(why)))
 }
 
 impl Joining<'_> {
@@ -343,7 +344,7 @@ impl Joining<'_> {
         self.other.save()?;
         operator.tell(Progress::Ended(refusal.why.clone()));
         let request =
-            Request { member: self.me.clone(), knows_terms: true, declines: true, differs: refusal.differs };
+            Request { member: self.me.clone(), knows_params: true, declines: true, differs: refusal.differs };
         match stop.run_until_cancelled(tokio::time::timeout(FAREWELL, self.deliver(request))).await {
             Some(Ok(())) => Err(self.other.end(&refusal.why)),
             _ => Err(failed(
@@ -361,8 +362,8 @@ impl Joining<'_> {
         operator: &mut dyn Operator,
         stop: &CancellationToken,
     ) -> Result<(), End> {
-        if let Some(terms) = &self.other.saved.terms {
-            operator.tell(Progress::Terms(terms.clone()));
+        if let Some(params) = &self.other.saved.params {
+            operator.tell(Progress::Params(params.clone()));
         }
         if let Some(members) = self.other.saved.members.clone() {
             self.take_members(members, operator)?;
@@ -396,9 +397,9 @@ impl Joining<'_> {
     }
 
     fn request(&self) -> Request {
-        let knows_terms = self.other.saved.terms.is_some();
-        let member = if self.has_seen_terms { self.me.clone() } else { Member::default() };
-        Request { member, knows_terms, declines: false, differs: false }
+        let knows_params = self.other.saved.params.is_some();
+        let member = if self.has_seen_params { self.me.clone() } else { Member::default() };
+        Request { member, knows_params, declines: false, differs: false }
     }
 
     /// Repeats a request until the first operator's node has answered it.
@@ -421,7 +422,7 @@ impl Joining<'_> {
         }
         let until = utc_time(self.until);
         Err(match &self.missing {
-            _ if self.other.saved.terms.is_none() => self.expired(),
+            _ if self.other.saved.params.is_none() => self.expired(),
             _ if self.deciding.is_some() => failed(
                 Explanation::new(format!("you did not confirm by {until}"))
                     .help("Run the same command again"),
@@ -453,24 +454,24 @@ impl Joining<'_> {
             return Err(self.other.end(&cluster::text::shown(&why)).into());
         }
         // A request without a record is refused, and gets the terms all the same.
-        if let Some(text) = &answer.terms
-            && !self.has_seen_terms
+        if let Some(text) = &answer.params
+            && !self.has_seen_params
         {
-            let terms = self.read_terms(text)?;
-            operator.tell(Progress::Terms(terms.clone()));
-            require_no_objection(&terms, operator)?;
-            self.has_seen_terms = true;
+            let params = self.read_params(text)?;
+            operator.tell(Progress::Params(params.clone()));
+            require_no_objection(&params, operator)?;
+            self.has_seen_params = true;
             return Ok(());
         }
         if let Some(why) = answer.refused {
             return Err(self.forget(&cluster::text::shown(&why)).into());
         }
-        if let Some(text) = &answer.terms {
-            self.other.saved.terms = Some(self.read_terms(text)?);
+        if let Some(text) = &answer.params {
+            self.other.saved.params = Some(self.read_params(text)?);
             self.other.save()?;
         }
-        let Some(terms) = &self.other.saved.terms else { return Ok(()) };
-        if answer.members.len() != usize::from(terms.nodes) {
+        let Some(params) = &self.other.saved.params else { return Ok(()) };
+        if answer.members.len() != usize::from(params.nodes) {
             return Err(differs("reports a different number of nodes than its cluster configuration"));
         }
         let free = answer.members.iter().enumerate().filter(|(_, member)| member.is_none());
@@ -493,27 +494,29 @@ impl Joining<'_> {
     }
 
     /// The terms, if they are those of the invitation.
-    fn read_terms(&self, text: &str) -> Result<Terms, End> {
-        let terms = Terms::parse(text).map_err(End::Differs)?;
-        if terms.hash() != self.other.invitation.terms || terms.text() != text {
+    fn read_params(&self, text: &str) -> Result<ClusterParams, End> {
+        let params = ClusterParams::parse(text).map_err(End::Differs)?;
+        if params.hash() != self.other.invitation.params_hash || params.text() != text {
             return Err(differs(
                 "has a different cluster configuration than the invitation, which was altered in transit",
             ));
         }
-        Ok(terms)
+        Ok(params)
     }
 
     /// Asks this operator about the definition with these nodes, once. They may not change afterwards.
     fn take_members(&mut self, members: Vec<Member>, operator: &mut dyn Operator) -> Result<(), End> {
-        let terms = self.other.saved.terms.as_ref().expect("it has the terms");
-        let definition = super::definition(terms, &members).map_err(|why| End::Differs(why.to_string()))?;
+        let params = self.other.saved.params.as_ref().expect("it has the terms");
+        let definition = super::definition(params, &members).map_err(|why| End::Differs(why.to_string()))?;
         let me = usize::from(self.other.invitation.operator.0);
         let mine: Option<Enr> = members.get(me).and_then(|member| member.record.parse().ok());
         if mine.is_none_or(|record| record.public_key != self.other.key.public_key()) {
             return Err(differs("lists a different node in your place"));
         }
         match &self.other.saved.members {
-            Some(known) if super::definition(terms, known)?.definition_hash != definition.definition_hash => {
+            Some(known)
+                if super::definition(params, known)?.definition_hash != definition.definition_hash =>
+            {
                 return Err(differs("lists different nodes than before"));
             }
             Some(_) => {}
@@ -535,7 +538,7 @@ impl Joining<'_> {
             return Ok(());
         }
         let invitation = &self.other.invitation;
-        if self.other.saved.terms.is_none() && invitation.valid_for().is_none() {
+        if self.other.saved.params.is_none() && invitation.valid_for().is_none() {
             return Err(self.expired());
         }
         let places =

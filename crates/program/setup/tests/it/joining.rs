@@ -11,7 +11,9 @@ use cluster::{Definition, Network};
 use eth::{Address, Root};
 use qbft::PeerIndex;
 use setup::Error;
-use setup::joining::{AgreedDefinition, Connection, First, Invitation, Operator, Other, Progress, Terms};
+use setup::joining::{
+    AgreedDefinition, ClusterParams, Connection, First, Invitation, Operator, Other, Progress,
+};
 use tempfile::TempDir;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -20,9 +22,9 @@ use tokio_util::sync::CancellationToken;
 /// No step takes longer, even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-fn terms() -> Terms {
+fn params() -> ClusterParams {
     let network = Network::from_name("hoodi").expect("a known network");
-    Terms {
+    ClusterParams {
         name: "test".to_owned(),
         id: Root([1; 32]),
         created: 1_800_000_000,
@@ -148,7 +150,7 @@ impl Running {
 
 fn begin(place: &TempDir, valid_for: Duration) -> First {
     let name = format!("first-{}", valid_for.as_secs());
-    First::create(&place.path().join(name), terms(), valid_for).expect("the terms are sound")
+    First::create(&place.path().join(name), params(), valid_for).expect("the terms are sound")
 }
 
 fn invited(place: &TempDir, name: &str, invitation: &Invitation) -> Other {
@@ -222,7 +224,7 @@ async fn terms_that_differ_at_one_operator_end_the_set_up_for_all() {
     let mut invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
     let mut one = Running::other(invited(&place, "one", &invitations[0]), None);
     one.has_joined().await;
-    invitations[1].terms = Root([9; 32]);
+    invitations[1].params_hash = Root([9; 32]);
     let two = Running::other(invited(&place, "two", &invitations[1]), None);
     let why = ["operator 2 sees a different cluster configuration or node list"];
     tokio::join!(

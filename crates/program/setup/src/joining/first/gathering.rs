@@ -366,7 +366,7 @@ impl Gathering<'_> {
         let from = asked.from;
         let answer = match serde_json::from_slice::<Request>(&asked.bytes) {
             Ok(request) => {
-                let knows_terms = request.knows_terms;
+                let knows_params = request.knows_params;
                 let (is_member, refused) = match self.admit(from, request)? {
                     Admission::Member => (true, None),
                     Admission::Refused(why) => (false, Some(why)),
@@ -379,7 +379,7 @@ impl Gathering<'_> {
                     self.last_informed = Instant::now();
                 }
                 Response {
-                    terms: if knows_terms { None } else { Some(self.first.saved.terms.text()) },
+                    params: if knows_params { None } else { Some(self.first.saved.params.text()) },
                     members: members.chain(others).collect(),
                     stopped: self.first.saved.stopped.clone(),
                     refused,

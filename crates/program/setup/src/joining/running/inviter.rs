@@ -207,7 +207,7 @@ impl Inviter {
                 first: self.key.public_key(),
                 operator: OF_RUNNING_CLUSTER,
                 expires: pending.expires,
-                terms: self.lock.lock_hash,
+                params_hash: self.lock.lock_hash,
                 addresses,
                 relays,
                 secret: pending.secret,

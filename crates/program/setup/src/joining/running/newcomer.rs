@@ -123,12 +123,12 @@ impl Newcomer {
     /// The invitation has expired, the lock is another one or not valid, or the directory cannot be written.
     pub async fn meet(self, connection: &Connection, tell: fn(&str)) -> Result<Admission, Error> {
         let (host, _questions) = Host::start_with(self.network(connection)?, LIMITS).await?;
-        let Invitation { addresses, relays, terms, .. } = &self.invitation;
+        let Invitation { addresses, relays, params_hash, .. } = &self.invitation;
         let places = addresses.iter().cloned().chain(relays.iter().map(ToString::to_string));
         let places = places.collect::<Vec<_>>().join(", ");
         let mut call = Call { host, places, heard: Instant::now(), told: None, tell };
         let stored = cluster_files::load_lock(&self.directory.join(names::RUNNING_LOCK));
-        let lock = match stored.ok().filter(|lock| lock.lock_hash == *terms) {
+        let lock = match stored.ok().filter(|lock| lock.lock_hash == *params_hash) {
             Some(lock) => lock,
             None => self.fetch_lock(&mut call).await?,
         };
@@ -148,7 +148,7 @@ impl Newcomer {
     async fn fetch_lock(&self, call: &mut Call) -> Result<Lock, Error> {
         let json = self.fetch(call, Document::Lock).await?;
         let is_that_of_invitation = |lock: &Lock| {
-            lock.lock_hash == self.invitation.terms
+            lock.lock_hash == self.invitation.params_hash
                 && lock.share_index(&self.invitation.first).is_ok()
                 && lock.verify_all_but_wallets().is_ok()
         };

@@ -121,7 +121,7 @@ async fn a_journal_is_never_given_up_for_another_invitation() {
     let journal = confirm(&place).await.journal_file;
     let mut one = saved(&place, "one");
     let mut newer = one.invitation().clone();
-    newer.terms = Root([9; 32]);
+    newer.params_hash = Root([9; 32]);
     std::fs::write(&journal, "it may hold keys").expect("written");
     let refusal = one.replace_invitation(newer.clone()).expect_err("it has a journal");
     assert!(refusal.to_string().contains("may hold your key shares"), "{refusal}");

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 /// An unknown field is refused: it may be a condition that an older release would not honour.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Terms {
+pub struct ClusterParams {
     /// The name of the cluster; may be empty.
     pub name: String,
     /// Random, so that no two clusters have the same terms.
@@ -20,7 +20,7 @@ pub struct Terms {
     /// When they were made, in Unix seconds.
     pub created: u64,
     /// The chain.
-    pub network: ChainTerms,
+    pub network: ChainParams,
     /// The number of nodes.
     pub nodes: u8,
     /// How many nodes make a signature.
@@ -42,7 +42,7 @@ pub struct Terms {
 /// A chain, with all that a node has to know of one without a known name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ChainTerms {
+pub struct ChainParams {
     name: String,
     genesis_fork_version: Version,
     capella_fork_version: Version,
@@ -50,9 +50,9 @@ pub struct ChainTerms {
     genesis_time: u64,
 }
 
-impl From<&Network> for ChainTerms {
-    fn from(network: &Network) -> ChainTerms {
-        ChainTerms {
+impl From<&Network> for ChainParams {
+    fn from(network: &Network) -> ChainParams {
+        ChainParams {
             name: network.name.to_string(),
             genesis_fork_version: network.genesis_fork_version,
             capella_fork_version: network.capella_fork_version,
@@ -62,17 +62,17 @@ impl From<&Network> for ChainTerms {
     }
 }
 
-impl Terms {
+impl ClusterParams {
     /// Reads the first operator's terms.
     ///
     /// # Errors
     /// They are not as this release writes them, or no cluster can be made with them.
-    pub fn parse(text: &str) -> Result<Terms, String> {
-        let terms: Terms = serde_json::from_str(text).map_err(|error| {
+    pub fn parse(text: &str) -> Result<ClusterParams, String> {
+        let params: ClusterParams = serde_json::from_str(text).map_err(|error| {
             format!("this release cannot read the cluster configuration ({error}): all operators must run the same Phalanx release")
         })?;
-        terms.check()?;
-        Ok(terms)
+        params.check()?;
+        Ok(params)
     }
 
     /// Checks that a cluster can be made with them.
@@ -112,13 +112,13 @@ impl Terms {
     /// # Errors
     /// The terms give the name or the fork version of a known chain to another one, or nodes cannot run on it.
     pub fn network(&self) -> Result<Network, String> {
-        let terms = &self.network;
+        let params = &self.network;
         let network = Network {
-            name: terms.name.clone().into(),
-            genesis_fork_version: terms.genesis_fork_version,
-            capella_fork_version: terms.capella_fork_version,
-            chain_id: terms.chain_id,
-            genesis_time: terms.genesis_time,
+            name: params.name.clone().into(),
+            genesis_fork_version: params.genesis_fork_version,
+            capella_fork_version: params.capella_fork_version,
+            chain_id: params.chain_id,
+            genesis_time: params.genesis_time,
         };
         let is_similar = |known: &Network| {
             known.name == network.name || known.genesis_fork_version == network.genesis_fork_version
