@@ -9,7 +9,7 @@ use fuzz::{TARGETS, Target, run};
 /// Changes of each input; `FUZZ_CHANGES` asks for more.
 const CHANGES: usize = 20;
 /// No input of a few kilobytes may take longer. The limit is generous, for busy machines.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn every_target_survives_all_seeds_and_findings() {
@@ -44,7 +44,7 @@ fn every_target_survives_changed_inputs() {
 
 fn survive(target: &Target, input: &[u8]) {
     let took = run(target, input);
-    assert!(took < PATIENCE, "{} took {took:?} for {} bytes", target.name, input.len());
+    assert!(took < TIMEOUT, "{} took {took:?} for {} bytes", target.name, input.len());
 }
 
 /// Inputs that broke a target before: `testing/fuzz/findings/TARGET/*`.

@@ -24,7 +24,7 @@ pub struct RetryPolicy {
     /// What the loss of the answer costs.
     pub priority: Priority,
     /// No companion is sent before this time has passed.
-    pub patience: Duration,
+    pub hedge_after: Duration,
     /// The pauses after failures.
     pub pauses: Backoff,
     /// For how long the answer keeps its value.
@@ -134,14 +134,14 @@ impl EndpointState {
             return Next::Never;
         }
 
-        let RetryPolicy { priority, patience, .. } = request.policy;
+        let RetryPolicy { priority, hedge_after, .. } = request.policy;
         let latest = request.hedge.unwrap_or(request.main);
-        let earliest = latest.at + patience;
+        let earliest = latest.at + hedge_after;
         if now < earliest {
             return Next::WaitUntil(earliest);
         }
 
-        let timeout = patience.max(queue.longest_gap * 3 / 2);
+        let timeout = hedge_after.max(queue.longest_gap * 3 / 2);
         let (due, next) = match (timer, latest.overtaken_at) {
             (Some(due), _) => (due, Next::Send),
             (None, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
@@ -168,13 +168,13 @@ impl EndpointState {
     /// The interval is fixed, unless the endpoint has lately needed longer than that for a response. It would then fall further behind with
     /// each copy, and delay the attestations.
     fn block_timer(&self, request: &Request, now: Duration) -> Option<Duration> {
-        let RetryPolicy { priority, patience, .. } = request.policy;
+        let RetryPolicy { priority, hedge_after, .. } = request.policy;
         if priority != Priority::Block || request.hedges >= TIMED_HEDGES {
             return None;
         }
-        let Some(latest) = request.hedge else { return Some(request.main.at + patience) };
+        let Some(latest) = request.hedge else { return Some(request.main.at + hedge_after) };
 
-        let interval = 2 * patience;
+        let interval = 2 * hedge_after;
         let is_slow =
             |queue: &Queue| queue.longest_gap > interval && now < queue.answered_at + SLOWNESS_LASTS;
         if self.queues.values().any(is_slow) {

@@ -8,7 +8,7 @@ use reconfiguration::lifecycle::{Remedy, SharesState};
 use crate::words::{Advice, listed};
 
 /// For how many seconds a restored node may look for its new key shares before its operator has to act.
-const FETCH_PATIENCE_S: u64 = 300;
+const FETCH_TIMEOUT_S: u64 = 300;
 
 const GIVE_UP: &str = "`phalanx slashing resume --no-new-shares`";
 
@@ -82,14 +82,14 @@ impl SharesFacts {
     /// Whether the node was restored from a backup of older key shares, and is getting the new ones from a peer.
     pub fn is_fetching(&self) -> bool {
         let is_outdated = matches!(self.state, SharesState::Behind(_) | SharesState::Contradicted(_));
-        is_outdated && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_PATIENCE_S)
+        is_outdated && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_TIMEOUT_S)
     }
 
     /// Whether such a node has got its new key shares, and is about to restart with them.
     pub(crate) fn has_just_fetched(&self) -> bool {
         let can_switch =
             matches!(self.state, SharesState::HandingOver(_)) && self.next_lock_failure.is_none();
-        can_switch && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_PATIENCE_S)
+        can_switch && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_TIMEOUT_S)
     }
 
     /// The notice for the operator, or `None` if the key shares are current.

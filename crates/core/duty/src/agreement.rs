@@ -34,10 +34,10 @@ const LATE_PAUSE_MS: i64 = 8_000;
 
 /// How long after the start of the slot a node waits for its own block, to compare the leader's with it. A beacon node may wait a whole
 /// second for builders before it builds. From Gloas on, this leaves another second until attestations are due.
-const OWN_BLOCK_PATIENCE_MS: i64 = 2_000;
+const OWN_BLOCK_TIMEOUT_MS: i64 = 2_000;
 
 /// The same once the request for the block has failed. This leaves half a second of the first round.
-const FAILED_BLOCK_PATIENCE_MS: i64 = 1_000;
+const FAILED_BLOCK_TIMEOUT_MS: i64 = 1_000;
 
 /// The agreement on one duty.
 pub(crate) struct Agreement {
@@ -271,9 +271,8 @@ impl Agreement {
 
     /// Until when the verdict on a leader's block waits for the local beacon node's block.
     pub(crate) fn own_block_by(&self) -> Time {
-        let patience_ms =
-            if self.own.has_failed() { FAILED_BLOCK_PATIENCE_MS } else { OWN_BLOCK_PATIENCE_MS };
-        self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(patience_ms)
+        let timeout_ms = if self.own.has_failed() { FAILED_BLOCK_TIMEOUT_MS } else { OWN_BLOCK_TIMEOUT_MS };
+        self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(timeout_ms)
     }
 
     /// Where a block stands in the local beacon node's chain.

@@ -27,7 +27,7 @@ pub const GRACE_MS: i64 = 100;
 
 /// How long a block with builders' bids is waited for while another block is ready (Gloas). A beacon node may give the builders a whole
 /// second, and has to build afterwards. The leader's first round ends 300 ms later.
-pub const BIDS_PATIENCE_MS: i64 = 1_200;
+pub const BIDS_TIMEOUT_MS: i64 = 1_200;
 
 /// The pause before the engine requests the data of a payload attestation again.
 const PAYLOAD_POLL_MS: i64 = 250;

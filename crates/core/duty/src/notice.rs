@@ -255,7 +255,7 @@ pub enum SkipCause {
     /// This node has refused the leader's value.
     ValueRefused,
     /// The round has taken longer than the measured round trips explain.
-    PatienceOver,
+    TimedOut,
 }
 
 impl SkipCause {
@@ -265,7 +265,7 @@ impl SkipCause {
             SkipCause::LeaderAbsent => "leader_absent",
             SkipCause::ViewsDiffer => "views_differ",
             SkipCause::ValueRefused => "value_refused",
-            SkipCause::PatienceOver => "patience_over",
+            SkipCause::TimedOut => "patience_over",
         }
     }
 }

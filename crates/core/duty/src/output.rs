@@ -111,7 +111,7 @@ pub enum Output {
         /// The slot that names the exchange.
         slot: Slot,
         /// How long to wait for peers that do not answer, in nanoseconds.
-        patience_ns: i64,
+        timeout_ns: i64,
     },
     /// Measure the clocks of all connected peers now; respond with a `PeerClock` for each.
     MeasureClocks,

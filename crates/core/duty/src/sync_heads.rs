@@ -16,7 +16,7 @@ pub(crate) struct SyncHeads {
     /// The latest head that each node has named, this node included.
     pub(crate) claims: BTreeMap<PeerIndex, SyncHead>,
     /// Until when this node waits for peers that have named no head yet. It is set at the first request.
-    pub(crate) patient_until: Option<Time>,
+    pub(crate) wait_until: Option<Time>,
     /// The head that this node's validator client has been given.
     pub(crate) chosen: Option<Root>,
     /// Whether the peers' head has been announced to the client.

@@ -13,7 +13,7 @@ pub(crate) enum Timer {
     /// The timer of the wire ends the round.
     Round,
     /// The round has taken so long that this node asks to skip it.
-    Patience,
+    SkipTimeout,
     /// Peers' signatures may show a decision whose COMMITs have not come.
     Follow,
     /// The verdict on a leader's block stops waiting for the own block.
@@ -38,7 +38,7 @@ impl Timer {
     /// Those that run while the cluster agrees.
     pub(crate) const OF_AGREEMENT: [Timer; 7] = [
         Timer::Round,
-        Timer::Patience,
+        Timer::SkipTimeout,
         Timer::Follow,
         Timer::OwnBlock,
         Timer::WeakerRules,
@@ -61,7 +61,7 @@ impl DutyState {
         let undecided = || agreement.filter(|agreement| self.is_agreeing() && agreement.decided.is_none());
         match timer {
             Timer::Round => undecided()?.instance.deadline(),
-            Timer::Patience => undecided()?.round_timeout.check_at,
+            Timer::SkipTimeout => undecided()?.round_timeout.check_at,
             Timer::Follow => undecided()?.follow_at,
             Timer::OwnBlock => undecided()?.own.compare_at,
             Timer::WeakerRules => undecided()?.relax_at,

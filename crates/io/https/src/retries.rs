@@ -129,7 +129,7 @@ mod tests {
     const POLICY: RetryPolicy = RetryPolicy {
         kind: "block",
         priority: Priority::Block,
-        patience: Duration::ZERO,
+        hedge_after: Duration::ZERO,
         pauses: Backoff::between_ms(1, 1),
         lifetime: Duration::from_secs(3_600),
     };

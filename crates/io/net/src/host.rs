@@ -208,9 +208,9 @@ impl Host {
 
     /// Exchanges priorities with all peers, and returns what they have in common: what at least `minimum` nodes name, of those that
     /// respond in time.
-    pub async fn common_priorities(&self, slot: Slot, minimum: usize, patience: Duration) -> Option<Value> {
+    pub async fn common_priorities(&self, slot: Slot, minimum: usize, timeout: Duration) -> Option<Value> {
         let Shared { priorities, priority_clients, codec, shutdown, .. } = &*self.0;
-        let exchange = priorities.with(priority_clients, codec, slot, patience);
+        let exchange = priorities.with(priority_clients, codec, slot, timeout);
         codec.common(shutdown.run_until_cancelled(exchange).await?, minimum)
     }
 

@@ -28,7 +28,7 @@ use crate::listeners::{extras, try_port};
 /// How long all requests of one attempt may take.
 const ATTEMPT: Duration = Duration::from_secs(45);
 /// How long a set-up waits for the router without a word, and how long the end of the program waits for the removal.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the router has made of the request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl PortMapping {
                     removes = stopped => removes.unwrap_or(true),
                 };
                 if removes {
-                    let _ = timeout(PATIENCE, mapper.remove()).await;
+                    let _ = timeout(TIMEOUT, mapper.remove()).await;
                 }
             };
             let run = || {
@@ -139,7 +139,7 @@ impl PortMapping {
 
     /// Blocks until the first attempt is over. That takes three seconds without a router. After each such time it asks `keeps_waiting`.
     pub fn first_answer(&self, mut keeps_waiting: impl FnMut() -> bool) -> Mapping {
-        while self.progress.recv_timeout(PATIENCE) == Err(mpsc::RecvTimeoutError::Timeout) {
+        while self.progress.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
             if !keeps_waiting() {
                 break;
             }
@@ -161,7 +161,7 @@ impl PortMapping {
 impl Drop for PortMapping {
     fn drop(&mut self) {
         if self.stop.take().is_some_and(|stop| stop.send(true).is_ok()) {
-            while self.progress.recv_timeout(PATIENCE).is_ok() {}
+            while self.progress.recv_timeout(TIMEOUT).is_ok() {}
         }
     }
 }

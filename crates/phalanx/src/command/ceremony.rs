@@ -131,7 +131,7 @@ pub(crate) fn options(
         ledger: None,
         fee_files: None,
         slots_per_epoch: 32,
-        patience: ceremony::PATIENCE,
+        timeout: ceremony::TIMEOUT,
     })
 }
 

@@ -18,7 +18,7 @@ use crate::settings::Settings;
 use crate::terminal;
 
 /// A node waits for a slow beacon node, so the check gives it a slot of mainnet too.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(12);
+const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(12);
 
 /// Examines everything that the node needs. The exit code is 0 if nothing is wrong.
 pub(crate) fn check(arguments: Check, settings: &Settings) -> anyhow::Result<ExitCode> {
@@ -83,7 +83,7 @@ fn of_node(config: node::Config, uplink_mbit: Option<u32>) -> setup::check::Conf
         fallback_beacon_node_endpoints: config.fallback_beacon_node_endpoints,
         spare_beacon_node_endpoints: config.spare_beacon_node_endpoints,
         beacon_node_headers: config.beacon_node_headers,
-        beacon_node_timeout: config.beacon_node_timeout.unwrap_or(PATIENCE),
+        beacon_node_timeout: config.beacon_node_timeout.unwrap_or(TIMEOUT),
         validator_keys_dir: config.validator_keys_dir,
         validator_keys_passphrase: config.validator_keys_passphrase,
         remote_signers: config.remote_signers,

@@ -29,7 +29,7 @@ pub(crate) const REQUESTS: usize = 1_024;
 const NOTHING_TO_DO: Duration = Duration::from_secs(1);
 
 /// How long signed requests to builders wait for the engine to learn the proposers.
-const PROPOSERS_PATIENCE: Duration = Duration::from_secs(2);
+const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request to the engine, and the channel for its answer.
 pub(crate) enum EngineRequest {
@@ -374,7 +374,7 @@ impl Backend for EngineBackend {
         items: Vec<SignedBuilderRequestAuth>,
     ) -> Vec<Result<(), ApiError>> {
         // A client may know the next epoch's proposers first. The engine then fetches them, and the client might not try again.
-        let give_up_at = tokio::time::Instant::now() + PROPOSERS_PATIENCE;
+        let give_up_at = tokio::time::Instant::now() + PROPOSERS_TIMEOUT;
         let results = loop {
             let results = self.submit(items.len(), Submission::BuilderRequests(items.clone())).await;
             let is_early = results.iter().any(|result| {
@@ -383,7 +383,7 @@ impl Backend for EngineBackend {
             if !is_early || tokio::time::Instant::now() >= give_up_at {
                 break results;
             }
-            tokio::time::sleep(PROPOSERS_PATIENCE / 20).await;
+            tokio::time::sleep(PROPOSERS_TIMEOUT / 20).await;
         };
 
         if let Some(chain) = &self.chain {

@@ -52,7 +52,7 @@ use crate::Error;
 const LINGER: Duration = Duration::from_secs(10);
 
 /// How long a node waits for other operators at one step of a set-up or a ceremony.
-pub const PATIENCE: Duration = Duration::from_secs(24 * 3600);
+pub const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 /// A ceremony in a subprotocol ends without keys if the new lock is not signed so many epochs before the old shares stop. Operators need
 /// that time to bring the new keystores to what signs, or to withdraw the promise.
@@ -94,7 +94,7 @@ pub struct Options {
     /// Slots per epoch of the chain: new shares begin with an epoch.
     pub slots_per_epoch: u64,
     /// How long to wait at one stage. After that the node stops, and can resume.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// Makes a ceremony run over the connections of a running cluster.
@@ -224,7 +224,7 @@ async fn take_part(
     host.offer_registrations(&fees.offer());
     let jobs = LocalJobs::new(&options, host.clone(), Arc::clone(&fees), is_carried);
     let mut event_loop =
-        CeremonyLoop::new(host.clone(), options.plan.me(), invitations, jobs, options.patience);
+        CeremonyLoop::new(host.clone(), options.plan.me(), invitations, jobs, options.timeout);
     let ended = event_loop.run(&mut ceremony, (first, events), report, (stop, call_off)).await;
     fees.warnings().into_iter().for_each(|warning| report(Progress::FeesInDoubt(warning)));
     // A stopped node will resume, so it does not say goodbye: its peers must wait for it.

@@ -408,7 +408,7 @@ mod tests {
         let notices = [
             skip(block, SkipCause::LeaderAbsent),
             skip(vote, SkipCause::ViewsDiffer),
-            skip(block, SkipCause::PatienceOver),
+            skip(block, SkipCause::TimedOut),
             timeout.clone(),
             Notice::ValueMissing { duty: block, value: qbft::Hash([1; 32]), senders: vec![leader] },
             Notice::BlockCopied { duty: block, to: leader },

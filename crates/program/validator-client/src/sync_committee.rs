@@ -50,7 +50,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
             Some(selected) => Ok(selected),
             None => {
                 client.verified_head(slot).await?;
-                select_patiently(client, slot, &duties).await
+                select_until_due(client, slot, &duties).await
             }
         }
     };
@@ -81,7 +81,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
 
 /// Teku's client sends its selection proofs only when contributions are due, but the node gives up on them a little before that. So this
 /// asks once more. It does not after a partial answer, because proofs that never come would hold back the complete ones.
-async fn select_patiently<N: Node>(
+async fn select_until_due<N: Node>(
     client: &Client<N>,
     slot: Slot,
     duties: &[SyncDuty],

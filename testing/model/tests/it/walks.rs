@@ -68,7 +68,7 @@ fn walk(fast: [bool; HONEST], mut dice: Dice) -> Cluster {
         prepare(&mut cluster, node, &mut dice);
     }
     // In some walks rounds end often and many messages are lost.
-    let faults = Faults { patience: 12 + dice.below(60), loss: 4 + dice.below(30) };
+    let faults = Faults { steps_per_timeout: 12 + dice.below(60), loss: 4 + dice.below(30) };
     let mut next = [0; 3];
     for _ in 0..STEPS {
         step(&mut cluster, &mut next, &faults, &mut dice);
@@ -81,7 +81,7 @@ fn walk(fast: [bool; HONEST], mut dice: Dice) -> Cluster {
 
 struct Faults {
     /// One step in so many ends a round.
-    patience: usize,
+    steps_per_timeout: usize,
     /// One message in so many is delayed or lost.
     loss: usize,
 }
@@ -104,7 +104,7 @@ fn fast_step(cluster: &mut Cluster, faults: &Faults, dice: &mut Dice) {
     if dice.one_in(10) {
         let value = dice.value();
         cluster.step(node, |pair| pair.prepare_own(value));
-    } else if dice.one_in(faults.patience / 3) {
+    } else if dice.one_in(faults.steps_per_timeout / 3) {
         cluster.step(node, |pair| pair.skip(pair.peer, later));
     } else {
         let other = cluster.pair((node + 1 + dice.below(HONEST - 1)) % HONEST);
@@ -115,7 +115,7 @@ fn fast_step(cluster: &mut Cluster, faults: &Faults, dice: &mut Dice) {
 
 fn step(cluster: &mut Cluster, next: &mut [usize; 3], faults: &Faults, dice: &mut Dice) {
     let node = dice.below(3);
-    if dice.one_in(faults.patience) {
+    if dice.one_in(faults.steps_per_timeout) {
         cluster.step(node, |pair| pair.time_out());
     } else if dice.one_in(30) {
         let (value, accept) = (dice.value(), !dice.one_in(8));

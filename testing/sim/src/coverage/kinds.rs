@@ -191,7 +191,7 @@ kinds! {
         Notice::SkipAsked { cause: SkipCause::LeaderAbsent, .. } => SkipsLeaderAbsent,
         Notice::SkipAsked { cause: SkipCause::ViewsDiffer, .. } => SkipsViewsDiffer,
         Notice::SkipAsked { cause: SkipCause::ValueRefused, .. } => SkipsValueRefused,
-        Notice::SkipAsked { cause: SkipCause::PatienceOver, .. } => SkipsPatienceOver,
+        Notice::SkipAsked { cause: SkipCause::TimedOut, .. } => SkipsTimedOut,
         Notice::Protocol(_) => Protocol,
         Notice::BeaconNodes(_) => BeaconNodes,
         Notice::BeaconNode { condition: Condition::Healthy, .. } => BeaconNodeHealthy,

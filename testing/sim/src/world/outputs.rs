@@ -38,8 +38,8 @@ impl World {
             }
             Output::CheckBlock { duty, block } => self.check_block(node, duty, block),
             Output::CheckLiveness(epoch) => self.check_liveness(node, epoch),
-            Output::ExchangePriorities { slot, patience_ns } => {
-                self.exchange_priorities(node, slot, patience_ns)
+            Output::ExchangePriorities { slot, timeout_ns } => {
+                self.exchange_priorities(node, slot, timeout_ns)
             }
             Output::AnnounceHead(head) => self.nodes[node].memory.peers_head = Some((head.slot, head.root)),
             Output::MeasureClocks => self.measure_clocks(node),

@@ -13,7 +13,7 @@ use super::fake::hash;
 
 impl World {
     /// Collects the priorities of the peers that the node reaches. If one is missing, the node waits for it as long as it may.
-    pub(super) fn exchange_priorities(&mut self, node: usize, slot: Slot, patience_ns: i64) {
+    pub(super) fn exchange_priorities(&mut self, node: usize, slot: Slot, timeout_ns: i64) {
         let nodes = self.reachable_from(node).into_iter().chain([node]);
         let peers: BTreeSet<usize> = nodes.map(|node| self.nodes[node].peer).collect();
         let kinds =
@@ -32,7 +32,7 @@ impl World {
         let common = CommonPriorities { reports: told, topics: topics.expect("each peer is there once") };
         let after_ms = match peers.len() == self.settings.nodes {
             true => 2 * self.settings.delay_ms.1,
-            false => patience_ns / 1_000_000,
+            false => timeout_ns / 1_000_000,
         };
         self.input_in(
             node,

@@ -12,12 +12,12 @@ use crate::network::{Behaviour, Network, NetworkFaults, Random, Rules};
 use crate::properties::{ALL_BUT_EQUIVOCATION, EQUIVOCATION, random_faults, some_peers, stormy_network};
 
 /// Enough for a round in a stable network.
-const PATIENCE_MS: i64 = 400;
+const TIMEOUT_MS: i64 = 400;
 
 /// The longest delay of a message or a verdict in a fair network.
 const DELAY_MS: i64 = NetworkFaults::FAIR.stable_delay_ms as i64;
 
-const FAST: Rules = Rules { fast_peers: u8::MAX, patience_ms: Some(PATIENCE_MS as u64), views: u8::MAX };
+const FAST: Rules = Rules { fast_peers: u8::MAX, timeout_ms: Some(TIMEOUT_MS as u64), views: u8::MAX };
 
 /// The rounds of the decisions in a fair network, in which peer r − 1 leads round r. All must have decided by `end_ms`.
 fn rounds_decided(seed: u64, behaviours: &[Behaviour], views: u8, end_ms: i64) -> BTreeSet<u64> {
@@ -49,7 +49,7 @@ fn equal_views_decide_after_two_delays_whatever_f_peers_do() {
 fn split_views_cost_one_round_of_patience() {
     for peers in [4, 7, 10, 13] {
         // SKIP, ROUND_CHANGE, PRE_PREPARE, its verdict, PREPARE and COMMIT.
-        let end_ms = PATIENCE_MS + 6 * DELAY_MS;
+        let end_ms = TIMEOUT_MS + 6 * DELAY_MS;
         assert_eq!(rounds_decided(7, &vec![Behaviour::Honest; peers], 2, end_ms), [2].into());
     }
 }
@@ -59,7 +59,7 @@ fn each_silent_leader_costs_patience_and_no_second() {
     for peers in [4, 7, 10, 13] {
         let silent = faults(peers);
         let behaviours = led_by(Behaviour::Liar(Lie::Silence), silent, peers);
-        let end_ms = silent as i64 * (PATIENCE_MS + DELAY_MS) + 5 * DELAY_MS;
+        let end_ms = silent as i64 * (TIMEOUT_MS + DELAY_MS) + 5 * DELAY_MS;
         assert_eq!(rounds_decided(7, &behaviours, u8::MAX, end_ms), [silent as u64 + 1].into());
     }
 }
@@ -79,10 +79,10 @@ proptest! {
     /// The safety properties, whichever nodes are old and however soon the others give up.
     #[test]
     fn liars_never_break_agreement_in_a_mixed_cluster(
-        seed: u64, peers in 4usize..=10, fast_peers in 1u8..=10, views in 1u8..=4, patience_ms in 50u64..500
+        seed: u64, peers in 4usize..=10, fast_peers in 1u8..=10, views in 1u8..=4, timeout_ms in 50u64..500
     ) {
         let lies = [ALL_BUT_EQUIVOCATION, EQUIVOCATION, &[Lie::Skipping, Lie::Everything]].concat();
-        let rules = Rules { fast_peers, patience_ms: Some(patience_ms), views };
+        let rules = Rules { fast_peers, timeout_ms: Some(timeout_ms), views };
         stormy_network(seed, peers, seed, &lies, rules).run_until_decided(15_000);
     }
 
@@ -103,7 +103,7 @@ proptest! {
         let network_faults = random_faults(random);
         let lie = EQUIVOCATION[random.below(2) as usize];
         let behaviours = some_peers(peers, &[liar as u8].into(), network_faults, |_| Behaviour::Liar(lie), random);
-        let mut network = Network::with_rules(seed, &behaviours, leader_offset, network_faults, Rules { patience_ms: None, ..FAST });
+        let mut network = Network::with_rules(seed, &behaviours, leader_offset, network_faults, Rules { timeout_ms: None, ..FAST });
         let decided = network.run_until_decided(300_000);
         prop_assert!(decided, "{:?}", network.rounds);
     }

@@ -64,13 +64,13 @@ pub(crate) struct Rules {
     /// The peers below this position prepare their own values and shorten repeated turns. Only they send and get SKIPs.
     pub(crate) fast_peers: u8,
     /// After how long they ask to skip a round while the network is stable. Until then it is between a half and three halves of this.
-    pub(crate) patience_ms: Option<u64>,
+    pub(crate) timeout_ms: Option<u64>,
     /// How many different values the peers have.
     pub(crate) views: u8,
 }
 
 impl Rules {
-    pub(crate) const OLD: Rules = Rules { fast_peers: 0, patience_ms: None, views: u8::MAX };
+    pub(crate) const OLD: Rules = Rules { fast_peers: 0, timeout_ms: None, views: u8::MAX };
 
     fn is_fast(self, peer: PeerIndex) -> bool {
         peer.0 < self.fast_peers
@@ -382,16 +382,16 @@ impl Network {
 
     /// Lets the peer's patience with the round run out later. Until the network is stable, it may take the next leader for absent too.
     fn plan_skip(&mut self, peer: PeerIndex, round: Round) {
-        let Some(mut patience_ms) = self.rules.patience_ms.filter(|_| self.rules.is_fast(peer)) else {
+        let Some(mut timeout_ms) = self.rules.timeout_ms.filter(|_| self.rules.is_fast(peer)) else {
             return;
         };
         let mut round = round.next();
         if self.now < self.stable_at() {
-            patience_ms = patience_ms / 2 + self.random.below(patience_ms);
+            timeout_ms = timeout_ms / 2 + self.random.below(timeout_ms);
             round = if self.random.chance(20) { round.next() } else { round };
         }
         self.schedule(
-            self.now.plus_ms(patience_ms as i64),
+            self.now.plus_ms(timeout_ms as i64),
             peer,
             Event::Input(Input::Skip { from: peer, round }),
         );

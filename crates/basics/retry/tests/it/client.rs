@@ -24,7 +24,7 @@ pub(crate) struct World {
     pub(crate) slots: u64,
     /// The messages of a slot. They are numbered through all slots, and have their value until their slot ends.
     pub(crate) messages: usize,
-    pub(crate) patience_ms: u64,
+    pub(crate) hedge_after_ms: u64,
     /// The message that is a block.
     pub(crate) block: Option<usize>,
 }
@@ -92,12 +92,12 @@ impl Client {
             let policy = RetryPolicy {
                 kind: if is_block { "block" } else { "attestation" },
                 priority: if is_block { Priority::Block } else { Priority::Usual },
-                patience: Duration::from_millis(world.patience_ms),
+                hedge_after: Duration::from_millis(world.hedge_after_ms),
                 pauses: Backoff::between_ms(100, if is_block { 400 } else { 4_000 }),
                 lifetime: Duration::from_millis(SLOT_MS),
             };
             let id = self.endpoint.begin(policy, Duration::from_millis(now));
-            let interval_ms = world.patience_ms.max(self.latency_ms * 3 / 2);
+            let interval_ms = world.hedge_after_ms.max(self.latency_ms * 3 / 2);
             let wake_at = if matches!(self.way, Way::Doubling) { now + interval_ms } else { now };
             self.open
                 .insert(message, Open { id, has_failed: false, is_refused: false, wake_at, interval_ms });

@@ -33,7 +33,7 @@ fn seeded(seed: u64) -> World {
         habits,
         slots: 12,
         messages: workers * rounds,
-        patience_ms: if random.bool() { 500 } else { 2_000 },
+        hedge_after_ms: if random.bool() { 500 } else { 2_000 },
         block: None,
     }
 }
@@ -56,7 +56,7 @@ fn quick(habits: Habits, messages: usize) -> World {
         habits: Habits { workers: 8, work_ms: TICK_MS, ..habits },
         slots: 32,
         messages,
-        patience_ms: 500,
+        hedge_after_ms: 500,
         block: None,
     }
 }
@@ -166,7 +166,7 @@ fn a_block_or_a_lone_request_outlasts_the_loss_of_its_companion() {
 #[test]
 fn a_block_leaves_a_slow_serial_signer_the_time_for_the_attestation() {
     let habits = Habits { workers: 1, work_ms: 2_100, ..Habits::default() };
-    let outcome = World { habits, slots: 2, messages: 2, patience_ms: 500, block: Some(2) }.run(Way::Rule);
+    let outcome = World { habits, slots: 2, messages: 2, hedge_after_ms: 500, block: Some(2) }.run(Way::Rule);
     assert!(outcome.answers.len() == 4 && outcome.has_drained, "{outcome:?}");
 }
 
@@ -176,7 +176,7 @@ fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_mos
         let policy = RetryPolicy {
             kind: "any",
             priority,
-            patience: Duration::from_millis(500),
+            hedge_after: Duration::from_millis(500),
             pauses: Backoff::between_ms(100, 300),
             lifetime: Duration::from_millis(SLOT_MS),
         };

@@ -12,7 +12,7 @@ fn policy(priority: Priority) -> RetryPolicy {
     RetryPolicy {
         kind: "any",
         priority,
-        patience: ms(500),
+        hedge_after: ms(500),
         pauses: Backoff::between_ms(100, 4_000),
         lifetime: ms(12_000),
     }

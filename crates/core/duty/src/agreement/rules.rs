@@ -6,7 +6,7 @@ use crate::window::Window;
 use crate::{Duty, DutyKind};
 
 /// The time that honest differences between beacon nodes get to disappear, for each of f + 1 leaders.
-const PATIENCE_MS: u64 = 1_000;
+const TIMEOUT_MS: u64 = 1_000;
 
 /// Who leads a round, when it ends, and how values travel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl ConsensusRules {
 /// beacon nodes do not catch up faster when rounds are shorter.
 pub(super) fn strict_rounds(config: &qbft::Config) -> u64 {
     let leaders = qbft::faults(config.peers) as u64 + 1;
-    leaders.max((leaders * PATIENCE_MS).div_ceil(config.timer.round_ms.max(1).into()))
+    leaders.max((leaders * TIMEOUT_MS).div_ceil(config.timer.round_ms.max(1).into()))
 }
 
 /// Until when values are judged by the strict rules if rounds can be skipped: until the timer would end the last of the [`strict_rounds`].

@@ -264,7 +264,7 @@ impl Endpoint {
         // The errors of one slot do not end the wait for the next request.
         let has_second_chance = self.failed_slots.0 == self.failed_slots.1 && self.waiting_since.is_some();
         (self.failing_since.is_none() || (has_second_chance && !self.has_no_status))
-            && (!self.waiting_since.is_some_and(is_overdue) || is_within_patience(self.heard_at, now, window))
+            && (!self.waiting_since.is_some_and(is_overdue) || is_within_timeout(self.heard_at, now, window))
     }
 
     /// Whether it has a vote on the epoch's checkpoints. Errors do not take that from a beacon node that lives, at first or for as long as
@@ -283,7 +283,7 @@ impl Endpoint {
             |vote: &AttestationData| is_recent(vote.slot) || epoch < window.spec().epoch_of(present);
         self.answers(now, window)
             || self.vote(epoch).is_some_and(has_said)
-            || (is_within_patience(self.failing_since, now, window) && !self.has_no_status)
+            || (is_within_timeout(self.failing_since, now, window) && !self.has_no_status)
             || (is_recently(self.heard_at) && insists())
     }
 
@@ -345,7 +345,7 @@ impl Endpoint {
 
 /// Whether that was less than a slot and a half ago. This is longer than the gap between two sync statuses, which varies around a slot.
 /// And an attestation that has waited so long since it was due is still in time for its validator client.
-fn is_within_patience(since: Option<Time>, now: Time, window: &Window) -> bool {
+fn is_within_timeout(since: Option<Time>, now: Time, window: &Window) -> bool {
     since.is_some_and(|since| now.0.saturating_sub(since.0) < window.slot_ns() / 2 * 3)
 }
 

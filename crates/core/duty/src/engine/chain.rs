@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// How long the exchange of priorities waits for late peers, as in Charon. In short slots it waits half of the slot.
-const PRIORITIES_PATIENCE_NS: i64 = 6_000_000_000;
+const PRIORITIES_TIMEOUT_NS: i64 = 6_000_000_000;
 
 /// How long before the slot of its peers a node with a fast clock may request a block. Lodestar and Nimbus refuse a request that is half
 /// a second early, and Teku then refuses all later requests for that slot too.
@@ -113,8 +113,8 @@ impl Engine {
     pub(super) fn exchange_priorities_if_due(&self, slot: Slot, out: &mut Vec<Output>) {
         let spec = self.window.spec();
         if spec.epoch_of(Slot(slot.0.saturating_add(1))) != spec.epoch_of(slot) {
-            let patience_ns = PRIORITIES_PATIENCE_NS.min(self.window.slot_ns() / 2);
-            out.push(Output::ExchangePriorities { slot, patience_ns });
+            let timeout_ns = PRIORITIES_TIMEOUT_NS.min(self.window.slot_ns() / 2);
+            out.push(Output::ExchangePriorities { slot, timeout_ns });
         }
     }
 

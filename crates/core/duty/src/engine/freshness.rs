@@ -10,14 +10,14 @@ use crate::chain;
 use crate::{BeaconNodeId, Duty};
 
 /// For how long after the start of the slot a block on an old parent is requested again. A beacon node that insists may know better.
-const OLD_PARENT_PATIENCE_MS: i64 = 600;
+const OLD_PARENT_TIMEOUT_MS: i64 = 600;
 
 impl Engine {
     /// Whether a beacon node's block skips the timely head that this beacon node has announced. The chain would orphan the block.
     pub(super) fn is_parent_stale(&self, duty: Duty, source: BeaconNodeId, parent: Root) -> bool {
         let Some(head) = self.schedule.head() else { return false };
         let has_announced_it = self.beacon.local.head(source).is_some_and(|own| own.root == head.root);
-        self.now < self.window.due(duty).plus_ms(OLD_PARENT_PATIENCE_MS)
+        self.now < self.window.due(duty).plus_ms(OLD_PARENT_TIMEOUT_MS)
             && head.slot < duty.slot
             && has_announced_it
             && self.schedule.is_head_timely()

@@ -99,14 +99,14 @@ impl Engine {
         let hopeless = if may_hurry { self.reason_to_skip_round(duty, agreement) } else { None };
         let cause = match (hopeless, self.round_timeout_ends(duty, agreement, since)) {
             (Some(cause), _) => cause,
-            (None, Some(end)) if end <= now => SkipCause::PatienceOver,
+            (None, Some(end)) if end <= now => SkipCause::TimedOut,
             (None, end) => {
                 self.agreement(duty).round_timeout.check_at = end;
                 return;
             }
         };
         let Some(target) = self.next_present_round(duty, agreement) else { return };
-        if cause == SkipCause::PatienceOver {
+        if cause == SkipCause::TimedOut {
             self.agreement(duty).round_timeout.run_out();
         }
         out.push(Output::Notice(Notice::SkipAsked { duty, round, leader, cause }));

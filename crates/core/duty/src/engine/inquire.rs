@@ -8,7 +8,7 @@ use qbft::Time;
 use super::Engine;
 use crate::agreement::Inquiry;
 use crate::beacon_nodes::Checkpoints;
-use crate::chain::{BIDS_PATIENCE_MS, Candidate, GRACE_MS, best_block};
+use crate::chain::{BIDS_TIMEOUT_MS, Candidate, GRACE_MS, best_block};
 use crate::judge::{self, Judgement};
 use crate::kinds::steps;
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
@@ -208,11 +208,11 @@ impl Engine {
         };
         let awaited_until = |(other, asked_at): (BeaconNodeId, Time)| {
             let newer_by = head_slot(other).0.saturating_sub(slot.0);
-            let patience_ms = if newer_by > 1 || !is_believed { LAST_RESORT_MS } else { NEWER_HEAD_MS };
+            let timeout_ms = if newer_by > 1 || !is_believed { LAST_RESORT_MS } else { NEWER_HEAD_MS };
             let is_better = local.is_believed(other)
                 && local.answers(other, now)
                 && (newer_by > 0 || !is_believed || other == id);
-            if is_better { Some(asked_at.plus_ms(patience_ms)) } else { None }
+            if is_better { Some(asked_at.plus_ms(timeout_ms)) } else { None }
         };
         match inquiry.running().filter_map(awaited_until).filter(|until| now < *until).min() {
             Some(until) => Next::WaitUntil(until),
@@ -302,7 +302,7 @@ impl Engine {
         if !self.config.takes_builders_in(fork) {
             return BUILDING_MS;
         }
-        if fork < Fork::Gloas { BUILDING_WITH_BUILDERS_MS } else { BIDS_PATIENCE_MS }
+        if fork < Fork::Gloas { BUILDING_WITH_BUILDERS_MS } else { BIDS_TIMEOUT_MS }
     }
 
     /// The block as a candidate, unless this node would refuse it from a peer.

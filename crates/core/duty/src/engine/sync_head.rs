@@ -40,9 +40,9 @@ impl Engine {
             return out.push(Output::Answer { request, answer: Answer::SyncHead(head) });
         }
         let wait_from = self.now.max(self.window.due(duty));
-        let patient_until = Time(wait_from.0.saturating_add(self.presence.round_timeout_ns(self.now)));
-        if self.duties.state(duty).sync_heads.patient_until.is_none() {
-            self.duties.state(duty).sync_heads.patient_until = Some(patient_until);
+        let wait_until = Time(wait_from.0.saturating_add(self.presence.round_timeout_ns(self.now)));
+        if self.duties.state(duty).sync_heads.wait_until.is_none() {
+            self.duties.state(duty).sync_heads.wait_until = Some(wait_until);
             self.claim_sync_head(duty, root, out);
         }
         self.hold_request(duty, request, Question::SyncHead { slot, local: root }, out);
@@ -90,8 +90,8 @@ impl Engine {
         let Some(state) = self.duties.get(&duty).filter(|state| !state.requests.is_empty()) else { return };
         let heads = &state.sync_heads;
         let Some(own) = heads.claims.get(&self.config.me).copied() else { return };
-        let patient_until = heads.patient_until.filter(|until| now < *until);
-        let unheard = if patient_until.is_some() {
+        let wait_until = heads.wait_until.filter(|until| now < *until);
+        let unheard = if wait_until.is_some() {
             self.presence.speaking(now).filter(|peer| !heads.claims.contains_key(peer)).count()
         } else {
             0
@@ -107,7 +107,7 @@ impl Engine {
         });
         let state = self.duties.state(duty);
         state.sync_heads.chosen = chosen;
-        let again_at = patient_until.map_or(last_moment, |until| until.min(last_moment));
+        let again_at = wait_until.map_or(last_moment, |until| until.min(last_moment));
         let Some(root) = chosen else {
             state.planned = Some((PlannedStep::ChooseSyncHead, again_at));
             return;

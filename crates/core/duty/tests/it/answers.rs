@@ -109,7 +109,7 @@ fn a_node_restarts_after_its_machine_has_slept_but_not_when_wall_time_is_set_wro
 fn priorities_are_exchanged_once_in_the_last_slot_of_each_epoch() {
     let mut node = Node::before(10);
     let exchange = |output: &Output| match output {
-        Output::ExchangePriorities { slot, patience_ns } => Some((slot.0, *patience_ns)),
+        Output::ExchangePriorities { slot, timeout_ns } => Some((slot.0, *timeout_ns)),
         _ => None,
     };
     let exchanges: Vec<_> = node.wake_through(node.time(25, 0)).0.iter().filter_map(exchange).collect();

@@ -87,8 +87,7 @@ fn has_skipped(world: &World, duty: Duty, why: SkipCause) -> bool {
 
 #[test]
 fn a_leader_that_fails_unnoticed_or_is_refused_costs_at_most_half_a_second() {
-    let failures =
-        [(Lie::Silence, SkipCause::PatienceOver), (Lie::WrongFeeRecipient, SkipCause::ValueRefused)];
+    let failures = [(Lie::Silence, SkipCause::TimedOut), (Lie::WrongFeeRecipient, SkipCause::ValueRefused)];
     for (nodes, (lie, cause)) in [4, 7].into_iter().flat_map(|nodes| failures.map(|failure| (nodes, failure)))
     {
         let (mut world, duty) = (building(homes(nodes), 0, Builds::Blobs(1)), proposing(2));

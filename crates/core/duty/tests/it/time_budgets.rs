@@ -39,8 +39,8 @@ fn first(node: &mut Node, round_trips_ms: [i64; 3], is_meant: impl Fn(&Output) -
     panic!("it has not come within two slots");
 }
 
-fn is_impatient(output: &Output) -> bool {
-    matches!(output, Output::Notice(Notice::SkipAsked { cause: SkipCause::PatienceOver, .. }))
+fn is_skip_on_timeout(output: &Output) -> bool {
+    matches!(output, Output::Notice(Notice::SkipAsked { cause: SkipCause::TimedOut, .. }))
 }
 
 /// The time in which a value travels to three peers at 25 Mbit/s.
@@ -72,12 +72,12 @@ fn answers(node: &mut Node, source: u8, duty: Duty, value: &Value) -> Outputs {
 
 #[test]
 fn patience_with_an_attestation_is_three_round_trips_to_the_nearest_quorum_and_the_upload() {
-    for (round_trips_ms, patience_ms) in [(NEAR, 340), ([10, 50, 900], 250), ([2_000; 3], 6_100)] {
+    for (round_trips_ms, timeout_ms) in [(NEAR, 340), ([10, 50, 900], 250), ([2_000; 3], 6_100)] {
         let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), round_trips_ms, |_| {});
         let own = node.vote(VOTE, 0);
         node.fetched(attesting(VOTE), &own);
-        let end = with_upload(node.time(VOTE, 3_999 + patience_ms), &own);
-        assert_eq!(first(&mut node, round_trips_ms, is_impatient), end, "{round_trips_ms:?}");
+        let end = with_upload(node.time(VOTE, 3_999 + timeout_ms), &own);
+        assert_eq!(first(&mut node, round_trips_ms, is_skip_on_timeout), end, "{round_trips_ms:?}");
     }
 }
 
@@ -87,7 +87,7 @@ fn a_leader_has_half_a_second_for_its_block_and_the_timers_whole_round_with_buil
         let mut node = building(NEAR, |config| config.takes_builders = takes_builders);
         node.fetched(proposing(BLOCK), &block(&node, Builds::Payload(None)));
         let is_over = |output: &Output| {
-            is_impatient(output) || matches!(output, Output::Notice(Notice::RoundTimeout { .. }))
+            is_skip_on_timeout(output) || matches!(output, Output::Notice(Notice::RoundTimeout { .. }))
         };
         assert_eq!(first(&mut node, NEAR, is_over), node.time(BLOCK, budget_ms));
     }
@@ -95,13 +95,13 @@ fn a_leader_has_half_a_second_for_its_block_and_the_timers_whole_round_with_buil
 
 #[test]
 fn patience_with_a_block_begins_with_the_own_one_and_follows_the_farthest_peer_up_to_a_second() {
-    for (round_trips_ms, patience_ms) in [(NEAR, 340), ([10, 10, 200], 700), ([10, 10, 2_000], 1_000)] {
+    for (round_trips_ms, timeout_ms) in [(NEAR, 340), ([10, 10, 200], 700), ([10, 10, 2_000], 1_000)] {
         let mut node = building(round_trips_ms, |_| {});
         node.at(BLOCK, 300);
         let own = block(&node, Builds::Payload(None));
         node.fetched(proposing(BLOCK), &own);
-        let end = with_upload(node.time(BLOCK, 300 + patience_ms), &own);
-        assert_eq!(first(&mut node, round_trips_ms, is_impatient), end, "{round_trips_ms:?}");
+        let end = with_upload(node.time(BLOCK, 300 + timeout_ms), &own);
+        assert_eq!(first(&mut node, round_trips_ms, is_skip_on_timeout), end, "{round_trips_ms:?}");
     }
 }
 
@@ -116,7 +116,7 @@ fn a_block_that_has_arrived_gets_a_second_for_its_votes_and_one_that_is_withheld
         node.hear(duty, said(Kind::PrePrepare, 2, 1, Some(leaders.hash)), &values);
         let end =
             if is_withheld { with_upload(node.time(BLOCK, 740), &own) } else { node.time(BLOCK, 1_400) };
-        assert_eq!(first(&mut node, NEAR, is_impatient), end, "withheld: {is_withheld}");
+        assert_eq!(first(&mut node, NEAR, is_skip_on_timeout), end, "withheld: {is_withheld}");
     }
 }
 

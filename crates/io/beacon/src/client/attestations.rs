@@ -14,7 +14,7 @@ use super::{Client, read};
 use crate::error::{Error, Problem};
 
 impl Client {
-    /// The attestation data for `slot`. An endpoint may take `patience` for it, or the usual time if that is longer. Since Gloas requests
+    /// The attestation data for `slot`. An endpoint may take `timeout` for it, or the usual time if that is longer. Since Gloas requests
     /// name no committee: the index in the data says something else. An endpoint that demands one all the same gets committee 0.
     ///
     /// # Errors
@@ -23,7 +23,7 @@ impl Client {
         &self,
         slot: Slot,
         committee: Option<CommitteeIndex>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<AttestationData, Error> {
         let committee = committee.map(|index| format!("&committee_index={index}")).unwrap_or_default();
         let path = format!("/eth/v1/validator/attestation_data?slot={slot}{committee}");
@@ -38,7 +38,7 @@ impl Client {
         };
         let call = self.get("attestation_data", path, Limits::SMALL);
         self.first_answer(
-            Call { timeout: call.timeout.max(patience), needs_head: true, plainer_form, ..call },
+            Call { timeout: call.timeout.max(timeout), needs_head: true, plainer_form, ..call },
             read,
         )
         .await

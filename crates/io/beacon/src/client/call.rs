@@ -193,7 +193,7 @@ impl Call {
         RetryPolicy {
             kind: self.name,
             priority: self.priority,
-            patience: self.timeout,
+            hedge_after: self.timeout,
             pauses: PAUSES,
             lifetime,
         }

@@ -88,7 +88,7 @@ impl Client {
     ) -> Outcome<T> {
         let is_awaited =
             |endpoint: &Endpoint| endpoint.state() == State::Healthy && !self.lacks_head(endpoint.position);
-        let patience = |answers: &[Option<Result<T, Problem>>]| {
+        let timeout = |answers: &[Option<Result<T, Problem>>]| {
             let mut running = preferred.iter().zip(answers).filter(|(_, answer)| answer.is_none());
             if answers.iter().flatten().any(Result::is_ok) {
                 let is_worth_waiting = running.any(|(endpoint, _)| is_awaited(endpoint));
@@ -106,7 +106,7 @@ impl Client {
         };
         let requests: Vec<_> =
             preferred.iter().map(|endpoint| self.try_endpoint(endpoint, call, read)).collect();
-        let answers = gather(requests, patience).await;
+        let answers = gather(requests, timeout).await;
         let mut values = Vec::new();
         let mut failures = Vec::new();
         for (endpoint, answer) in preferred.iter().zip(answers) {

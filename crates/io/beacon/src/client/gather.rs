@@ -6,11 +6,11 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::{Instant, timeout_at};
 
-/// Runs the requests at once, and returns their answers in the same order. After each answer `patience` may say how much longer the
+/// Runs the requests at once, and returns their answers in the same order. After each answer `timeout` may say how much longer the
 /// others are waited for. Those that have not ended by the earliest such time are dropped.
 pub(super) async fn gather<T>(
     requests: Vec<impl Future<Output = T>>,
-    patience: impl Fn(&[Option<T>]) -> Option<Duration>,
+    timeout: impl Fn(&[Option<T>]) -> Option<Duration>,
 ) -> Vec<Option<T>> {
     let mut answers = Vec::new();
     let mut running = FuturesUnordered::new();
@@ -27,6 +27,6 @@ pub(super) async fn gather<T>(
         };
         let Some((place, answer)) = next else { return answers };
         answers[place] = Some(answer);
-        end = end.into_iter().chain(patience(&answers).map(|more| Instant::now() + more)).min();
+        end = end.into_iter().chain(timeout(&answers).map(|more| Instant::now() + more)).min();
     }
 }

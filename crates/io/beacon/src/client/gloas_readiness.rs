@@ -19,7 +19,7 @@ use crate::api::MediaType;
 use crate::error::Problem;
 
 /// Longest wait for an answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longest list of builders. It has room for about 2,000, in case a beacon node ignores the filter.
 const BUILDERS_BYTES: usize = 1 << 20;
@@ -52,7 +52,7 @@ impl Client {
     /// The endpoint does not tell.
     pub async fn reported_spec_at(&self, position: usize) -> Result<Spec, Problem> {
         let request = self.inner.endpoints[position].reported_spec(&self.inner);
-        timeout(PATIENCE, request).await.unwrap_or(Err(Problem::TimedOut(PATIENCE)))
+        timeout(TIMEOUT, request).await.unwrap_or(Err(Problem::TimedOut(TIMEOUT)))
     }
 
     /// The routes of Gloas that an endpoint did not know at their latest requests.
@@ -94,7 +94,7 @@ impl Client {
     async fn probe(&self, position: usize, path: String) -> Result<Probed, Problem> {
         let call = Call::submit(&self.inner.config, PROBE, path, MediaType::Json, Bytes::from_static(b"[]"));
         let endpoint = &self.inner.endpoints[position];
-        match self.exchange_within(PATIENCE, endpoint, &call.with_fork(Fork::Gloas), &empty_or_json).await {
+        match self.exchange_within(TIMEOUT, endpoint, &call.with_fork(Fork::Gloas), &empty_or_json).await {
             Ok(()) => Ok(Probed::Accepted),
             Err(Problem::Status { code, .. }) if lacks_route(code) => Ok(Probed::NoRoute),
             Err(Problem::Status { code, .. }) if refuses_content(code) => Ok(Probed::Rejected),
@@ -122,7 +122,7 @@ impl Client {
         );
         let endpoint = &self.inner.endpoints[position];
         let entries: Vec<BuilderEntry> =
-            match self.exchange_within(PATIENCE, endpoint, &call, &read::data).await {
+            match self.exchange_within(TIMEOUT, endpoint, &call, &read::data).await {
                 Err(Problem::Status { code, .. }) if lacks_route(code) || refuses_content(code) => {
                     return Ok(None);
                 }

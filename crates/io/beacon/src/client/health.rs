@@ -112,10 +112,10 @@ pub(crate) struct Warnings {
 }
 
 impl Warnings {
-    /// Takes a failure. True once, when this kind of request has failed for `patience` at an endpoint that counts as healthy.
-    pub(crate) fn fail(&mut self, request: &'static str, now: Instant, patience: Duration) -> bool {
+    /// Takes a failure. True once, when this kind of request has failed for `timeout` at an endpoint that counts as healthy.
+    pub(crate) fn fail(&mut self, request: &'static str, now: Instant, timeout: Duration) -> bool {
         let since = self.failing.entry(request).or_insert(Some(now));
-        since.take_if(|since| !self.is_unwell && now.duration_since(*since) >= patience).is_some()
+        since.take_if(|since| !self.is_unwell && now.duration_since(*since) >= timeout).is_some()
     }
 
     pub(crate) fn succeed(&mut self, request: &'static str) {

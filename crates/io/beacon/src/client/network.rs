@@ -50,13 +50,13 @@ impl Client {
         endpoints: &[Arc<Endpoint>],
         is_enough: impl Fn(&[Option<Result<Spec, Problem>>]) -> bool,
     ) -> Vec<Result<Spec, EndpointFailure>> {
-        let patience = self.inner.config.hedge_delay;
+        let timeout = self.inner.config.hedge_delay;
         let requests: Vec<_> = endpoints.iter().map(|endpoint| self.spec_of(endpoint)).collect();
         let time_left = |answers: &[Option<Result<Spec, Problem>>]| {
-            if is_enough(answers) { Some(patience) } else { None }
+            if is_enough(answers) { Some(timeout) } else { None }
         };
         let answers = gather(requests, time_left).await;
-        let results = answers.into_iter().map(|told| told.unwrap_or(Err(Problem::TimedOut(patience))));
+        let results = answers.into_iter().map(|told| told.unwrap_or(Err(Problem::TimedOut(timeout))));
         results
             .zip(endpoints)
             .map(|(told, endpoint)| told.map_err(|problem| endpoint.failure(problem)))

@@ -417,14 +417,14 @@ impl Client {
     /// Whether a preferred endpoint has it. The callers ask again after a pause, so a slow endpoint is waited for no longer than that.
     async fn any_has(&self, published: Published) -> bool {
         let preferred = self.order().preferred;
-        let patience = |answers: &[Option<bool>]| {
+        let timeout = |answers: &[Option<bool>]| {
             let is_awaited =
                 preferred.iter().zip(answers).any(|(endpoint, has)| has.is_none() && !endpoint.is_silent());
             Some(if is_awaited && !answers.contains(&Some(true)) { POLL_PAUSE } else { Duration::ZERO })
         };
         let requests: Vec<_> =
             preferred.iter().map(|endpoint| self.has_published(endpoint, published)).collect();
-        gather(requests, patience).await.contains(&Some(true))
+        gather(requests, timeout).await.contains(&Some(true))
     }
 
     /// Whether this endpoint has it.

@@ -48,7 +48,7 @@ impl Client {
     /// Notes whether a kind of request has failed at an endpoint, and returns whether the log should warn of that. It should once
     /// until the next success, and not for one of several endpoints while its condition may still come to explain the failure.
     pub fn should_warn(&self, position: usize, request: &'static str, has_failed: bool) -> bool {
-        let patience = if self.is_watched() && self.has_several() {
+        let timeout = if self.is_watched() && self.has_several() {
             JUDGED_WITHIN_SLOTS * self.slot_duration()
         } else {
             Duration::ZERO
@@ -58,7 +58,7 @@ impl Client {
             warnings.succeed(request);
             return false;
         }
-        warnings.fail(request, Instant::now(), patience)
+        warnings.fail(request, Instant::now(), timeout)
     }
 
     /// Logs the problem of a submission or a stream, if it has one.

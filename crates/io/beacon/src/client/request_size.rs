@@ -11,7 +11,7 @@ use crate::error::Problem;
 const TEST_BYTES: usize = 10 * (128 << 10);
 
 /// Longest wait for the answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
     /// Asks the endpoint at this position for one validator, in a request that is padded with spaces. `None` if its answer shows nothing.
@@ -21,7 +21,7 @@ impl Client {
         let call = Call::ask_json(&self.inner.config, "request_size", path, body.into(), Limits::ERROR);
 
         match self
-            .exchange_within(PATIENCE, &self.inner.endpoints[position], &call, &|_: &Answer| Ok(()))
+            .exchange_within(TIMEOUT, &self.inner.endpoints[position], &call, &|_: &Answer| Ok(()))
             .await
         {
             Ok(()) => Some(true),

@@ -29,7 +29,7 @@ use crate::client::json_body;
 const VALUE_WEI: &str = "1";
 
 /// How long a block of Gloas waits for the payload that another node holds. After that it is answered alone, since it would be late.
-const PAYLOAD_PATIENCE: Duration = Duration::from_millis(1_500);
+const PAYLOAD_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// `GET /eth/v3/validator/blocks/{slot}?randao_reveal&graffiti`: answered when the cluster has decided. Other
 /// parameters, such as graffiti, builder settings and fee recipients, are ignored even if they are invalid, because the
@@ -71,7 +71,7 @@ pub(crate) async fn produce_v4<B: Backend>(
         proposal = proposal.without_payload();
     } else if proposal.is_payload_held() {
         let payload =
-            timeout(PAYLOAD_PATIENCE, app.backend.payload(proposal.slot(), proposal.block_root())).await;
+            timeout(PAYLOAD_TIMEOUT, app.backend.payload(proposal.slot(), proposal.block_root())).await;
         proposal = payload
             .ok()
             .and_then(Result::ok)

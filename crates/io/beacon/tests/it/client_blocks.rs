@@ -208,8 +208,12 @@ async fn a_block_with_seventy_two_blobs_is_read_and_published() {
         .route("/eth/v3/validator/blocks/9", get(move || async move { (headers, ssz) }))
         .route("/eth/v2/beacon/blocks", post(|| async {}));
     let node = Node::start(routes).await;
-    let patient = Duration::from_secs(60);
-    let limits = ClientConfig { block_timeout: patient, submit_timeout: patient, ..config([node.url()]) };
+    let with_long_timeouts = Duration::from_secs(60);
+    let limits = ClientConfig {
+        block_timeout: with_long_timeouts,
+        submit_timeout: with_long_timeouts,
+        ..config([node.url()])
+    };
     let client = client_with(limits);
     let produced = client.produce_block(Preset::Minimal, Slot(9), SignatureBytes([1; 96]), None, 0);
     let produced = produced.await.expect("it is read").proposal;

@@ -146,12 +146,13 @@ async fn the_fullest_aggregate_of_the_preferred_endpoints_wins() {
 #[tokio::test]
 async fn a_hung_endpoints_aggregate_is_awaited_for_the_grace_time_and_not_at_all_if_it_lacks_the_head() {
     let (hung, good) = (hung().await, with_votes(2).await);
-    let patient = ClientConfig { timeout: NEVER, ..config([hung.url(), good.url()]) };
+    let with_long_timeouts = ClientConfig { timeout: NEVER, ..config([hung.url(), good.url()]) };
     assert_eq!(
-        votes(&client_with(ClientConfig { grace: Duration::from_millis(10), ..patient.clone() })).await,
+        votes(&client_with(ClientConfig { grace: Duration::from_millis(10), ..with_long_timeouts.clone() }))
+            .await,
         2
     );
-    let client = client_with(patient);
+    let client = client_with(with_long_timeouts);
     for position in [0, 1] {
         crate::server_heads::announce(&client, position, "head", position as u8, "");
     }

@@ -42,9 +42,9 @@ async fn the_first_request_still_counts_when_its_company_is_turned_away() {
         ANSWER.into_response()
     };
     let node = Node::start(Router::new().route(VERSION, get(answer))).await;
-    let patient =
+    let with_long_timeouts =
         ClientConfig { timeout: Duration::from_secs(1), retries_queries: true, ..config([node.url()]) };
-    let client = client_with(patient).until(Instant::now() + Duration::from_secs(3_600));
+    let client = client_with(with_long_timeouts).until(Instant::now() + Duration::from_secs(3_600));
     // The network is checked first, so that both requests for the version go out.
     client.syncing().await.expect_err("it has no such route");
     assert_eq!(client.version().await.expect("an answer"), "late");

@@ -177,9 +177,12 @@ async fn a_stalled_handshake_times_out() {
 #[tokio::test]
 async fn a_stalled_handshake_does_not_keep_the_server_from_shutting_down() {
     let files = Files::of(&Authority::new().signs());
-    let patient = Duration::from_secs(3600);
-    let config =
-        ServerConfig { handshake_timeout: patient, drain_timeout: patient, ..ServerConfig::default() };
+    let with_long_timeouts = Duration::from_secs(3600);
+    let config = ServerConfig {
+        handshake_timeout: with_long_timeouts,
+        drain_timeout: with_long_timeouts,
+        ..ServerConfig::default()
+    };
     let (_node, api) = api_with(files.tls(), config).await;
     let mut silent = TcpStream::connect(api.address).await.expect("it listens");
     silent.write_all(b"\x16\x03\x01").await.expect("it reads");

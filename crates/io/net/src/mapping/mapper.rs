@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::gateway::{Failure, Gateway, Lease};
 use super::router::Router;
-use super::{ATTEMPT, Mapping, PATIENCE};
+use super::{ATTEMPT, Mapping, TIMEOUT};
 use crate::address::{Transport, is_public_ip};
 
 /// How often the node asks whether its mapping is still there. A router that restarts forgets it, and the provider may change the
@@ -69,7 +69,7 @@ impl Mapper {
             let gateway = gateway();
             // When a VPN comes up, the home's router must not keep a port open that leads to this node.
             if self.held.as_ref().is_some_and(|held| Some(held.router.gateway) != gateway) {
-                let _ = timeout(PATIENCE, self.remove()).await;
+                let _ = timeout(TIMEOUT, self.remove()).await;
             }
             let mapping = match gateway {
                 Some(gateway) => timeout(ATTEMPT, self.attempt(gateway)).await.unwrap_or_default(),

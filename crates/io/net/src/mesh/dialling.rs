@@ -16,7 +16,7 @@ use super::links::Route;
 use crate::address::{Transport, is_circuit, transport_of};
 
 /// While a host is eager: how long a dial over TCP holds up the next. One silent address makes a dial last until its deadline.
-const EAGER_PATIENCE: Duration = Duration::from_millis(500);
+const EAGER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The dials of one peer on one route that may run before a new address has to wait.
 const PARALLEL_DIALS: usize = 3;
@@ -96,10 +96,10 @@ impl Driver {
         route: DialRoute,
         addresses: Vec<Multiaddr>,
     ) -> Result<(), DialError> {
-        let is_impatient = self.is_eager() && route == DialRoute::Direct(Transport::Tcp);
+        let is_skip_on_timeout = self.is_eager() && route == DialRoute::Direct(Transport::Tcp);
         let is_running = |dial: &&Dial| {
             (dial.peer, dial.route) == (peer, route)
-                && (!is_impatient || dial.since.elapsed() < EAGER_PATIENCE)
+                && (!is_skip_on_timeout || dial.since.elapsed() < EAGER_TIMEOUT)
         };
         let running: Vec<&Dial> = self.dials.values().filter(is_running).collect();
         let has_new_address =

@@ -105,13 +105,13 @@ impl Exchange {
     }
 
     /// Sends this node's priorities for the slot to all peers. Returns them together with the priorities of the peers that respond
-    /// within `patience`.
+    /// within `max_wait`.
     pub(crate) async fn with(
         &self,
         peers: &BTreeMap<PeerIndex, Requester>,
         codec: &Codec,
         slot: Slot,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Vec<SignedPriorities> {
         let own = self.own(slot);
         let ask = |peer| self.ask(peer, codec, &own);
@@ -125,7 +125,7 @@ impl Exchange {
             }
         };
         // Whoever is late is left out.
-        let _ = timeout(patience, join(join_all(peers.values().map(ask)), all)).await;
+        let _ = timeout(max_wait, join(join_all(peers.values().map(ask)), all)).await;
         let mut received = self.of(slot);
         received.push(own);
         received

@@ -33,7 +33,7 @@ async fn a_peer_at_an_unknown_address_connects_while_silent_strangers_have_all_p
 }
 
 /// Limits under which no stalled message and no unanswered ping ends anything.
-fn patient(limits: Limits) -> Limits {
+fn with_long_timeouts(limits: Limits) -> Limits {
     let hour = Duration::from_secs(3_600);
     Limits { receive_deadline: hour, ping_timeout: hour, ..limits }
 }
@@ -81,7 +81,8 @@ const BEYOND_THE_ALLOWANCE: usize = 290;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes over five seconds"]
 async fn a_peer_that_exceeds_its_unread_bytes_loses_those_streams_and_harms_no_other() {
-    let mut node = start(with_host(config(0, 3), |host| host.limits = patient(Limits::default()))).await;
+    let mut node =
+        start(with_host(config(0, 3), |host| host.limits = with_long_timeouts(Limits::default()))).await;
     let address = node.host.listening()[0].clone();
     let mut connections = flood(&address).await;
     until_reset(&mut connections, BEYOND_THE_ALLOWANCE).await;
@@ -102,7 +103,8 @@ fn peak_mib() -> usize {
 #[ignore = "by hand: it measures the whole process, and so has to run alone"]
 #[expect(clippy::print_stdout, reason = "the figure is what it is run for")]
 async fn by_hand_a_flooding_peer_takes_little_more_memory_than_its_budget() {
-    let node = start(with_host(config(0, 2), |host| host.limits = patient(Limits::default()))).await;
+    let node =
+        start(with_host(config(0, 2), |host| host.limits = with_long_timeouts(Limits::default()))).await;
     let address = node.host.listening()[0].clone();
     RawPeer::connect(&key(1), &address).await.send(Class::Consensus.id(), &frame(b"garbage")).await;
     let before = peak_mib();

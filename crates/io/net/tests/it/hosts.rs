@@ -117,7 +117,7 @@ pub(crate) async fn next_message(node: &mut Node) -> ConsensusMessage {
 }
 
 /// Two hosts that give large messages time: a build for tests is slow with them.
-async fn patient() -> Vec<Node> {
+async fn with_long_timeouts() -> Vec<Node> {
     let limits = Limits { receive_deadline: TIMEOUT, send_deadline: TIMEOUT, ..Limits::default() };
     connected_with(2, limits).await
 }
@@ -125,7 +125,7 @@ async fn patient() -> Vec<Node> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes over five seconds"]
 async fn a_message_of_several_megabytes_passes() {
-    let mut nodes = patient().await;
+    let mut nodes = with_long_timeouts().await;
     let sent = proposal_for(16_000, 9);
     assert!(sent.values[0].bytes.len() > 5_000_000);
     nodes[0].host.send_consensus(To::All, &sent, true, soon());
@@ -153,7 +153,7 @@ async fn large_messages_are_written_in_the_order_in_which_they_were_sent() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes over five seconds"]
 async fn large_messages_all_arrive() {
-    let mut nodes = patient().await;
+    let mut nodes = with_long_timeouts().await;
     nodes[0].host.send_consensus(To::All, &proposal_for(16_000, 9), true, soon());
     nodes[0].host.send_consensus(To::All, &proposal_for(500, 10), true, soon());
     nodes[0].host.send_consensus(To::All, &proposal_for(500, 11), true, soon());

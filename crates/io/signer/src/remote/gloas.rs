@@ -25,7 +25,7 @@ use super::{RemoteSigner, SIGNATURE_MAX};
 const NOBODY: PublicKeyBytes = infinity_key();
 
 /// Longest wait for the answer to one request of the test.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The size of the test's request for a payload. A real payload goes to the signer whole, and its JSON takes twice its bytes.
 const PAYLOAD_REQUEST_BYTES: usize = 4 << 20;
@@ -163,7 +163,7 @@ impl RemoteSigner {
     /// Returns the status of the answer, if one comes in time.
     async fn ask_nobody(&self, json: Vec<u8>) -> Option<u16> {
         let path = format!("sign/{NOBODY}");
-        let answer = timeout(PATIENCE, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
+        let answer = timeout(TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
         Some(answer.await.ok()?.ok()?.status.as_u16())
     }
 }

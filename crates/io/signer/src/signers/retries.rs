@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 const LOG_TARGET: &str = "signer::signers::pursuit";
 
 /// After this time a request is overdue, unless the signer's last signature took nearly as long. From Gloas on, a block has three seconds.
-const PATIENCE: Duration = Duration::from_millis(500);
+const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
 const PAUSES: Backoff = Backoff::between_ms(100, 4_000);
 
@@ -110,8 +110,8 @@ impl WatchedSigner {
 
     async fn report_when_overdue(&self, delays: &Delays) -> Infallible {
         let asked_at = Instant::now();
-        let patience = PATIENCE.max(self.health.lock().latency * 3 / 2);
-        sleep(patience).await;
+        let timeout = HEDGE_AFTER.max(self.health.lock().latency * 3 / 2);
+        sleep(timeout).await;
 
         self.note_failure(asked_at, "overdue");
         delays.overdue.notify_one();
@@ -180,7 +180,7 @@ fn retry_policy(order: &SigningOrder) -> RetryPolicy {
         _ => ("unslashable", Priority::Usual, PAUSES),
     };
     let lifetime = order.until().saturating_duration_since(std::time::Instant::now());
-    RetryPolicy { kind, priority, patience: PATIENCE, pauses, lifetime }
+    RetryPolicy { kind, priority, hedge_after: HEDGE_AFTER, pauses, lifetime }
 }
 
 fn copy_order(order: &SigningOrder) -> SigningOrder {

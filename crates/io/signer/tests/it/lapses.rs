@@ -15,7 +15,7 @@ use futures::future::join_all;
 use serde_json::json;
 use signer::{RemoteSigner, Signers};
 
-use crate::remote::{PATIENCE, config, lock, reveals, share, spec};
+use crate::remote::{TIMEOUT, config, lock, reveals, share, spec};
 use crate::remote_requests::{aggregate, data, order};
 use crate::remote_server::{Received, Reply, Server, answer};
 use crate::setting::key;
@@ -162,8 +162,8 @@ async fn a_firewall_that_has_forgotten_all_kept_connections_costs_no_signature()
         if request.before == 0 { answer(200, &SIGNATURE.to_string()) } else { Reply::Silence }
     };
     let (_server, signers) = only_signer(only_on_new_connections).await;
-    assert_eq!(signers.sign(reveals(8, PATIENCE)).await, vec![Ok(SIGNATURE); 8]);
-    assert_eq!(signers.sign(reveals(1, PATIENCE)).await, [Ok(SIGNATURE)]);
+    assert_eq!(signers.sign(reveals(8, TIMEOUT)).await, vec![Ok(SIGNATURE); 8]);
+    assert_eq!(signers.sign(reveals(1, TIMEOUT)).await, [Ok(SIGNATURE)]);
 }
 
 #[tokio::test]

@@ -43,19 +43,19 @@ fn client(url: &Url, validators: u8) -> RemoteSigner {
     RemoteSigner::new(config(url), &lock(validators), spec()).expect("a sound address")
 }
 
-pub(crate) fn reveals(validators: u8, patience: Duration) -> SigningOrder {
+pub(crate) fn reveals(validators: u8, timeout: Duration) -> SigningOrder {
     let reveal = |number| (key(number), Message::Duty(Signed::Randao { epoch: Epoch(1) }));
-    SigningOrder::unslashable((1..=validators).map(reveal), &spec(), Instant::now() + patience)
+    SigningOrder::unslashable((1..=validators).map(reveal), &spec(), Instant::now() + timeout)
         .expect("harmless")
 }
 
 /// Longer than any answer of a test takes.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What becomes of one message when the signer replies so.
 async fn sign_one(reply: impl Fn() -> Reply + Send + Sync + 'static) -> Result<SignatureBytes, SignerError> {
     let server = Server::start(move |_| reply()).await;
-    client(&server.url, 1).sign(reveals(1, PATIENCE)).await.remove(0)
+    client(&server.url, 1).sign(reveals(1, TIMEOUT)).await.remove(0)
 }
 
 #[tokio::test]
@@ -154,7 +154,7 @@ async fn a_limit_on_the_size_of_requests_is_found_and_a_signer_without_one_gets_
 async fn a_refused_message_of_gloas_names_the_release_that_is_needed() {
     let server = Server::start(|_| answer(400, "")).await;
     let preferences = [(key(1), Message::Duty(Signed::ProposerPreferences(Default::default())))];
-    let order = SigningOrder::unslashable(preferences, &spec(), Instant::now() + PATIENCE).expect("harmless");
+    let order = SigningOrder::unslashable(preferences, &spec(), Instant::now() + TIMEOUT).expect("harmless");
     let error = client(&server.url, 1).sign(order).await.remove(0).expect_err("no signature");
     assert_eq!(error.code(), "signer_lacks_gloas");
     assert!(error.to_string().contains("mention this network's fork"), "{error}");
@@ -165,7 +165,7 @@ async fn a_signer_that_does_not_listen_is_named() {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.1:0".parse().expect("an address")).expect("a port");
     let url: Url = format!("http://{}", socket.local_addr().expect("an address")).parse().expect("a URL");
-    let error = client(&url, 1).sign(reveals(1, PATIENCE)).await.remove(0).expect_err("nobody listens");
+    let error = client(&url, 1).sign(reveals(1, TIMEOUT)).await.remove(0).expect_err("nobody listens");
     let name = name(&url);
     let expected = format!("the remote signer {name} is unreachable (Connection refused");
     assert!(error.to_string().starts_with(&expected), "{error}");
@@ -181,7 +181,7 @@ async fn a_signer_that_cannot_be_reached_is_told_from_one_that_is_slow() {
     let address = full.local_addr().expect("an address");
     let _first = TcpStream::connect(address).await.expect("the place is free");
     let url = format!("http://{address}").parse().expect("a URL");
-    let error = client(&url, 1).sign(reveals(1, PATIENCE)).await.remove(0).expect_err("no connection");
+    let error = client(&url, 1).sign(reveals(1, TIMEOUT)).await.remove(0).expect_err("no connection");
     let why = "connection timed out".to_owned();
     assert_eq!(error, SignerError::Unreachable { signer: format!("http://{address}"), why });
 }
@@ -211,7 +211,7 @@ async fn connections_are_few_and_kept() {
     let server = Server::start(|_| answer(200, &SIGNATURE.to_string())).await;
     let signer = client(&server.url, 120);
     for _ in 0..2 {
-        let signed = signer.sign(reveals(120, PATIENCE)).await;
+        let signed = signer.sign(reveals(120, TIMEOUT)).await;
         assert!(signed.iter().all(Result::is_ok), "{signed:?}");
     }
     assert_eq!(server.received().len(), 240);
@@ -227,7 +227,7 @@ async fn a_kept_connection_may_have_been_closed() {
     let server = server.await;
     let signer = client(&server.url, 1);
     for _ in 0..3 {
-        assert_eq!(signer.sign(reveals(1, PATIENCE)).await, [Ok(SIGNATURE)]);
+        assert_eq!(signer.sign(reveals(1, TIMEOUT)).await, [Ok(SIGNATURE)]);
     }
 }
 
@@ -241,7 +241,7 @@ async fn credentials_reach_the_signer_and_no_message() {
     url.set_query(Some("token=def"));
     let signer = client(&url, 1);
     let error = signer.refresh().await.expect_err("not allowed");
-    let signing = signer.sign(reveals(1, PATIENCE)).await.remove(0).expect_err("not allowed");
+    let signing = signer.sign(reveals(1, TIMEOUT)).await.remove(0).expect_err("not allowed");
     for shown in [format!("{error} {signing}"), format!("{signer:?}"), format!("{:?}", config(&url))] {
         assert!(shown.contains(&format!("{}…", server.url)), "{shown}");
         for secret in ["operator", "hunter2", "key-abc", "def"] {
@@ -301,7 +301,7 @@ async fn a_whole_key_is_noticed_and_not_used_whatever_else_is_listed() {
         assert_eq!(signer.refresh().await.err(), whole(1).or(whole(2)), "{listed:?}");
         let usable = [1, 2].into_iter().filter(|number| has(*number, 1) && !has(*number, 2));
         assert_eq!(signer.validators(), usable.map(key).collect(), "{listed:?}");
-        for (number, signed) in (1..).zip(signer.sign(reveals(2, PATIENCE)).await) {
+        for (number, signed) in (1..).zip(signer.sign(reveals(2, TIMEOUT)).await) {
             match whole(number) {
                 Some(whole) => assert_eq!(signed, Err(whole), "{listed:?}"),
                 None => assert!(signed == Ok(SIGNATURE) || !has(number, 1), "{listed:?}: {signed:?}"),

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use signer::RemoteSigner;
 use slashing::{DutyId, Item, Request, Signable};
 
-use crate::remote::{PATIENCE, config, lock, spec};
+use crate::remote::{TIMEOUT, config, lock, spec};
 use crate::remote_server::{Server, answer};
 use crate::setting::*;
 
@@ -24,7 +24,7 @@ const PROOF: SignatureBytes = SignatureBytes([3; 96]);
 
 /// An order of one message, with the permit or consent that it needs.
 pub(crate) fn order(message: Message) -> SigningOrder {
-    let (spec, until) = (spec(), Instant::now() + PATIENCE);
+    let (spec, until) = (spec(), Instant::now() + TIMEOUT);
     let what = match &message {
         Message::Duty(Signed::Attestation { data, .. }) => {
             Signable::Attestation { source: data.source.epoch, target: data.target.epoch }

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use serde_json::json;
 use signer::{RemoteSigner, Signers};
 
-use crate::remote::{PATIENCE, config, lock, reveals, share, spec};
+use crate::remote::{TIMEOUT, config, lock, reveals, share, spec};
 use crate::remote_server::{Received, Reply, Server, answer};
 
 fn signature(number: u8) -> Reply {
@@ -36,7 +36,7 @@ async fn pair(servers: [&Server; 2]) -> Signers {
 
 /// Which signer signed for each validator, or why none did.
 async fn sign(signers: &Signers) -> Vec<Result<u8, &'static str>> {
-    let results = signers.sign(reveals(2, PATIENCE)).await.into_iter();
+    let results = signers.sign(reveals(2, TIMEOUT)).await.into_iter();
     results.map(|result| result.map(|signature| signature.0[0]).map_err(|why| why.code())).collect()
 }
 
@@ -90,8 +90,8 @@ async fn a_slow_signer_is_asked_again_when_the_other_is_gone() {
 
 /// The first batch of an order whose deadline is an hour away. It comes in time only if it does not wait for a silent signer.
 async fn first_batch(signers: &Signers) -> Vec<NumberedSignature> {
-    let mut batches = signers.sign_in_batches(reveals(2, 60 * PATIENCE));
-    let batch = tokio::time::timeout(PATIENCE, batches.next()).await;
+    let mut batches = signers.sign_in_batches(reveals(2, 60 * TIMEOUT));
+    let batch = tokio::time::timeout(TIMEOUT, batches.next()).await;
     batch.expect("the batch does not wait").expect("there is a batch")
 }
 

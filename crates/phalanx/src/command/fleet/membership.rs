@@ -17,7 +17,7 @@ use crate::settings::fleet::monitoring_address;
 use crate::terminal;
 
 /// How long a port of this machine may take to accept a connection.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn add(fleet_dir: &Path, name: &str) -> anyhow::Result<ExitCode> {
     let fleet = Fleet::open(fleet_dir)?;
@@ -97,7 +97,7 @@ pub(super) fn remove(fleet_dir: &Path, name: &str, yes: bool) -> anyhow::Result<
 /// A node that still waits for its beacon node has no open ledger, and one with other settings may have another port. So both are tried.
 fn may_run(fleet: &Fleet, member: &Member) -> anyhow::Result<bool> {
     let address = monitoring_address(&member.directory, fleet.ports()?.get(&member.name).copied());
-    if address.is_some_and(|address| TcpStream::connect_timeout(&address, PATIENCE).is_ok()) {
+    if address.is_some_and(|address| TcpStream::connect_timeout(&address, TIMEOUT).is_ok()) {
         return Ok(true);
     }
     let data = DataDirectory::at(&member.directory);

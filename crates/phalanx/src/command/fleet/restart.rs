@@ -18,7 +18,7 @@ use crate::environment::runtime;
 use crate::fleet::Member;
 
 /// How long a restarted node has to work again. Without its peers' word it waits two epochs.
-const PATIENCE: Duration = Duration::from_secs(20 * 60);
+const TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
 /// How long a restarted node has to answer at all.
 const SILENCE: Duration = Duration::from_secs(120);
@@ -127,7 +127,7 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
             Err(_) => {}
         }
         ensure!(
-            began.elapsed() < PATIENCE && answered.elapsed() < SILENCE,
+            began.elapsed() < TIMEOUT && answered.elapsed() < SILENCE,
             Explanation::new("the node did not recover after the restart")
                 .help(format!("Check `journalctl -u {unit}`"))
         );

@@ -20,7 +20,7 @@ use crate::settings::fleet::monitoring_address;
 use crate::terminal;
 
 /// How long a node has for its answer. One that hangs must not hold up the others' lines.
-const PATIENCE: Duration = Duration::from_millis(1_200);
+const TIMEOUT: Duration = Duration::from_millis(1_200);
 
 /// The longest lock that is read.
 const LOCK_BYTES: usize = 256 << 20;
@@ -122,7 +122,7 @@ impl Node {
                 "The request timed out. Check the machine's load and the node's log",
             )
         };
-        let json = tokio::time::timeout(PATIENCE, asked).await.map_err(hangs)??;
+        let json = tokio::time::timeout(TIMEOUT, asked).await.map_err(hangs)??;
         let status = NodeStatus::deserialize(&json).unwrap_or_default();
         if status.runs_lock(self.lock.lock_hash) {
             Ok((status, json))

@@ -24,7 +24,7 @@ const CHAIN_PAUSE: Duration = Duration::from_secs(12);
 /// The pause after one that may have fetched the queue of deposits, which has tens of megabytes.
 const QUEUE_PAUSE: Duration = Duration::from_secs(120);
 /// How long the advice waits for all nodes. After that, enough nodes for a duty will do.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts to wait in the background.
 pub(super) fn announce(place: &Place, run: &Run) {
@@ -70,7 +70,7 @@ fn wait_for_advice(
         let Some(view) = ClusterView::of(status) else { continue };
         let nodes = view.nodes(&lock);
         let running_for = running_since.get_or_insert_with(Instant::now).elapsed();
-        if view.switching().is_some() || (!nodes.iter().all(|node| node.counts()) && running_for < PATIENCE) {
+        if view.switching().is_some() || (!nodes.iter().all(|node| node.counts()) && running_for < TIMEOUT) {
             continue;
         }
         // The chain is looked at once even without enough nodes, since mostly all is paid.

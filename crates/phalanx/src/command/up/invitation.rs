@@ -19,7 +19,7 @@ use crate::settings::remedy::RESTORE;
 const PIPE_SILENCE: Duration = Duration::from_secs(2);
 
 /// Longest wait for a pipe that has to bring the invitation. A program before it may ask for a password first.
-const PIPE_PATIENCE: Duration = Duration::from_secs(300);
+const PIPE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The silence after which all that was pasted has arrived.
 const PASTE_SILENCE: Duration = Duration::from_millis(300);
@@ -104,33 +104,33 @@ fn piped_at_last() -> anyhow::Result<Option<Invitation>> {
     if !has_input(Some(PIPE_SILENCE))? {
         eprintln!(
             "waiting up to {} for the invitation on standard input",
-            cluster::words::duration(PIPE_PATIENCE.as_secs())
+            cluster::words::duration(PIPE_TIMEOUT.as_secs())
         );
     }
-    piped(PIPE_PATIENCE)
+    piped(PIPE_TIMEOUT)
 }
 
-fn piped(patience: Duration) -> anyhow::Result<Option<Invitation>> {
-    let bytes = input(Some(patience), PIPE_SILENCE)?;
+fn piped(timeout: Duration) -> anyhow::Result<Option<Invitation>> {
+    let bytes = input(Some(timeout), PIPE_SILENCE)?;
     if bytes.trim_ascii().is_empty() {
         return Ok(None);
     }
     Invitation::from_bytes(&bytes).map(Some).context("no valid invitation on standard input")
 }
 
-/// What arrives on standard input within `patience`, and then until it ends, falls silent or is too long.
-fn input(mut patience: Option<Duration>, silence: Duration) -> anyhow::Result<Vec<u8>> {
+/// What arrives on standard input within `timeout`, and then until it ends, falls silent or is too long.
+fn input(mut timeout: Option<Duration>, silence: Duration) -> anyhow::Result<Vec<u8>> {
     let failed = "cannot read the invitation from standard input";
     // The buffer of `stdin()` would hide input from `has_input`.
     let mut unbuffered = File::from(stdin().as_fd().try_clone_to_owned().context(failed)?);
     let mut bytes = Vec::new();
     let mut part = [0; 4096];
-    while bytes.len() <= MAX_MESSAGE_BYTES && has_input(patience).context(failed)? {
+    while bytes.len() <= MAX_MESSAGE_BYTES && has_input(timeout).context(failed)? {
         match unbuffered.read(&mut part).context(failed)? {
             0 => break,
             length => bytes.extend(&part[..length]),
         }
-        patience = Some(silence);
+        timeout = Some(silence);
     }
     Ok(bytes)
 }

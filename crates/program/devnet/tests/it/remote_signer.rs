@@ -98,8 +98,8 @@ fn permit(validators: &[(GroupKey, ShareKey)], what: Signable, signing_root: Roo
 }
 
 /// Every validator of the lock is to sign this.
-fn order(lock: &Lock, message: &Message, patience: Duration) -> SigningOrder {
-    let (spec, until) = (spec(), Instant::now() + patience);
+fn order(lock: &Lock, message: &Message, timeout: Duration) -> SigningOrder {
+    let (spec, until) = (spec(), Instant::now() + timeout);
     let wanted = lock.validators.iter().map(|(key, _)| (*key, message.clone()));
     let what = match message {
         Message::Duty(Signed::Attestation { data, .. }) => {
@@ -123,7 +123,7 @@ fn order(lock: &Lock, message: &Message, patience: Duration) -> SigningOrder {
     };
     let permit = permit(&lock.validators, what, message.signing_root(&spec));
     // The disk has taken its time.
-    SigningOrder::permitted(permit, OrderedMessage::all(wanted, &spec), Instant::now() + patience)
+    SigningOrder::permitted(permit, OrderedMessage::all(wanted, &spec), Instant::now() + timeout)
 }
 
 async fn sign(

@@ -142,9 +142,9 @@ impl ChainClient {
         let spec = &self.config.spec;
         let is_before_gloas = spec.fork_at(spec.epoch_of(slot)) < Fork::Gloas;
         let committee = if is_before_gloas { Some(CommitteeIndex(0)) } else { None };
-        let patience_ms =
+        let timeout_ms =
             if source.is_some() && client.has_several() { CHECKPOINTS_TIMEOUT_MS.unsigned_abs() } else { 0 };
-        client.attestation_data(slot, committee, Duration::from_millis(patience_ms)).await
+        client.attestation_data(slot, committee, Duration::from_millis(timeout_ms)).await
     }
 
     async fn fetch_block(

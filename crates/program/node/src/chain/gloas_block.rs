@@ -6,7 +6,7 @@ use std::time::Duration;
 use beacon::api::payment::PaymentKind;
 use beacon::client::{Client, ProducedBlock};
 use diagnosis::attempts::LostBids;
-use duty::chain::BIDS_PATIENCE_MS;
+use duty::chain::BIDS_TIMEOUT_MS;
 use duty::{Duty, DutyKind, Head, HeadPayload, Input};
 use eth::{BuilderConfig, Fork, Graffiti, Hash32, Root, SignatureBytes, Slot};
 use futures::future::maybe_done;
@@ -14,13 +14,13 @@ use futures::future::maybe_done;
 use super::ChainClient;
 
 /// How long a beacon node may wait for the builders that it asks directly.
-const BUILDERS_PATIENCE: Duration = Duration::from_secs(1);
+const BUILDERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a block that is ready waits for the answer about its parent.
-const PARENT_PATIENCE: Duration = Duration::from_millis(50);
+const PARENT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How long after the second request's block the first one is still awaited. A block that both share comes at nearly the same time.
-const COMPARISON_PATIENCE: Duration = Duration::from_secs(1);
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether the beacon node has considered the builders' bids for a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl ChainClient {
         let (produced, committed) = tokio::select! {
             committed = &mut lookup => (production.await, committed),
             produced = &mut production => {
-                let committed = tokio::time::timeout(PARENT_PATIENCE, lookup).await.unwrap_or(None);
+                let committed = tokio::time::timeout(PARENT_TIMEOUT, lookup).await.unwrap_or(None);
                 (produced, committed)
             }
         };
@@ -134,7 +134,7 @@ impl ChainClient {
         taken: Root,
         with_builders: impl Future<Output = Result<ProducedBlock, beacon::Error>>,
     ) {
-        match tokio::time::timeout(COMPARISON_PATIENCE, with_builders).await {
+        match tokio::time::timeout(COMPARISON_TIMEOUT, with_builders).await {
             Ok(Ok(late)) if late.proposal.block_root() == taken => self.note_bids(slot, None),
             _ => {
                 warn_of_second_request(slot, "the beacon node did not respond within 1 second");
@@ -159,9 +159,9 @@ impl ChainClient {
     ) -> Result<(ProducedBlock, Bids), beacon::Error> {
         let mut with_builders = pin!(with_builders);
         let mut without_builders = pin!(maybe_done(without_builders));
-        let grace = Duration::from_millis(BIDS_PATIENCE_MS.unsigned_abs()) - BUILDERS_PATIENCE;
+        let grace = Duration::from_millis(BIDS_TIMEOUT_MS.unsigned_abs()) - BUILDERS_TIMEOUT;
         let second_is_due = async {
-            tokio::time::sleep(BUILDERS_PATIENCE).await;
+            tokio::time::sleep(BUILDERS_TIMEOUT).await;
             tokio::join!(without_builders.as_mut(), tokio::time::sleep(grace));
         };
         let first = tokio::select! {

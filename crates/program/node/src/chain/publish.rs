@@ -98,7 +98,7 @@ impl ChainClient {
         let retried = self.state.submissions.start(RetryPolicy {
             kind: duty.kind.name(),
             priority: Priority::Usual,
-            patience: lifetime,
+            hedge_after: lifetime,
             pauses: PAUSES,
             lifetime,
         });

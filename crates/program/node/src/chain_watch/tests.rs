@@ -149,12 +149,12 @@ impl Scene {
 
     async fn try_start(&self) -> Result<Started, NoChain> {
         let (known, endpoints) = (self.stored(), vec![self.first.url.clone(), self.second.url.clone()]);
-        let patient = Duration::from_secs(30);
+        let with_long_timeouts = Duration::from_secs(30);
         let config = ClientConfig {
             endpoints,
             chain: known.clone(),
-            timeout: patient,
-            hedge_delay: patient,
+            timeout: with_long_timeouts,
+            hedge_delay: with_long_timeouts,
             ..ClientConfig::default()
         };
         let client = Client::new(config, &mut Registry::default()).expect("usable endpoints");

@@ -436,7 +436,7 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
         }),
         slots_per_epoch: spec.slots_per_epoch,
         // This timeout is never reached, because the ceremony is called off when its suggestion expires.
-        patience: Duration::from_secs(2 * reconfiguration::limits::LIFETIME_S),
+        timeout: Duration::from_secs(2 * reconfiguration::limits::LIFETIME_S),
     })
 }
 

@@ -15,7 +15,7 @@ use store::fees::GasLimits;
 use crate::chain::ChainClient;
 
 /// Slots that peers get to sign the scheduled gas limit, before a node gives way to the registered one.
-const PATIENCE_SLOTS: u64 = 2;
+const TIMEOUT_SLOTS: u64 = 2;
 
 /// Epochs after the current one for which peers can have signed proposer preferences.
 const EPOCHS_AHEAD: u64 = 2;
@@ -72,7 +72,7 @@ impl ChainClient {
                 target_gas_limit: wanted,
             };
             let preferred = self.config.preferences.preferred();
-            let cannot_wait = now.0 >= since.0 + PATIENCE_SLOTS || proposer.slot.0 == now.0 + 1;
+            let cannot_wait = now.0 >= since.0 + TIMEOUT_SLOTS || proposer.slot.0 == now.0 + 1;
             let unpublished = if cannot_wait && preferred.gives_way(&wanted) {
                 ProposerPreferences { target_gas_limit: registered, ..wanted }
             } else {

@@ -142,15 +142,15 @@ impl Wins<'_> {
         let has_winner = listed
             .iter()
             .any(|builder| self.blocks.iter().any(|fee| self.may_have_won(builder, fee, listed)));
-        let patience = if has_winner { BLOCKS_PER_BUILDER * listed.len() } else { BLOCKS_WITHOUT_WINNER };
-        let latest = self.blocks.get(..patience)?;
+        let timeout = if has_winner { BLOCKS_PER_BUILDER * listed.len() } else { BLOCKS_WITHOUT_WINNER };
+        let latest = self.blocks.get(..timeout)?;
         let losers =
             listed.iter().filter(|builder| !latest.iter().any(|fee| self.may_have_won(builder, fee, listed)));
         let names: Vec<String> = losers.map(Builder::name).collect();
         if names.is_empty() {
             return None;
         }
-        Some(Gap::BuildersNeverWin(names, patience))
+        Some(Gap::BuildersNeverWin(names, timeout))
     }
 
     fn may_have_won(&self, builder: &Builder, fee: &Fee, listed: &[Builder]) -> bool {

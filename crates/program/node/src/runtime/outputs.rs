@@ -40,7 +40,7 @@ impl Runtime {
                 self.followed = Some(head);
             }
             Output::CheckLiveness(epoch) => self.spawn(|parts| parts.chain.clone().liveness(epoch)),
-            Output::ExchangePriorities { slot, patience_ns } => self.exchange_priorities(slot, patience_ns),
+            Output::ExchangePriorities { slot, timeout_ns } => self.exchange_priorities(slot, timeout_ns),
             Output::AnnounceHead(head) => {
                 _ = self.parts.chain.state.progress.peers_head.send_replace(Some(head))
             }

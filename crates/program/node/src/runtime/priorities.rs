@@ -17,13 +17,13 @@ pub(super) struct Common {
 }
 
 impl Runtime {
-    pub(super) fn exchange_priorities(&self, slot: Slot, patience_ns: i64) {
+    pub(super) fn exchange_priorities(&self, slot: Slot, timeout_ns: i64) {
         let host = self.parts.host.clone();
         let results = self.input_sender();
-        let patience = Duration::from_nanos(patience_ns.unsigned_abs());
+        let timeout = Duration::from_nanos(timeout_ns.unsigned_abs());
         let minimum = self.parts.engine.threshold();
         self.tasks.spawn(async move {
-            if let Some(value) = host.common_priorities(slot, minimum, patience).await {
+            if let Some(value) = host.common_priorities(slot, minimum, timeout).await {
                 // The runtime may have stopped.
                 let _ = results.send(Input::Priorities { slot, value }).await;
             }

@@ -140,7 +140,7 @@ const LAST_CHANGE: u8 = 30;
 /// That writer is killed as soon as this change is seen.
 const KILLED_AFTER: u8 = 12;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn each_file_has_its_latest_change_after_a_kill_and_is_whole_at_any_moment() {
@@ -185,7 +185,7 @@ fn kill_at_work(kept: &Kept, scene: &Scene) {
 /// Reads the file without a pause, from the first of these changes until it has the last. Each reading finds what a kill at that moment
 /// would leave, so none may find less than the one before.
 fn watch_until(kept: &Kept, scene: &Scene, changes: RangeInclusive<u8>) {
-    let limit = Instant::now() + PATIENCE;
+    let limit = Instant::now() + TIMEOUT;
     let mut latest = *changes.start();
     while latest < *changes.end() {
         let found = (kept.read)(scene);

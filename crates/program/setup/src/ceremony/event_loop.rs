@@ -40,7 +40,7 @@ pub(super) struct CeremonyLoop {
     me: PeerIndex,
     names: OperatorNames,
     /// How long to wait at one stage.
-    patience: Duration,
+    timeout: Duration,
     jobs: LocalJobs,
     invitations: UsedInvitations,
     /// The progress that was last shown.
@@ -53,11 +53,11 @@ impl CeremonyLoop {
         me: PeerIndex,
         invitations: UsedInvitations,
         jobs: LocalJobs,
-        patience: Duration,
+        timeout: Duration,
     ) -> CeremonyLoop {
         CeremonyLoop {
             names: OperatorNames::new(host.clone()),
-            patience,
+            timeout,
             host,
             me,
             jobs,
@@ -80,7 +80,7 @@ impl CeremonyLoop {
         let mut is_leaving = ceremony.waiting().stage == Stage::Leaving;
         let mut stage = ceremony.waiting().stage;
         let mut since = Instant::now();
-        let mut has_told_patience = false;
+        let mut has_reported_timeout = false;
         loop {
             for output in outputs.drain(..) {
                 match output {
@@ -123,14 +123,14 @@ impl CeremonyLoop {
                     report(progress);
                     continue;
                 }
-                () = tokio::time::sleep_until(since + STILL_WAITING_AFTER), if stage == Stage::Gathering && !has_told_patience => {
-                    has_told_patience = true;
-                    report(Progress::StillWaiting { until: unix_now() + self.patience.saturating_sub(since.elapsed()).as_secs() });
+                () = tokio::time::sleep_until(since + STILL_WAITING_AFTER), if stage == Stage::Gathering && !has_reported_timeout => {
+                    has_reported_timeout = true;
+                    report(Progress::StillWaiting { until: unix_now() + self.timeout.saturating_sub(since.elapsed()).as_secs() });
                     continue;
                 }
-                () = tokio::time::sleep_until(since + self.patience) => {
+                () = tokio::time::sleep_until(since + self.timeout) => {
                     let missing = self.listed(&ceremony.waiting().peers);
-                    return Err(Error::CeremonyOverdue { missing, waited: self.patience });
+                    return Err(Error::CeremonyOverdue { missing, waited: self.timeout });
                 }
                 () = &mut leave_timeout, if !staying.is_empty() => {
                     staying.into_iter().map(JournalEntry::Left).collect()

@@ -212,7 +212,7 @@ mod tests {
             ledger: None,
             fee_files: None,
             slots_per_epoch: 32,
-            patience: crate::ceremony::PATIENCE,
+            timeout: crate::ceremony::TIMEOUT,
         }
     }
 

@@ -22,7 +22,7 @@ use super::{
     listed, peer_addresses, places, saved,
 };
 use crate::Error;
-use crate::ceremony::PATIENCE;
+use crate::ceremony::TIMEOUT;
 
 /// The first operator's node.
 const FIRST: PeerIndex = PeerIndex(0);
@@ -199,7 +199,7 @@ impl Other {
             let valid_for = if self.saved.params.is_none() { self.invitation.valid_for() } else { None };
             let mut joining = Joining {
                 has_seen_params: self.saved.params.is_some(),
-                until: unix_now() + valid_for.unwrap_or(PATIENCE).as_secs(),
+                until: unix_now() + valid_for.unwrap_or(TIMEOUT).as_secs(),
                 has_shown_until: false,
                 other: self,
                 me,
@@ -527,7 +527,7 @@ impl Joining<'_> {
         }
         if self.deciding.is_none() {
             self.deciding = Some(operator.ask(&definition));
-            self.until = unix_now() + PATIENCE.as_secs();
+            self.until = unix_now() + TIMEOUT.as_secs();
         }
         Ok(())
     }

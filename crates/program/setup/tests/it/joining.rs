@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 /// No step takes longer, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn params() -> ClusterParams {
     let network = Network::from_name("hoodi").expect("a known network");
@@ -117,7 +117,7 @@ impl Running {
 
     async fn invitations(&mut self) -> BTreeMap<PeerIndex, Invitation> {
         loop {
-            match tokio::time::timeout(PATIENCE, self.told.recv()).await.expect("in time").expect("it runs") {
+            match tokio::time::timeout(TIMEOUT, self.told.recv()).await.expect("in time").expect("it runs") {
                 Progress::Invitations(invitations) => return invitations,
                 _ => continue,
             }
@@ -130,16 +130,16 @@ impl Running {
 
     async fn tells(&mut self, is_awaited: impl Fn(&Progress) -> bool) {
         while !is_awaited(
-            &tokio::time::timeout(PATIENCE, self.told.recv()).await.expect("in time").expect("it runs"),
+            &tokio::time::timeout(TIMEOUT, self.told.recv()).await.expect("in time").expect("it runs"),
         ) {}
     }
 
     async fn asked(&mut self) -> Definition {
-        tokio::time::timeout(PATIENCE, self.asked.recv()).await.expect("in time").expect("it runs")
+        tokio::time::timeout(TIMEOUT, self.asked.recv()).await.expect("in time").expect("it runs")
     }
 
     async fn end(self) -> Result<AgreedDefinition, Error> {
-        tokio::time::timeout(PATIENCE, self.ended).await.expect("in time").expect("no panic")
+        tokio::time::timeout(TIMEOUT, self.ended).await.expect("in time").expect("no panic")
     }
 
     async fn refused(self, parts: &[&str]) {

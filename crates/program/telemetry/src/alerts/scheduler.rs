@@ -167,8 +167,8 @@ impl AlertScheduler {
     }
 
     /// Whether it has lasted long enough, and is new, has become worse or has a new cause.
-    fn is_due(&self, Concern { alert, patience_s, causes, .. }: &Concern) -> bool {
-        self.courses.get(&alert.key).is_some_and(|course| course.steps > *patience_s)
+    fn is_due(&self, Concern { alert, debounce_s, causes, .. }: &Concern) -> bool {
+        self.courses.get(&alert.key).is_some_and(|course| course.steps > *debounce_s)
             && self
                 .memory
                 .troubles

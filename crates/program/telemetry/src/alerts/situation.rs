@@ -20,7 +20,7 @@ use eth::{Slot, Spec};
 use super::message::{Alert, State, inert};
 
 /// For how many seconds a trouble lasts before it is told. A restart takes less.
-const PATIENCE_S: u64 = 20;
+const DEBOUNCE_S: u64 = 20;
 
 /// A peer that has announced its shutdown may be offline for so many slots without an alert, if the cluster can spare it.
 const CLEAN_RESTART_SLOTS: u64 = 10;
@@ -78,7 +78,7 @@ pub(super) struct Concern {
     pub(super) alert: Alert,
     /// The title at its end. Empty if its end is no news.
     pub(super) ending: String,
-    pub(super) patience_s: u64,
+    pub(super) debounce_s: u64,
     /// The names of its causes, if it can have several. The alert is sent again for a new one.
     pub(super) causes: BTreeSet<String>,
     /// Whether it is about a peer that is online, but cannot sign. A new connection does not show that this has ended.
@@ -92,14 +92,14 @@ impl Concern {
         Concern {
             alert,
             ending: ending.to_owned(),
-            patience_s: PATIENCE_S,
+            debounce_s: DEBOUNCE_S,
             causes: BTreeSet::new(),
             is_of_running_peer: false,
         }
     }
 
-    fn after(self, patience_s: u64) -> Concern {
-        Concern { patience_s, ..self }
+    fn after(self, debounce_s: u64) -> Concern {
+        Concern { debounce_s, ..self }
     }
 }
 
@@ -203,10 +203,10 @@ fn epoch_s(spec: &Spec) -> u64 {
 
 /// A start is no trouble unless it does not end. A standstill that was told lasts until the restarted nodes sign.
 fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<Concern> {
-    let patience_s = START_EPOCHS * epoch_s(spec);
+    let debounce_s = START_EPOCHS * epoch_s(spec);
     let mut concerns = Vec::new();
     if facts.wait.is_some() {
-        let concern = own_node(&explain(facts).sentences()).after(patience_s);
+        let concern = own_node(&explain(facts).sentences()).after(debounce_s);
         concerns.push(Concern { alert: Alert { key: START.to_owned(), ..concern.alert }, ..concern });
     }
     if verdict.margin.able < verdict.margin.needed
@@ -216,7 +216,7 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
         let (key, title) =
             (String::from(Subject::Standstill), "The cluster is still waiting for nodes to start");
         let remedy = "Ask their operators to run `phalanx status`.";
-        concerns.push(Concern::new(&key, Level::Wrong, title, remedy, ENOUGH_NODES).after(patience_s));
+        concerns.push(Concern::new(&key, Level::Wrong, title, remedy, ENOUGH_NODES).after(debounce_s));
     }
     concerns
 }
@@ -267,7 +267,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
                 matches!(verdict.nodes[position].state, NodeState::Disconnected | NodeState::Silent);
 
             let concern =
-                with(&key, &format!("{} is back online", operator(position))).after(PATIENCE_S + grace_s);
+                with(&key, &format!("{} is back online", operator(position))).after(DEBOUNCE_S + grace_s);
             Concern { is_of_running_peer: !is_offline, ..concern }
         }
         // A peer that has just started may have been taken for a settled one: its clock or its program may hide its start.
@@ -316,8 +316,8 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         }
         (Subject::Lapse(Lapse::Liveness), _) => {
             // Peers that attest end the check within an epoch.
-            let patience_s = if trouble.level == Level::Wrong { PATIENCE_S } else { 2 * epoch_s };
-            with(&key, "The doppelganger check is no longer stuck").after(patience_s)
+            let debounce_s = if trouble.level == Level::Wrong { DEBOUNCE_S } else { 2 * epoch_s };
+            with(&key, "The doppelganger check is no longer stuck").after(debounce_s)
         }
         (Subject::Lapse(Lapse::Registrations), _) => {
             with(&key, "Builder registrations are being accepted again")

@@ -56,8 +56,8 @@ impl Output {
     }
 
     /// Waits until all lines are written, but no longer than this.
-    pub(super) fn drain(&self, patience: Duration) {
-        self.drained.wait_while_for(&mut self.lock(), |queue| queue.is_busy, patience);
+    pub(super) fn drain(&self, timeout: Duration) {
+        self.drained.wait_while_for(&mut self.lock(), |queue| queue.is_busy, timeout);
     }
 
     fn push(&self, mut queue: MutexGuard<'_, Queue>, line: Vec<u8>) {
@@ -127,7 +127,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(120);
+    const TIMEOUT: Duration = Duration::from_secs(120);
 
     #[test]
     fn a_stalled_reader_costs_lines_that_are_counted_and_reported() {
@@ -151,7 +151,7 @@ mod tests {
             .collect();
         assert!(numbers.is_sorted());
         assert_eq!(numbers.len() as u64 + dropped.get(), lines);
-        output.drain(PATIENCE);
+        output.drain(TIMEOUT);
         assert_eq!(reports.try_iter().sum::<u64>(), dropped.get());
     }
 
@@ -162,7 +162,7 @@ mod tests {
         let report = move |lost| report.send(lost).expect("the test listens");
         let output = Output::start(no_room, dropped.clone(), report).expect("a thread");
         (0..3).for_each(|_| (&*output).write_all(b"a line\n").expect("it never fails"));
-        output.drain(PATIENCE);
+        output.drain(TIMEOUT);
         assert_eq!((dropped.get(), reports.try_iter().count()), (3, 0));
     }
 }

@@ -1,6 +1,6 @@
 //! A mapping is checked and renewed in every protocol, and is made again when a router has been off.
 
-use fixtures::attempts::{Attempts, OUTCOMES, Outcome, PATIENCE};
+use fixtures::attempts::{Attempts, OUTCOMES, Outcome, TIMEOUT};
 
 use super::*;
 
@@ -47,7 +47,7 @@ fn assert_renewed(protocol: &str, home: &Home) {
     });
     for (attempt, outcome) in OUTCOMES.into_iter().enumerate() {
         let context = format!("{protocol} after {:?}", &OUTCOMES[..attempt]);
-        assert_eq!(mapping.progress.recv_timeout(PATIENCE), Ok(()), "{context}: no attempt comes");
+        assert_eq!(mapping.progress.recv_timeout(TIMEOUT), Ok(()), "{context}: no attempt comes");
         let state = mapping.watch().borrow().clone();
         if outcome == Outcome::Failure {
             assert_eq!(state, Mapping::None, "{context}");

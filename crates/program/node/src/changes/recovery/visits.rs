@@ -27,7 +27,7 @@ const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
 const LONGEST_VISIT_PAUSE_IF_RESTORED: Duration = LONGEST_PAUSE;
 
 /// How long a visit waits for its connections.
-const DIAL_PATIENCE: Duration = Duration::from_secs(10);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 const PROOF_EXCHANGE_HOST_FAILED: &str = "Failed to exchange cluster lock updates with offline nodes";
 
@@ -148,8 +148,8 @@ impl RecoveryProtocol {
     }
 }
 
-/// Waits up to `DIAL_PATIENCE` for a connection to the peer.
+/// Waits up to `DIAL_TIMEOUT` for a connection to the peer.
 async fn reach(host: &Host, peer: PeerIndex) -> Option<Asked<'_>> {
-    timeout(DIAL_PATIENCE, host.session(peer, None)).await.ok()?;
+    timeout(DIAL_TIMEOUT, host.session(peer, None)).await.ok()?;
     Some(Asked { host, peer })
 }

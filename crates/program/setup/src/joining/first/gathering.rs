@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{First, Invitee, ended};
 use crate::Error;
-use crate::ceremony::{self, PATIENCE, used_twice};
+use crate::ceremony::{self, TIMEOUT, used_twice};
 use crate::joining::message::{Member, Request, Response};
 use crate::joining::{
     AgreedDefinition, Connection, FAREWELL, Operator, Progress, decided, failed, listed, places,
@@ -133,10 +133,10 @@ impl Gathering<'_> {
             if !invitations.is_empty() && self.first.stopped().is_none() {
                 operator.tell(Progress::Invitations(std::mem::take(&mut invitations)));
                 // Invitations that lead nowhere should not even be sent.
-                let patience =
+                let timeout =
                     if places::is_surely_unreachable(self.connection) { Duration::ZERO } else { SILENCE };
                 self.advice =
-                    places::advice(self.connection).map(|advice| (Instant::now() + patience, advice));
+                    places::advice(self.connection).map(|advice| (Instant::now() + timeout, advice));
             }
             let next = self.serve(operator, (requests, refused), stop).await;
             if !matches!(next, Ok(Next::Ceremony)) {
@@ -245,10 +245,10 @@ impl Gathering<'_> {
             self.show_waiting(operator, false, missing);
             return Ok(None);
         }
-        if *self.confirmed_by.get_or_insert_with(|| Instant::now() + PATIENCE) <= Instant::now() {
+        if *self.confirmed_by.get_or_insert_with(|| Instant::now() + TIMEOUT) <= Instant::now() {
             return Err(failed(format!(
                 "not all operators confirmed within {}. Agree on a time with them and run the same command again",
-                words::duration(PATIENCE.as_secs())
+                words::duration(TIMEOUT.as_secs())
             )));
         }
         if !self.first.saved.is_accepted {

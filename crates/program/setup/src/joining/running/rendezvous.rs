@@ -27,7 +27,7 @@ const ADMITTED: &[u8] = &[1];
 /// How long a guest stays admitted, how often the inviting node asks, and how long it waits for an answer.
 const ADMITTED_FOR: Duration = Duration::from_secs(30);
 const BETWEEN_QUESTIONS: Duration = Duration::from_secs(5);
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How soon a peer may name another guest. A former guest keeps its place for a moment, and places are few.
 const BETWEEN_GUESTS: Duration = Duration::from_secs(3);
@@ -164,6 +164,6 @@ impl Rendezvous {
 
     /// Earlier releases and Charon do not have the subprotocol, which counts as a refusal.
     async fn ask(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
-        matches!(timeout(PATIENCE, self.host.ask(peer, &guest.to_bytes())).await, Ok(Ok(answer)) if answer == ADMITTED)
+        matches!(timeout(TIMEOUT, self.host.ask(peer, &guest.to_bytes())).await, Ok(Ok(answer)) if answer == ADMITTED)
     }
 }

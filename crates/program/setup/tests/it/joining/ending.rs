@@ -57,7 +57,7 @@ async fn confirm(place: &TempDir) -> Options {
         ledger: None,
         fee_files: None,
         slots_per_epoch: 32,
-        patience: PATIENCE,
+        timeout: TIMEOUT,
     }
 }
 
@@ -106,7 +106,7 @@ async fn a_no_is_kept_until_the_first_operator_is_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ceremony_stops_waiting_and_names_who_is_missing() {
     let Joined { place, first: _running, .. } = Joined::new(None).await;
-    let options = Options { patience: Duration::from_secs(1), ..confirm(&place).await };
+    let options = Options { timeout: Duration::from_secs(1), ..confirm(&place).await };
     let why = failure_of(options).await.to_string();
     assert!(
         why.starts_with("timed out after 1 second waiting for operator 0 (")
