@@ -53,15 +53,15 @@ impl Backoff {
     }
 
     /// Shortens a pause to a third of the time that is left, so that a party that recovers in time is also asked in time.
-    pub fn fit(self, pause: Duration, left: Duration) -> Duration {
-        pause.min(self.longest).min(left / 3).max(self.shortest)
+    pub fn fit(self, delay: Duration, left: Duration) -> Duration {
+        delay.min(self.longest).min(left / 3).max(self.shortest)
     }
 }
 
 /// Lengthens a pause to what the party has `asked` for. If that would leave no further try, half of the time that is left has to do.
-pub fn with_retry_after(pause: Duration, asked: Option<Duration>, left: Duration) -> Duration {
+pub fn with_retry_after(delay: Duration, asked: Option<Duration>, left: Duration) -> Duration {
     let asked = asked.unwrap_or_default().min(LONGEST_ASKED);
-    if asked < left { pause.max(asked) } else { pause.max(left / 2) }
+    if asked < left { delay.max(asked) } else { delay.max(left / 2) }
 }
 
 #[cfg(test)]
@@ -80,11 +80,11 @@ mod tests {
 
     #[test]
     fn pauses_double_and_then_shrink_with_the_time_that_is_left() {
-        let pause = |(failures, left_ms)| {
+        let delay = |(failures, left_ms)| {
             Backoff::between_ms(100, 4_000).after(failures, Duration::from_millis(left_ms)).as_millis()
         };
         assert_eq!(
-            [(0, 60_000), (2, 60_000), (99, 60_000), (99, 1_500), (99, 0)].map(pause),
+            [(0, 60_000), (2, 60_000), (99, 60_000), (99, 1_500), (99, 0)].map(delay),
             [100, 400, 4_000, 500, 100]
         );
     }
@@ -92,8 +92,8 @@ mod tests {
     #[test]
     fn a_party_gets_the_pause_that_it_asks_for_unless_that_ends_all_tries() {
         let seconds = Duration::from_secs;
-        let pause =
+        let delay =
             |(asked, left)| with_retry_after(seconds(1), Some(seconds(asked)), seconds(left)).as_secs();
-        assert_eq!([(0, 8), (5, 8), (8, 8), (9, 8), (86_400, 999)].map(pause), [1, 5, 4, 4, 30]);
+        assert_eq!([(0, 8), (5, 8), (8, 8), (9, 8), (86_400, 999)].map(delay), [1, 5, 4, 4, 30]);
     }
 }

@@ -26,7 +26,7 @@ pub struct RetryPolicy {
     /// No companion is sent before this time has passed.
     pub hedge_after: Duration,
     /// The pauses after failures.
-    pub pauses: Backoff,
+    pub backoff: Backoff,
     /// For how long the answer keeps its value.
     pub lifetime: Duration,
 }
@@ -81,7 +81,7 @@ struct Request {
     /// How many hedged copies were sent.
     hedges: u32,
     /// The end of the pause after the latest failure.
-    paused_until: Duration,
+    backoff_until: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -115,7 +115,7 @@ impl EndpointState {
             was_alone: self.requests.values().rev().all(|other| other.policy.kind != policy.kind),
             failures: 0,
             hedges: 0,
-            paused_until: now,
+            backoff_until: now,
         };
         self.requests.insert(id, request);
         id
@@ -150,7 +150,7 @@ impl EndpointState {
             }
         };
         let is_first = request.failures == 0 && request.hedges == 0;
-        if now < due.max(request.paused_until) || !self.budget.spend(priority, is_first, now) {
+        if now < due.max(request.backoff_until) || !self.budget.spend(priority, is_first, now) {
             return Next::WaitUntil(now + LOOK_AGAIN);
         }
 
@@ -217,14 +217,14 @@ impl EndpointState {
         let queue = self.queues.entry(request.policy.kind).or_default();
         let left = request.until.saturating_sub(now);
 
-        let pause = request.policy.pauses.after(request.failures, left);
+        let delay = request.policy.backoff.after(request.failures, left);
         let asked = match request.policy.priority {
             // The block would be lost by the end of any pause that a party can name.
             Priority::Block => None,
             // A duty loses value long before its answer is useless.
             Priority::Usual => retry_after.map(|asked| asked.min(left / 2)),
         };
-        request.paused_until = now + with_retry_after(pause, asked, left);
+        request.backoff_until = now + with_retry_after(delay, asked, left);
         request.failures += 1;
         queue.next_try_at.get_or_insert(now);
     }
@@ -234,11 +234,13 @@ impl EndpointState {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();
 
-        let pause =
-            request.policy.pauses.fit(now.saturating_sub(request.main.at), request.until.saturating_sub(now));
-        request.paused_until = now + pause;
+        let delay = request
+            .policy
+            .backoff
+            .fit(now.saturating_sub(request.main.at), request.until.saturating_sub(now));
+        request.backoff_until = now + delay;
         request.hedge = None;
-        queue.next_hedge_at = request.paused_until;
+        queue.next_hedge_at = request.backoff_until;
     }
 
     /// Whether a failed request is tried afresh now.
@@ -247,14 +249,14 @@ impl EndpointState {
     pub fn next_try(&mut self, id: RequestId, now: Duration) -> Next {
         let request = self.requests.get_mut(&id).expect("the request is open");
         let queue = self.queues.entry(request.policy.kind).or_default();
-        if request.paused_until.max(now) >= request.until {
+        if request.backoff_until.max(now) >= request.until {
             return Next::Never;
         }
-        if now < request.paused_until {
-            return Next::WaitUntil(request.paused_until);
+        if now < request.backoff_until {
+            return Next::WaitUntil(request.backoff_until);
         }
 
-        let RetryPolicy { priority, pauses, lifetime, .. } = request.policy;
+        let RetryPolicy { priority, backoff, lifetime, .. } = request.policy;
         let has_turn = priority == Priority::Block || queue.next_try_at.is_none_or(|at| at <= now);
         if !has_turn || !self.budget.spend(priority, request.failures == 1, now) {
             return Next::WaitUntil(now + LOOK_AGAIN);
@@ -262,7 +264,7 @@ impl EndpointState {
 
         if let Some(next_try_at) = &mut queue.next_try_at {
             let left = request.until - now;
-            *next_try_at = now + pauses.fit(lifetime.saturating_sub(left) / 2, left);
+            *next_try_at = now + backoff.fit(lifetime.saturating_sub(left) / 2, left);
         }
         self.tries += 1;
         request.main = Sent::new(now, self.tries);

@@ -27,7 +27,7 @@ use reconfiguration::lifecycle::PeerLock;
 
 pub use self::gloas::{GloasResults, GloasTest};
 use self::heads::Heads;
-pub use self::liveness::{BETWEEN_LOOKS, Liveness};
+pub use self::liveness::{Liveness, POLL_INTERVAL};
 use self::outages::Outages;
 pub use self::peers::PeerReports;
 pub(crate) use self::peers::program;

@@ -19,7 +19,7 @@ const USUAL_LOSS: i64 = 40;
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
 /// A stretch ends only after a pause in its losses that is so many times as long as usual.
-const PAUSES: usize = 3;
+const GAP_FACTOR: usize = 3;
 
 /// A stretch has ended once the attestations have been spared so much of what they would have lost at its rate.
 const RECOVERY: i64 = 10 * WHOLE;
@@ -103,9 +103,9 @@ impl Stretch {
 
         let excess = self.lost - self.duties * USUAL_LOSS;
         // A loss that comes in bursts has not ended in one of its usual pauses.
-        let usual_pause = (self.epochs - self.good_epochs_in_a_row) / self.poor_epochs.max(1);
+        let usual_delay = (self.epochs - self.good_epochs_in_a_row) / self.poor_epochs.max(1);
         let has_recovered =
-            self.is_poor && self.spared >= RECOVERY && self.good_epochs_in_a_row >= PAUSES * usual_pause;
+            self.is_poor && self.spared >= RECOVERY && self.good_epochs_in_a_row >= GAP_FACTOR * usual_delay;
         if excess <= 0 || has_recovered {
             *self = Stretch::default();
         } else if excess - self.worst_excesses.iter().sum::<i64>() > POOR_EXCESS {

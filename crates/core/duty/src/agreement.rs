@@ -26,11 +26,11 @@ pub use self::values::MOST_NAMED_BYTES;
 pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_names_stray_value};
 
 /// The pauses before the engine repeats a request to the beacon node, while a client waits for the duty.
-const PAUSES: Backoff = Backoff::between_ms(250, 1_000);
+const BACKOFF: Backoff = Backoff::between_ms(250, 1_000);
 
 /// The pause once no client waits any more. An attestation may stay undecided for an epoch, and a beacon node in trouble must not get a
 /// stream of requests for each such duty.
-const LATE_PAUSE_MS: i64 = 8_000;
+const LATE_RETRY_DELAY_MS: i64 = 8_000;
 
 /// How long after the start of the slot a node waits for its own block, to compare the leader's with it. A beacon node may wait a whole
 /// second for builders before it builds. From Gloas on, this leaves another second until attestations are due.
@@ -328,9 +328,12 @@ impl Agreement {
         let own = &mut self.own;
         if self.decided.is_none() && own.ask_at.is_none() && !own.fetching {
             let left = crate::window::time_between(now, self.answer_by);
-            let pause_ms =
-                if own.is_late { LATE_PAUSE_MS } else { PAUSES.after(own.failures, left).as_millis() as i64 };
-            own.ask_at = Some(now.plus_ms(pause_ms));
+            let delay_ms = if own.is_late {
+                LATE_RETRY_DELAY_MS
+            } else {
+                BACKOFF.after(own.failures, left).as_millis() as i64
+            };
+            own.ask_at = Some(now.plus_ms(delay_ms));
             own.failures = own.failures.saturating_add(1);
             own.is_late = left.is_zero();
         }
@@ -387,14 +390,14 @@ mod tests {
     #[test]
     fn pauses_double_up_to_a_second_shrink_near_the_end_and_are_long_once_no_client_waits() {
         let (mut agreement, answer_by) = agreement();
-        let mut pause = |now: Time| {
+        let mut delay = |now: Time| {
             agreement.ask_again(now);
             agreement.own.ask_at.take().map(|at| (at.0 - now.0) / 1_000_000)
         };
         let last = Time(answer_by.0 - 1);
-        assert_eq!([answer_by.plus_ms(-3_000); 4].map(&mut pause), [250, 500, 1_000, 1_000].map(Some));
-        assert_eq!([answer_by.plus_ms(-1_500), last].map(&mut pause), [500, 250].map(Some));
-        assert_eq!([answer_by; 2].map(&mut pause), [250, 8_000].map(Some));
+        assert_eq!([answer_by.plus_ms(-3_000); 4].map(&mut delay), [250, 500, 1_000, 1_000].map(Some));
+        assert_eq!([answer_by.plus_ms(-1_500), last].map(&mut delay), [500, 250].map(Some));
+        assert_eq!([answer_by; 2].map(&mut delay), [250, 8_000].map(Some));
         agreement.ask_again(last);
         agreement.ask_now(last);
         agreement.own.ask_at = None;

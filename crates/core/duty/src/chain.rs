@@ -125,8 +125,8 @@ pub(crate) fn is_final(data: &PayloadAttestationData, slot: Slot, now: Time, win
 /// When to request the data of a payload attestation again. One request is made at the very moment at which any answer becomes final.
 pub(crate) fn next_payload_poll(slot: Slot, now: Time, window: &Window) -> Time {
     let due = payload_attestation_due(slot, window);
-    let after_pause = now.plus_ms(PAYLOAD_POLL_MS);
-    if now < due { after_pause.min(due) } else { after_pause }
+    let after_delay = now.plus_ms(PAYLOAD_POLL_MS);
+    if now < due { after_delay.min(due) } else { after_delay }
 }
 
 pub(crate) fn payload_attestation_due(slot: Slot, window: &Window) -> Time {

@@ -280,8 +280,8 @@ impl RollbackCheck {
             return false;
         }
         let is_urgent = self.trust.clearance() == Clearance::Nothing;
-        let pause_ns = if is_urgent { window.slot_ns() / 12 } else { window.slot_ns() / 2 };
-        self.query_at = Time(now.0.saturating_add(pause_ns.max(1)));
+        let delay_ns = if is_urgent { window.slot_ns() / 12 } else { window.slot_ns() / 2 };
+        self.query_at = Time(now.0.saturating_add(delay_ns.max(1)));
         true
     }
 

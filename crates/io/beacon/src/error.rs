@@ -222,7 +222,7 @@ impl Error {
 
 impl Problem {
     /// The pause before the endpoint is tried again: `own`, or a longer one that it asks for, as far as the time `left` allows.
-    pub fn pause(&self, own: Duration, left: Duration) -> Duration {
+    pub fn retry_delay(&self, own: Duration, left: Duration) -> Duration {
         retry::with_retry_after(own, self.retry_after(), left)
     }
 

@@ -130,7 +130,7 @@ mod tests {
         kind: "block",
         priority: Priority::Block,
         hedge_after: Duration::ZERO,
-        pauses: Backoff::between_ms(1, 1),
+        backoff: Backoff::between_ms(1, 1),
         lifetime: Duration::from_secs(3_600),
     };
 

@@ -7,11 +7,11 @@ use reqwest::header::RETRY_AFTER;
 
 /// The pause that the response's `Retry-After` names.
 pub fn retry_after(response: &Response) -> Option<Duration> {
-    pause_asked(response.headers().get(RETRY_AFTER)?.to_str().ok()?, SystemTime::now())
+    parse_retry_after(response.headers().get(RETRY_AFTER)?.to_str().ok()?, SystemTime::now())
 }
 
 /// `Retry-After` (RFC 9110 10.2.3): seconds, or a date.
-fn pause_asked(value: &str, now: SystemTime) -> Option<Duration> {
+fn parse_retry_after(value: &str, now: SystemTime) -> Option<Duration> {
     let value = value.trim();
     if let Ok(seconds) = value.parse() {
         return Some(Duration::from_secs(seconds));
@@ -27,10 +27,14 @@ mod tests {
     #[test]
     fn both_forms_of_retry_after_are_read() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(784_111_777);
-        assert_eq!(pause_asked(" 3 ", now), Some(Duration::from_secs(3)));
-        assert_eq!(pause_asked("Sun, 06 Nov 1994 08:49:41 GMT", now), Some(Duration::from_secs(4)));
-        assert_eq!(pause_asked("Sun, 06 Nov 1994 08:49:30 GMT", now), Some(Duration::ZERO), "over already");
-        assert_eq!(pause_asked("soon", now), None);
-        assert_eq!(pause_asked("-1", now), None);
+        assert_eq!(parse_retry_after(" 3 ", now), Some(Duration::from_secs(3)));
+        assert_eq!(parse_retry_after("Sun, 06 Nov 1994 08:49:41 GMT", now), Some(Duration::from_secs(4)));
+        assert_eq!(
+            parse_retry_after("Sun, 06 Nov 1994 08:49:30 GMT", now),
+            Some(Duration::ZERO),
+            "over already"
+        );
+        assert_eq!(parse_retry_after("soon", now), None);
+        assert_eq!(parse_retry_after("-1", now), None);
     }
 }

@@ -28,7 +28,7 @@ use crate::limits::Limits;
 const PROVED_ADDRESSES: usize = 4;
 
 /// The pause between two warnings about dropped handshakes.
-const WARNING_PAUSE: Duration = Duration::from_secs(600);
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 type Connection = (PeerId, StreamMuxerBox);
 
@@ -188,7 +188,7 @@ impl Table {
 
     fn report_dropped(&mut self, latest: &Multiaddr) {
         self.dropped.inc();
-        if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_PAUSE) {
+        if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned_at = Some(Instant::now());
             tracing::warn!(
                 topic = "p2p", %latest,

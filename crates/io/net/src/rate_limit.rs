@@ -50,16 +50,16 @@ impl RateLimiters {
     /// Waits until a message of `bytes` may be handled.
     pub(crate) async fn wait(&self, peer: PeerIndex, bytes: usize) {
         let Some(rate) = self.0.get(&peer) else { return };
-        let pause = rate.lock().take(bytes, Instant::now());
-        wait(pause).await;
+        let delay = rate.lock().take(bytes, Instant::now());
+        wait(delay).await;
     }
 }
 
 /// Waits, without a timer if there is nothing to wait for: even for no time it would take a millisecond or two, for each
 /// message.
-pub(crate) async fn wait(pause: Duration) {
-    if !pause.is_zero() {
-        tokio::time::sleep(pause).await;
+pub(crate) async fn wait(delay: Duration) {
+    if !delay.is_zero() {
+        tokio::time::sleep(delay).await;
     }
 }
 

@@ -101,8 +101,8 @@ impl<K: Copy + Ord + Hash> Redial<K> {
         let eager = self.eager.filter(|(until, _)| now < *until).map(|(_, cap)| cap);
         for (&peer, absent) in &mut self.absent {
             if absent.due <= now {
-                let pause = Backoff::new(self.first, eager.unwrap_or(self.cap)).delay(absent.failures);
-                absent.due = now + jittered(pause, self.jitter_seed, peer, absent.failures);
+                let delay = Backoff::new(self.first, eager.unwrap_or(self.cap)).delay(absent.failures);
+                absent.due = now + jittered(delay, self.jitter_seed, peer, absent.failures);
                 absent.failures = absent.failures.saturating_add(eager.is_none().into());
                 absent.last_dial = Some(now);
                 due.push(peer);
@@ -113,10 +113,10 @@ impl<K: Copy + Ord + Hash> Redial<K> {
 }
 
 /// Between three quarters of the pause and the whole of it.
-fn jittered(pause: Duration, seed: u64, peer: impl Hash, failures: u32) -> Duration {
+fn jittered(delay: Duration, seed: u64, peer: impl Hash, failures: u32) -> Duration {
     let mixed = BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, peer, failures));
     let thousandth = u32::try_from(mixed % 251).unwrap_or(0);
-    pause - pause / 1000 * thousandth
+    delay - delay / 1000 * thousandth
 }
 
 #[cfg(test)]
@@ -134,17 +134,17 @@ mod tests {
         let mut redial = Redial::new(FIRST, CAP, CAP, 7);
         let mut now = Instant::now();
         redial.disconnected(PEER, now);
-        let mut pauses = Vec::new();
+        let mut delays = Vec::new();
         for _ in 0..8 {
             assert_eq!(redial.take_due(now), [PEER]);
             let next = redial.next().expect("the peer is still absent");
-            pauses.push(next - now);
+            delays.push(next - now);
             now = next;
         }
-        assert!(pauses[0] <= FIRST && pauses[0] >= FIRST * 74 / 100);
-        assert!(pauses.iter().all(|pause| *pause <= CAP));
-        assert!(pauses[7] >= CAP * 74 / 100);
-        assert!(pauses[4] > pauses[1]);
+        assert!(delays[0] <= FIRST && delays[0] >= FIRST * 74 / 100);
+        assert!(delays.iter().all(|delay| *delay <= CAP));
+        assert!(delays[7] >= CAP * 74 / 100);
+        assert!(delays[4] > delays[1]);
     }
 
     #[test]
@@ -152,16 +152,16 @@ mod tests {
         let (start, short) = (Instant::now(), FIRST / 5);
         let (mut redial, mut now) = (Redial::new(FIRST, CAP, CAP, 7).eager(start + CAP, short), start);
         redial.disconnected(PEER, now);
-        let mut pause = |now: &mut Instant| {
+        let mut delay = |now: &mut Instant| {
             redial.take_due(*now);
             let before = std::mem::replace(now, redial.next().expect("the peer is still absent"));
             *now - before
         };
         while now < start + CAP {
-            assert!(pause(&mut now) <= short);
+            assert!(delay(&mut now) <= short);
         }
-        assert!((short..=FIRST).contains(&pause(&mut now)));
-        assert!(pause(&mut now) > FIRST);
+        assert!((short..=FIRST).contains(&delay(&mut now)));
+        assert!(delay(&mut now) > FIRST);
     }
 
     #[test]
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn two_hosts_do_not_dial_in_step() {
-        let pauses = |seed| (0..8).map(|failures| jittered(CAP, seed, PEER, failures)).collect::<Vec<_>>();
-        assert_ne!(pauses(1), pauses(2));
+        let delays = |seed| (0..8).map(|failures| jittered(CAP, seed, PEER, failures)).collect::<Vec<_>>();
+        assert_ne!(delays(1), delays(2));
     }
 }

@@ -27,7 +27,7 @@ use crate::ticket_lock::{LockTicket, TicketLock};
 const ATTEMPTS: usize = 3;
 
 /// The pause before a message is sent again to a peer that is still starting.
-const STARTING_PEER_PAUSE: Duration = Duration::from_millis(500);
+const STARTING_PEER_DELAY: Duration = Duration::from_millis(500);
 
 /// Why a message was not sent.
 #[derive(Debug, thiserror::Error)]
@@ -216,7 +216,7 @@ impl PeerSender {
             if has_ended() {
                 return self.requeue_messages([message]);
             }
-            let Some(pause) = self.retry_pause(&error, dialect, attempt, message.expires) else {
+            let Some(delay) = self.retry_delay(&error, dialect, attempt, message.expires) else {
                 return self.metrics.count_lost(&self.name, self.class, error.reason(), 1);
             };
             if matches!(error, SendError::Open(OpenError::Unsupported))
@@ -224,14 +224,14 @@ impl PeerSender {
             {
                 dialect = Dialect::Charon;
             }
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
             // An unwritten message keeps its ticket. One that was written without success needs a new one.
             ticket = ticket.or_else(|| self.ticket(&message, dialect));
         }
     }
 
     /// The pause before the next attempt to send a message. `None` if the message is given up.
-    fn retry_pause(
+    fn retry_delay(
         &self,
         error: &SendError,
         dialect: Dialect,
@@ -246,10 +246,10 @@ impl PeerSender {
         let is_refused = matches!(error, SendError::Open(OpenError::Unsupported));
         let is_charons_protocol = dialect == Dialect::Charon && self.class != Class::Registrations;
         if is_refused && is_charons_protocol {
-            return Some(STARTING_PEER_PAUSE);
+            return Some(STARTING_PEER_DELAY);
         }
         if attempt < ATTEMPTS && error.is_worth_a_retry(dialect) {
-            return Some(RETRY_PAUSE);
+            return Some(RETRY_DELAY);
         }
         None
     }
@@ -280,7 +280,7 @@ impl PeerSender {
 }
 
 /// The pause before a failed send is tried again (docs/protocol/wire.md 2.4).
-pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Waits until the peer closes the stream, which confirms that it has read the message.
 ///

@@ -24,7 +24,7 @@ const KEPT: Duration = Duration::from_secs(20);
 const KEPT_MESSAGES: usize = 4096;
 
 /// The pause before the next stream, if one could not be opened or has broken. Statuses must go on before the peer misses two.
-const REOPEN_PAUSE: Duration = Duration::from_millis(500);
+const REOPEN_DELAY: Duration = Duration::from_millis(500);
 
 /// The stream to one peer for one message class.
 #[derive(Default)]
@@ -82,7 +82,7 @@ impl SharedStream {
             }
             Ok(None) => self.dialect = Some(Dialect::Charon),
             // This says nothing of the peer. If it got no statuses for the rest of the session, it would keep to the old protocol.
-            Err(_) => self.offer_at = Some(Instant::now() + REOPEN_PAUSE),
+            Err(_) => self.offer_at = Some(Instant::now() + REOPEN_DELAY),
         }
         self.written.drain(..).map(|(_, message)| message).collect()
     }
@@ -138,7 +138,7 @@ impl SharedStream {
     /// reach only the process that stops.
     fn give_up(&mut self) {
         self.open = None;
-        self.offer_at = Some(Instant::now() + REOPEN_PAUSE);
+        self.offer_at = Some(Instant::now() + REOPEN_DELAY);
     }
 
     fn keep(&mut self, message: QueuedMessage, now: Instant) {

@@ -79,8 +79,8 @@ async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<Ex
         beacon_nodes.push(scene::beacon_node(&chain, operator).await?);
     }
     terminal::say(&text::how_to_go_on(chain.address(), &beacon_nodes, &spec, measured))?;
-    let pause = Duration::from_millis(spec.slot_duration_ms / 2);
-    while stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
+    let delay = Duration::from_millis(spec.slot_duration_ms / 2);
+    while stop.run_until_cancelled(tokio::time::sleep(delay)).await.is_some() {
         let verdict = chain.verdict();
         text::news(&told, &verdict, spec.slots_per_epoch).iter().try_for_each(|line| terminal::say(line))?;
         told = verdict;

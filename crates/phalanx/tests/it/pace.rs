@@ -40,7 +40,7 @@ pub(crate) fn process_limit() -> Duration {
 }
 
 /// Pauses between two tries, of which the last took this long. Many tries start a process, and the nodes need the processors.
-pub(crate) fn pause_after(last_try: Duration) {
+pub(crate) fn sleep_after(last_try: Duration) {
     std::thread::sleep((3 * last_try).clamp(Duration::from_millis(20), Duration::from_millis(500)));
 }
 

@@ -10,7 +10,7 @@ use std::process::{Child, Command};
 use std::time::Instant;
 
 use crate::beacon_node::{self, HOODI};
-use crate::pace::{pause_after, step_limit};
+use crate::pace::{sleep_after, step_limit};
 use crate::program::{Running, finish, node_directory, run_in};
 use crate::run_ends::{free_address, get};
 
@@ -20,7 +20,7 @@ pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
     let mut asked = Instant::now();
     while !condition() {
         assert!(Instant::now() < until, "it never happened");
-        pause_after(asked.elapsed());
+        sleep_after(asked.elapsed());
         asked = Instant::now();
     }
 }

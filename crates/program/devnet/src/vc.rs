@@ -46,7 +46,7 @@ use mockchain::Clock;
 use self::node::HttpNode;
 
 /// The pause between two attempts at the start.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The configuration of a validator client.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use crate::Config;
 use crate::status::Status;
 
 /// How often the network is looked at.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The least time between two writes, since a peer can announce other addresses at will.
 const BETWEEN_WRITES: Duration = Duration::from_secs(10);
@@ -80,7 +80,7 @@ impl AddressDiscovery {
         let mut sole_ways = SoleWays::default();
         let mut last_word = Instant::now();
         loop {
-            store::clock::next_tick(BETWEEN_LOOKS).await;
+            store::clock::next_tick(POLL_INTERVAL).await;
             let Some(survey) = carrier.survey().await else { continue };
             learned = self.updated(&learned, &survey);
             if learned != stored && Instant::now() >= next_write {

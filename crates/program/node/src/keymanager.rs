@@ -20,10 +20,10 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::config::{Config, SwitchKeyManager};
 
 /// How often the node looks for a next lock, and the first pause after a failed import.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest pause after a failed import: a slot of mainnet.
-const LONGEST_PAUSE: Duration = Duration::from_secs(12);
+const MAX_BACKOFF: Duration = Duration::from_secs(12);
 
 /// Why an import has failed.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -71,14 +71,14 @@ async fn next_shares(
         if let Ok(Ok(Some(next))) = tokio::task::spawn_blocking(move || place.next_lock()).await {
             return (lock_rotation.output().join(names::KEYSTORES), own_shares(&next.lock, node));
         }
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 impl Delivery {
     /// Tries until the keymanager has these shares. `lock` says in the log which lock they belong to.
     async fn deliver(&self, lock: &'static str, directory: &Path, shares: &BTreeSet<PublicKeyBytes>) {
-        let mut backoff = Backoff::new(LOOK_PAUSE, LONGEST_PAUSE);
+        let mut backoff = Backoff::new(POLL_INTERVAL, MAX_BACKOFF);
         let mut logged = None;
         loop {
             let began = Instant::now();

@@ -19,7 +19,7 @@ use crate::start::{check_settings, start_and_run};
 use crate::{Config, Error};
 
 /// How often a confined node asks for its keeper's figures, and logs the calls that were refused.
-const REPORT_PAUSE: Duration = Duration::from_secs(4);
+const REPORT_INTERVAL: Duration = Duration::from_secs(4);
 
 /// Runs a node until it is stopped. `prepared` is called when it has read its files and has its ports, unless another process has its
 /// ledger. The thread that polls the future must outlive the node.
@@ -123,7 +123,7 @@ async fn report_keeper_usage(keeper: Link, counters: telemetry::logging::Counter
         telemetry::usage::note_keeper(processor);
         counters.add(logged);
         log_refused_calls();
-        store::clock::next_tick(REPORT_PAUSE).await;
+        store::clock::next_tick(REPORT_INTERVAL).await;
     }
 }
 

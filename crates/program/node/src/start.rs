@@ -41,7 +41,7 @@ use crate::restart::{RestartReason, RestartRequest};
 use crate::{Config, Error, graffiti, keymanager};
 
 /// The pause between two requests to a beacon node that does not answer yet.
-const BEACON_PAUSE: Duration = Duration::from_secs(1);
+const BEACON_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The pause between two log lines about a beacon node that does not answer yet.
 const BEACON_REMINDER: Duration = Duration::from_secs(60);
@@ -334,7 +334,7 @@ async fn wait_for_beacon_node(
         }
         tokio::select! {
             () = shutdown.cancelled() => return Ok(None),
-            () = tokio::time::sleep(BEACON_PAUSE) => {}
+            () = tokio::time::sleep(BEACON_RETRY_DELAY) => {}
         }
     }
 }

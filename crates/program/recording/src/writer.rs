@@ -32,7 +32,7 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 const FILES: usize = 2;
 
 /// The pause between two flushes, and so the part of its recording that a killed node may lose.
-const PAUSE: Duration = Duration::from_secs(1);
+const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the writer lets inputs gather. Waking for each input would take the processor from the duty that the input belongs to.
 const GATHERING: Duration = Duration::from_millis(250);
@@ -118,7 +118,7 @@ impl Recorder {
         let writer = sender.downgrade();
         tokio::spawn(async move {
             loop {
-                store::clock::next_tick(PAUSE).await;
+                store::clock::next_tick(FLUSH_INTERVAL).await;
                 let Some(writer) = writer.upgrade() else { return };
                 // A full channel is flushed the next time.
                 let _ = writer.try_send(Message::Flush);
@@ -145,7 +145,7 @@ pub(super) struct Writer {
     lost: Arc<AtomicU64>,
     file: Option<Open>,
     /// After a failure nothing is tried before then.
-    pause_until: Time,
+    retry_at: Time,
     /// What every new file begins with, so that it can be replayed by itself: the latest duties of each epoch, who is
     /// connected, the clients of the beacon nodes, and what peers reported about themselves. The lines are compressed, since the duties
     /// of a large cluster take megabytes.
@@ -195,8 +195,8 @@ impl Writer {
     pub(super) fn new(config: RecorderConfig, lost: Arc<AtomicU64>) -> Writer {
         let codec = Codec::new(config.peers.clone(), Arc::clone(&config.spec));
         let directory = config.data.path(names::RECORD);
-        let pause_until = Time(i64::MIN);
-        Writer { config, codec, directory, lost, file: None, pause_until, context: BTreeMap::new() }
+        let retry_at = Time(i64::MIN);
+        Writer { config, codec, directory, lost, file: None, retry_at, context: BTreeMap::new() }
     }
 
     fn run(mut self, mut messages: mpsc::Receiver<Message>) {
@@ -212,7 +212,7 @@ impl Writer {
             };
             if let Err(error) = written {
                 self.file = None;
-                self.pause_until = latest.plus_ms(60_000);
+                self.retry_at = latest.plus_ms(60_000);
                 if error.kind() == io::ErrorKind::StorageFull {
                     // The slashing ledger may be on the same disk, and needs the room more.
                     let recorded = recordings(&self.directory).unwrap_or_default();
@@ -244,7 +244,7 @@ impl Writer {
             let minutes = (at.0 - file.began.0) / 60_000_000_000;
             minutes >= self.config.minutes as i64 || file.bytes > MAX_FILE_BYTES
         });
-        if is_full && at >= self.pause_until {
+        if is_full && at >= self.retry_at {
             self.end_file()?;
             self.file = Some(self.begin(at, next_job)?);
         }

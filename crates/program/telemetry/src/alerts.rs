@@ -186,12 +186,12 @@ impl Alerts {
         }
     }
 
-    async fn beat(self, url: Url, pause: Duration) {
+    async fn beat(self, url: Url, delay: Duration) {
         loop {
             while !self.0.is_working.load(Ordering::Relaxed) {
                 store::clock::next_tick(BETWEEN_STEPS).await;
             }
-            let next = sleep(pause);
+            let next = sleep(delay);
             if let Err(why) = heartbeat(&url).await {
                 tracing::warn!(
                     topic = "alerts",

@@ -24,10 +24,10 @@ impl World {
                 return self.input_from_beacon(node, duty::Input::Published { duty, seats, accepted: true });
             }
             let is_refused = !matches!(lapse, Lapse::NoAnswer | Lapse::Late);
-            let pause_ms = if is_refused { 250 } else { 0 };
+            let backoff_ms = if is_refused { 250 } else { 0 };
             let restarts = self.nodes[node].restarts;
             let again = Event::PublishAgain { node, restarts, duty, seats, what: Box::new(what) };
-            return self.schedule(self.now.plus_ms(delay_ms + pause_ms), again);
+            return self.schedule(self.now.plus_ms(delay_ms + backoff_ms), again);
         }
         let slot = self.slot();
         let healthy = self.nodes[node].beacon.clone();

@@ -93,7 +93,7 @@ impl Client {
                 kind: if is_block { "block" } else { "attestation" },
                 priority: if is_block { Priority::Block } else { Priority::Usual },
                 hedge_after: Duration::from_millis(world.hedge_after_ms),
-                pauses: Backoff::between_ms(100, if is_block { 400 } else { 4_000 }),
+                backoff: Backoff::between_ms(100, if is_block { 400 } else { 4_000 }),
                 lifetime: Duration::from_millis(SLOT_MS),
             };
             let id = self.endpoint.begin(policy, Duration::from_millis(now));

@@ -177,7 +177,7 @@ fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_mos
             kind: "any",
             priority,
             hedge_after: Duration::from_millis(500),
-            pauses: Backoff::between_ms(100, 300),
+            backoff: Backoff::between_ms(100, 300),
             lifetime: Duration::from_millis(SLOT_MS),
         };
         let mut endpoint = EndpointState::default();

@@ -13,7 +13,7 @@ fn policy(priority: Priority) -> RetryPolicy {
         kind: "any",
         priority,
         hedge_after: ms(500),
-        pauses: Backoff::between_ms(100, 4_000),
+        backoff: Backoff::between_ms(100, 4_000),
         lifetime: ms(12_000),
     }
 }

@@ -10,7 +10,7 @@ use duty::Time;
 use qbft::PeerIndex;
 
 /// The pause between two looks at the pings.
-pub const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A peer is silent after so many looks without a new answer. Looks are counted and not seconds, so that a node which was frozen
 /// itself blames no peer.

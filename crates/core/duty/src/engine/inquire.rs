@@ -14,13 +14,13 @@ use crate::kinds::steps;
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
 
 /// The pause before a beacon node is asked again for a head that it has announced, and before an open inquiry is looked at again.
-const PAUSE_MS: i64 = 250;
+const RETRY_DELAY_MS: i64 = 250;
 
 /// How often a beacon node is asked in quick succession for a head that it announces and does not serve.
 const QUICK_TRIES: u8 = 3;
 
 /// The pause between further requests for that head, which end when the attestation is due.
-const LONG_PAUSE_MS: i64 = 1_000;
+const LONG_RETRY_DELAY_MS: i64 = 1_000;
 
 /// How long a beacon node that has a newer head is waited for.
 const NEWER_HEAD_MS: i64 = 500;
@@ -91,7 +91,7 @@ impl Engine {
                 Next::Choose(source) => return self.choose_response(duty, source, out),
                 _ if !is_open => return,
                 Next::Ask(sources) => self.fetch_from_each(duty, sources, out),
-                Next::WaitUntil(at) => return self.pause_inquiry_until(duty, at, out),
+                Next::WaitUntil(at) => return self.wake_fan_out_at(duty, at, out),
                 Next::Fail => {
                     self.agreement(duty).own.inquiry.close();
                     return self.handle_failed_fetch(duty, out);
@@ -120,7 +120,7 @@ impl Engine {
         }
     }
 
-    fn pause_inquiry_until(&mut self, duty: Duty, at: Time, out: &mut Vec<Output>) {
+    fn wake_fan_out_at(&mut self, duty: Duty, at: Time, out: &mut Vec<Output>) {
         let now = self.now;
         let is_overdue =
             duty.kind == DutyKind::Attester && now >= self.window.due(duty).plus_ms(LAST_RESORT_MS);
@@ -197,11 +197,11 @@ impl Engine {
             return Next::Ask(sources);
         }
         if now < due {
-            return Next::WaitUntil(due.min(now.plus_ms(PAUSE_MS)));
+            return Next::WaitUntil(due.min(now.plus_ms(RETRY_DELAY_MS)));
         }
         let Some(AttestationRank { is_believed, slot, source: Reverse(id), .. }) = best else {
             if inquiry.running().any(|(id, _)| local.answers(id, now)) {
-                return Next::WaitUntil(now.plus_ms(PAUSE_MS));
+                return Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS));
             }
             let spares: Vec<BeaconNodeId> = local.ids().filter(|id| inquiry.request(*id).is_none()).collect();
             return if spares.is_empty() { Next::Fail } else { Next::Ask(spares) };
@@ -239,11 +239,11 @@ impl Engine {
         }
         let due = self.window.due(duty);
         // The last answer before the attestation is due gets one more chance to be replaced.
-        if request.at < due && self.now >= due.min(request.at.plus_ms(LONG_PAUSE_MS)) {
+        if request.at < due && self.now >= due.min(request.at.plus_ms(LONG_RETRY_DELAY_MS)) {
             return true;
         }
         let has_news = request.head != Some(head.root);
-        request.tries < QUICK_TRIES && (has_news || self.now >= request.at.plus_ms(PAUSE_MS))
+        request.tries < QUICK_TRIES && (has_news || self.now >= request.at.plus_ms(RETRY_DELAY_MS))
     }
 
     /// All preferred beacon nodes build. Those that have the followed head are waited for until the time for building is over, and a
@@ -288,7 +288,7 @@ impl Engine {
         match (latest.filter(|until| now < *until), reserve.first()) {
             (Some(until), _) => Next::WaitUntil(until),
             (None, Some(next)) => Next::Ask(vec![*next]),
-            (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(PAUSE_MS)),
+            (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS)),
             // Only unacceptable blocks are left. Choosing one gets it refused with a reason that the operator sees.
             (None, None) => {
                 ranked().find(|id| inquiry.answer(*id).is_some()).map_or(Next::Fail, Next::Choose)

@@ -10,7 +10,7 @@ use qbft::{PeerIndex, Time};
 #[derive(Debug)]
 pub(crate) struct Links {
     /// A link counts as broken if the pause between two queries is longer than this.
-    longest_pause_ns: i64,
+    max_gap_ns: i64,
     links: BTreeMap<PeerIndex, Link>,
 }
 
@@ -25,7 +25,7 @@ impl Links {
     pub(crate) fn new(slot_ns: i64) -> Links {
         // Peers send a query every half slot. After an interruption, they resend the last slot's signatures. So a peer can be silent for up
         // to 1.5 slots without any signature being missed.
-        Links { longest_pause_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
+        Links { max_gap_ns: slot_ns.saturating_add(slot_ns / 2), links: BTreeMap::new() }
     }
 
     /// Records that a query has arrived from the peer. A *link* is a period in which the peer's messages arrive without a gap. If the peer
@@ -48,7 +48,7 @@ impl Links {
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
         let silence_ns = now.0.saturating_sub(link.last_heard.0);
-        if silence_ns > self.longest_pause_ns {
+        if silence_ns > self.max_gap_ns {
             return None;
         }
         Some(link.since)

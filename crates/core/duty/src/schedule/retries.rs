@@ -11,7 +11,7 @@ use super::is_since_gloas;
 use crate::window::{Window, time_between};
 
 /// The first pause is short, because a beacon node whose clock is a moment behind refuses the proposers of an epoch as it begins.
-const PAUSES: Backoff = Backoff::between_ms(250, 60_000);
+const BACKOFF: Backoff = Backoff::between_ms(250, 60_000);
 
 /// The epochs whose duties are needed now, and lacking.
 #[derive(Debug, Default)]
@@ -36,8 +36,8 @@ impl Retries {
         } else {
             Duration::MAX
         };
-        let pause = PAUSES.fit(time_between(since, now), left);
-        retry.at.get_or_insert(now.plus_ms(pause.as_millis() as i64));
+        let delay = BACKOFF.fit(time_between(since, now), left);
+        retry.at.get_or_insert(now.plus_ms(delay.as_millis() as i64));
     }
 
     /// Brings the epoch's planned request forward to this time.

@@ -230,17 +230,17 @@ fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
         node.wake_until(node.time(17, 0), is_fetch).expect("it asks again");
         asked.push(node.now);
     }
-    let pauses: Vec<i64> = asked.windows(2).map(|pair| (pair[1].0 - pair[0].0) / 1_000_000).collect();
-    assert_eq!(pauses[..4], [250, 500, 1_000, 1_000]);
+    let delays: Vec<i64> = asked.windows(2).map(|pair| (pair[1].0 - pair[0].0) / 1_000_000).collect();
+    assert_eq!(delays[..4], [250, 500, 1_000, 1_000]);
     // The client gives up two slots after the duty's.
     let with_long_timeouts = asked.iter().position(|at| *at >= node.time(12, 0)).expect("that long");
     let near_end = asked.iter().position(|at| *at > node.time(11, 9_000)).expect("that long");
-    assert!(pauses[2..near_end].iter().all(|pause| *pause == 1_000), "{pauses:?}");
+    assert!(delays[2..near_end].iter().all(|delay| *delay == 1_000), "{delays:?}");
     assert!(
-        pauses[near_end..=with_long_timeouts].iter().all(|pause| (250..1_000).contains(pause)),
-        "{pauses:?}"
+        delays[near_end..=with_long_timeouts].iter().all(|delay| (250..1_000).contains(delay)),
+        "{delays:?}"
     );
-    assert!(pauses[with_long_timeouts + 1..].iter().all(|pause| *pause == 8_000), "{pauses:?}");
+    assert!(delays[with_long_timeouts + 1..].iter().all(|delay| *delay == 8_000), "{delays:?}");
 }
 
 #[test]

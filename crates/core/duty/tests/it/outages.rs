@@ -120,15 +120,15 @@ fn a_process_that_was_suspended_ends_its_duties_in_one_step_and_sends_nothing_fo
 #[ignore = "takes over five seconds"]
 fn after_a_pause_of_any_length_a_duty_ends_as_usual() {
     for ((fork, kind), stage) in every_kind().flat_map(|kind| STAGES.map(|stage| (kind, stage))) {
-        for pause_ms in [0, 1_100, 13_000, EPOCH_MS] {
+        for delay_ms in [0, 1_100, 13_000, EPOCH_MS] {
             let (mut scene, sample) = stuck(fork, kind, stage);
             // The cluster has no later duties, which keeps the test quick.
             (1..5).for_each(|epoch| {
                 scene.step(Input::Resolved(duty::EpochDuties { epoch: Epoch(epoch), ..Default::default() }))
             });
-            scene.jump_to(scene.node.now.plus_ms(pause_ms));
+            scene.jump_to(scene.node.now.plus_ms(delay_ms));
             scene.wake_through(scene.node.time(SLOT + 17, 0));
-            assert_all_has_ended(&scene, &sample, &format!("{fork} {kind}, {stage:?}, {pause_ms} ms"));
+            assert_all_has_ended(&scene, &sample, &format!("{fork} {kind}, {stage:?}, {delay_ms} ms"));
         }
     }
 }
@@ -141,14 +141,14 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
         block: Some(Slot(9)),
     };
     // Without a peer nothing is told. With one the floors are due but the clock is not confirmed. With two the ledger fails.
-    for (peers, pause_ms) in (0..3).flat_map(|peers| [0, 3_600_000].map(|pause_ms| (peers, pause_ms))) {
+    for (peers, delay_ms) in (0..3).flat_map(|peers| [0, 3_600_000].map(|delay_ms| (peers, delay_ms))) {
         let mut scene = Scene::started(Fork::Fulu, SLOT, |config| config.trusts_ledger = false);
         scene.hold_back(Responder::Ledger);
         for peer in 1..=peers {
             scene.step(Input::Connected(PeerIndex(peer)));
             scene.peer_tells(peer, Watermarks::from([(key(0), seen)]));
         }
-        scene.jump_to(scene.node.now.plus_ms(pause_ms));
+        scene.jump_to(scene.node.now.plus_ms(delay_ms));
         let (end, mut wakes) = (scene.node.now.plus_ms(5 * EPOCH_MS), 0);
         while scene.node.now < end {
             if scene.waiting.0.pop().is_some() {

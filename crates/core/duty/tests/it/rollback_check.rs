@@ -291,14 +291,14 @@ fn peers_are_asked_every_second_until_the_ledger_is_trusted_and_then_twice_a_slo
     let is_query = |output: &Output| matches!(output, Output::WatermarkQuery { .. });
     let mut trusting = Node::before(10);
     trusting.step(Input::Connected(PeerIndex(1)));
-    for (mut node, pause_ms) in [(doubtful(), 1_000), (trusting, 6_000)] {
+    for (mut node, delay_ms) in [(doubtful(), 1_000), (trusting, 6_000)] {
         let end = node.time(13, 0);
         let mut next = || {
             node.wake_until(end, is_query).expect("it asks again");
             node.now
         };
         let first = next();
-        assert_eq!(next(), first.plus_ms(pause_ms));
+        assert_eq!(next(), first.plus_ms(delay_ms));
     }
 }
 

@@ -126,7 +126,7 @@ pub(crate) struct Answer {
 }
 
 /// The pauses before an endpoint gets a block or a payload again. Other failed requests are repeated by their callers.
-const PAUSES: Backoff = Backoff::between_ms(250, 500);
+const BACKOFF: Backoff = Backoff::between_ms(250, 500);
 
 /// Prefers SSZ; every node understands JSON.
 pub(crate) const SSZ_OR_JSON: &str = "application/octet-stream;q=1,application/json;q=0.9";
@@ -194,7 +194,7 @@ impl Call {
             kind: self.name,
             priority: self.priority,
             hedge_after: self.timeout,
-            pauses: PAUSES,
+            backoff: BACKOFF,
             lifetime,
         }
     }

@@ -69,7 +69,7 @@ impl Client {
             topics: topics.iter().map(|topic| topic.as_ref().to_owned()).collect(),
             connection: None,
             to_try: VecDeque::from(self.order().preferred),
-            pause: self.inner.config.backoff,
+            delay: self.inner.config.backoff,
         };
         Events(unfold(listener, |mut listener| async { Some((listener.next().await, listener)) }).boxed())
     }
@@ -87,7 +87,7 @@ struct Listener {
     connection: Option<Connection>,
     /// Endpoints not yet tried in this round.
     to_try: VecDeque<Arc<Endpoint>>,
-    pause: Duration,
+    delay: Duration,
 }
 
 struct Connection {
@@ -131,7 +131,7 @@ impl Listener {
                 EventItem::Connected { endpoint: endpoint.name().to_owned() }
             }
             Err(problem) => {
-                self.pause = problem.pause(self.pause, 2 * self.client.inner.config.backoff_max);
+                self.delay = problem.retry_delay(self.delay, 2 * self.client.inner.config.backoff_max);
                 EventItem::Gap(endpoint.failure(problem))
             }
         }
@@ -141,8 +141,8 @@ impl Listener {
     /// counts as a failed try, so that an endpoint that accepts and closes connections does not cause a busy loop. The
     /// endpoint's health does not change: proxies close streams now and then, and a stalled chain has no events.
     fn handle_broken_stream(&mut self, connection: &Connection, problem: Problem) -> EventItem {
-        if connection.since.elapsed() > self.pause {
-            self.pause = self.client.inner.config.backoff;
+        if connection.since.elapsed() > self.delay {
+            self.delay = self.client.inner.config.backoff;
             self.to_try = VecDeque::from(self.client.order().preferred);
             let lost = connection.endpoint.position;
             let order =
@@ -157,9 +157,9 @@ impl Listener {
             if let Some(endpoint) = self.to_try.pop_front() {
                 return endpoint;
             }
-            sleep(self.pause).await;
+            sleep(self.delay).await;
             // The pause may have been raised by a `Retry-After`, and doubles from there.
-            self.pause = Backoff::new(self.pause, self.client.inner.config.backoff_max).delay(1);
+            self.delay = Backoff::new(self.delay, self.client.inner.config.backoff_max).delay(1);
             self.to_try = VecDeque::from(self.client.order().preferred);
         }
     }

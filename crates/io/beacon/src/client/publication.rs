@@ -28,7 +28,7 @@ use crate::api::{
 use crate::error::{Error, Problem};
 
 /// The pause between two questions whether an endpoint has a block or a payload.
-const POLL_PAUSE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long another node of the cluster may take to publish a payload.
 const FROM_OTHERS: Duration = Duration::from_millis(1_500);
 /// How long a beacon node may take to import a block that it has begun to receive from the network.
@@ -144,7 +144,7 @@ impl Client {
     async fn wait_for_block(&self, block: Root, until: Instant) {
         let mut published = self.inner.published_block.subscribe();
         loop {
-            let by_us = timeout(POLL_PAUSE, published.wait_for(|root| *root == block)).await.is_ok();
+            let by_us = timeout(POLL_INTERVAL, published.wait_for(|root| *root == block)).await.is_ok();
             if by_us || Instant::now() >= until || self.any_has(Published::Block(block)).await {
                 return;
             }
@@ -158,10 +158,10 @@ impl Client {
             if self.any_has(published).await {
                 return true;
             }
-            if Instant::now() + POLL_PAUSE >= end {
+            if Instant::now() + POLL_INTERVAL >= end {
                 return false;
             }
-            sleep(POLL_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -409,7 +409,7 @@ impl Client {
             if Instant::now() >= end {
                 return false;
             }
-            sleep(POLL_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         true
     }
@@ -420,7 +420,7 @@ impl Client {
         let timeout = |answers: &[Option<bool>]| {
             let is_awaited =
                 preferred.iter().zip(answers).any(|(endpoint, has)| has.is_none() && !endpoint.is_silent());
-            Some(if is_awaited && !answers.contains(&Some(true)) { POLL_PAUSE } else { Duration::ZERO })
+            Some(if is_awaited && !answers.contains(&Some(true)) { POLL_INTERVAL } else { Duration::ZERO })
         };
         let requests: Vec<_> =
             preferred.iter().map(|endpoint| self.has_published(endpoint, published)).collect();

@@ -141,11 +141,11 @@ async fn retry_after_is_respected_within_the_remaining_time() {
     let busy = || async { (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "20")], "busy") };
     let node = Node::start(Router::new().route(PATH, post(busy))).await;
     let error = client([node.url()]).submit_block(&block(), Instant::now()).await.expect_err("it is busy");
-    let pause = |own, left| {
+    let delay = |own, left| {
         retry::with_retry_after(Duration::from_secs(own), error.retry_after(), Duration::from_secs(left))
             .as_secs()
     };
-    assert_eq!((pause(1, 60), pause(1, 10), pause(7, 10), pause(25, 600)), (20, 5, 7, 25));
+    assert_eq!((delay(1, 60), delay(1, 10), delay(7, 10), delay(25, 600)), (20, 5, 7, 25));
     let later = Node::start(
         Router::new()
             .route(PATH, post(|| async { (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "86400")]) })),

@@ -16,7 +16,7 @@ use wire::phalanx::registrations::{BYTES, decode, encode};
 use super::peer_table::PeerTable;
 use crate::frame::{self, Budget, Frame, Received};
 use crate::roster::Roster;
-use crate::send::RETRY_PAUSE;
+use crate::send::RETRY_DELAY;
 use crate::streams::Control;
 
 pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/dkg/registrations/1.0.0");
@@ -60,7 +60,7 @@ impl RegistrationExchange {
                 if let Some(answer) = self.ask_once(peer, most.saturating_mul(BYTES)).await {
                     return Some(answer);
                 }
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             None
         };

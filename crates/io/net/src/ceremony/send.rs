@@ -19,7 +19,7 @@ use super::inbox::Inbox;
 use super::peer_table::PeerTable;
 use crate::frame::{self, Budget, Frame, FrameError};
 use crate::roster::Roster;
-use crate::send::{RETRY_PAUSE, SendError, read_to_end, stream_error};
+use crate::send::{RETRY_DELAY, SendError, read_to_end, stream_error};
 use crate::streams::Control;
 
 /// How long a peer may take to read a message and answer it. Charon's nodes take up to a minute (docs/protocol/wire.md
@@ -103,7 +103,7 @@ impl CeremonySender {
         {
             let peer = self.0.roster.name(outgoing.to);
             tracing::debug!(peer, channel = ?outgoing.channel, %error, "Delivery failed, retrying");
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 

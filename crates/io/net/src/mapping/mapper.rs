@@ -19,8 +19,8 @@ use crate::address::{Transport, is_public_ip};
 /// home's address.
 const CHECK: Duration = Duration::from_secs(20);
 /// The first and the longest pause while no router maps the port. After a power cut, the router may start later than the node.
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(5);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 pub(super) struct Mapper {
     /// The node's sockets of IPv4.
@@ -64,7 +64,7 @@ impl Mapper {
         told: &watch::Sender<Mapping>,
         report: &mpsc::SyncSender<()>,
     ) -> bool {
-        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+        let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         loop {
             let gateway = gateway();
             // When a VPN comes up, the home's router must not keep a port open that leads to this node.
@@ -82,7 +82,7 @@ impl Mapper {
             let _ = report.try_send(());
             if let (Mapping::Open { .. }, Some(held)) = (&mapping, &self.held) {
                 let until_renewal = held.renewal().saturating_duration_since(Instant::now());
-                sleep(until_renewal.clamp(FIRST_PAUSE, CHECK)).await;
+                sleep(until_renewal.clamp(INITIAL_BACKOFF, CHECK)).await;
                 backoff.reset();
             } else {
                 sleep(backoff.next_delay()).await;

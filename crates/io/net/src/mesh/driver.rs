@@ -112,7 +112,7 @@ pub(super) enum DialRoute {
 const CIRCUIT_CAP: Duration = Duration::from_secs(15);
 
 /// While a host is eager: the longest pause between direct dials of a peer.
-const EAGER_PAUSE: Duration = Duration::from_millis(100);
+const EAGER_DIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the pauses between dials through relays stay at the first one. It is shorter, because relays limit their rate.
 const EAGER_CIRCUITS_FOR: Duration = Duration::from_secs(3);
 
@@ -164,8 +164,8 @@ impl Driver {
             pushed: None,
             busy: opened.busy,
             started: Instant::now(),
-            tcp: redial().eager(eager_until, EAGER_PAUSE),
-            quic: redial().eager(eager_until, EAGER_PAUSE),
+            tcp: redial().eager(eager_until, EAGER_DIAL_INTERVAL),
+            quic: redial().eager(eager_until, EAGER_DIAL_INTERVAL),
             spares: circuits(),
             circuits: circuits()
                 .eager(Instant::now() + eager_for.min(EAGER_CIRCUITS_FOR), limits.redial_first),

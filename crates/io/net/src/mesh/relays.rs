@@ -14,9 +14,9 @@ use crate::redial::Redial;
 use crate::relay::RelayInfo;
 
 /// The first pause between two dials of a relay, and between two requests for a reservation.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// The longest of these pauses. A cluster may stand still until its relay is found again.
-const LONGEST_PAUSE: Duration = Duration::from_secs(15);
+const MAX_BACKOFF: Duration = Duration::from_secs(15);
 /// A reservation is renewed after three quarters of its time. A relay that ends them sooner than this keeps the node
 /// busy for nothing.
 const SHORTEST_RENEWAL: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ struct Connected {
 
 impl Relays {
     pub(crate) fn new(jitter_seed: u64) -> Relays {
-        let schedule = || Redial::new(FIRST_PAUSE, LONGEST_PAUSE, SHORTEST_RENEWAL, jitter_seed);
+        let schedule = || Redial::new(INITIAL_BACKOFF, MAX_BACKOFF, SHORTEST_RENEWAL, jitter_seed);
         Relays {
             sources: BTreeMap::new(),
             dials: schedule(),
@@ -255,9 +255,9 @@ mod tests {
         let (mut relays, now, id) = (Relays::new(1), Instant::now(), PeerId::random());
         relays.learn(0, relay(id, 1), now);
         relays.learn(1, relay(id, 2), now);
-        relays.avoid(&relay(id, 1).addresses[0].clone().with(Protocol::P2p(id)), now + LONGEST_PAUSE);
+        relays.avoid(&relay(id, 1).addresses[0].clone().with(Protocol::P2p(id)), now + MAX_BACKOFF);
         assert_eq!(relays.take_dials(now), [(id, relay(id, 2).addresses)]);
-        assert_eq!(relays.take_dials(now + LONGEST_PAUSE)[0].1.len(), 2);
+        assert_eq!(relays.take_dials(now + MAX_BACKOFF)[0].1.len(), 2);
     }
 
     #[test]
@@ -274,7 +274,7 @@ mod tests {
     fn one_request_at_a_time_and_a_refused_one_is_repeated_with_pauses() {
         let (mut relays, mut now, id) = (Relays::new(1), Instant::now(), PeerId::random());
         relays.reserve(id, now);
-        let mut pauses = Vec::new();
+        let mut delays = Vec::new();
         for _ in 0..12 {
             assert_eq!(relays.take_requests(now), [id]);
             let listener = ListenerId::next();
@@ -283,10 +283,10 @@ mod tests {
             assert!(relays.take_requests(next).is_empty(), "the first one is still pending");
             assert_eq!(relays.listener_closed(listener, next), Some(id));
             let next = relays.next().expect("it will be repeated");
-            pauses.push(next - now);
+            delays.push(next - now);
             now = next;
         }
-        assert!(pauses[0] <= 3 * FIRST_PAUSE && pauses[11] > LONGEST_PAUSE / 2, "{pauses:?}");
+        assert!(delays[0] <= 3 * INITIAL_BACKOFF && delays[11] > MAX_BACKOFF / 2, "{delays:?}");
     }
 
     #[test]

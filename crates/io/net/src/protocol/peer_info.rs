@@ -29,7 +29,7 @@ const SUITE_VERSION: &str = "v1.10.0";
 /// The name of this program in peer information.
 const CLIENT: &str = "phalanx";
 /// The first pause after a peer has said that it cannot do its duties. Mostly it has just started.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The information about this node. Clones share it.
 #[derive(Clone)]
@@ -130,7 +130,7 @@ impl PeerInfoClient {
     async fn query_periodically(&mut self) {
         let mut shown: Option<PeerInfo> = None;
         let interval = self.requester.limits.peer_info_interval;
-        let mut backoff = Backoff::new(FIRST_PAUSE, interval);
+        let mut backoff = Backoff::new(INITIAL_BACKOFF, interval);
         let mut last_session = None;
         loop {
             let peer = self.requester.peer;
@@ -144,7 +144,7 @@ impl PeerInfoClient {
             // A peer that has not answered or is not able is asked again sooner, with pauses that double.
             let is_unable = shown.as_ref().is_some_and(|info| info.is_able == Some(false));
             if std::mem::replace(&mut last_session, session) != session {
-                backoff = Backoff::new(FIRST_PAUSE, interval);
+                backoff = Backoff::new(INITIAL_BACKOFF, interval);
             }
             if is_answered && !is_unable {
                 // Only a new session shortens the pause again.

@@ -21,7 +21,7 @@ const ANSWER: usize = 64 << 10;
 /// How often a relay is asked for its address.
 const INTERVAL: Duration = Duration::from_secs(120);
 /// The pause after the first failure; it doubles up to the interval.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 /// How often a failure is logged.
 const REMIND_EVERY: Duration = Duration::from_secs(3600);
 
@@ -72,7 +72,7 @@ fn http_client(config: &RelayConfig) -> Result<Client, reqwest::Error> {
 /// Asks until the host stops listening.
 async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Sender<Answer>) {
     let relay = RelaySource::Url(url.clone());
-    let mut backoff = Backoff::new(FIRST_PAUSE, INTERVAL);
+    let mut backoff = Backoff::new(INITIAL_BACKOFF, INTERVAL);
     let mut logged = None::<Instant>;
     loop {
         let answer = timeout(TIMEOUT, query_relay(&client, &url)).await;

@@ -201,7 +201,7 @@ async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_pau
     node.host.send_message(To::All, &skip(), later());
     assert_eq!(next_frame(&mut stream).await.as_ref(), Some(&sent));
     // The pause keeps the messages for the next session of a peer that is stopping. The statuses below must not shorten it.
-    let end_of_pause = Instant::now() + Duration::from_millis(500);
+    let backoff_end = Instant::now() + Duration::from_millis(500);
     drop(stream);
     let statuses = async {
         let mut interval = tokio::time::interval(Duration::from_millis(50));
@@ -216,7 +216,7 @@ async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_pau
         while !(is_repeated && is_shared) {
             let mut stream = peer.accept(FAST).await;
             if next_frame(&mut stream).await.as_ref() == Some(&sent) {
-                assert!(Instant::now() >= end_of_pause, "the message is repeated within the pause");
+                assert!(Instant::now() >= backoff_end, "the message is repeated within the pause");
                 is_repeated = true;
             }
             is_shared |= next_frame(&mut stream).await.is_some();

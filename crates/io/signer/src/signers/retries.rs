@@ -21,10 +21,10 @@ const LOG_TARGET: &str = "signer::signers::pursuit";
 /// After this time a request is overdue, unless the signer's last signature took nearly as long. From Gloas on, a block has three seconds.
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
-const PAUSES: Backoff = Backoff::between_ms(100, 4_000);
+const BACKOFF: Backoff = Backoff::between_ms(100, 4_000);
 
 /// A block may be signed until its slot ends, but loses most of its value when attestations are due.
-const PAUSES_FOR_BLOCKS: Backoff = Backoff::between_ms(100, 300);
+const BLOCK_BACKOFF: Backoff = Backoff::between_ms(100, 300);
 
 /// For how long a signer that has failed is asked last.
 pub(super) const REST: Duration = Duration::from_secs(30);
@@ -170,17 +170,17 @@ fn is_for_the_operator(error: &SignerError, message: &Message) -> bool {
 }
 
 fn retry_policy(order: &SigningOrder) -> RetryPolicy {
-    let (kind, priority, pauses) = match order.messages()[0].message() {
+    let (kind, priority, backoff) = match order.messages()[0].message() {
         Message::Duty(
             Signed::Randao { .. } | Signed::Block(_) | Signed::BlockRoot { .. } | Signed::Payload { .. },
         )
-        | Message::Payload(_) => ("proposal", Priority::Block, PAUSES_FOR_BLOCKS),
+        | Message::Payload(_) => ("proposal", Priority::Block, BLOCK_BACKOFF),
         // These wait for the signer's slashing database, and all others do not.
-        Message::Duty(Signed::Attestation { .. }) => ("attestation", Priority::Usual, PAUSES),
-        _ => ("unslashable", Priority::Usual, PAUSES),
+        Message::Duty(Signed::Attestation { .. }) => ("attestation", Priority::Usual, BACKOFF),
+        _ => ("unslashable", Priority::Usual, BACKOFF),
     };
     let lifetime = order.until().saturating_duration_since(std::time::Instant::now());
-    RetryPolicy { kind, priority, hedge_after: HEDGE_AFTER, pauses, lifetime }
+    RetryPolicy { kind, priority, hedge_after: HEDGE_AFTER, backoff, lifetime }
 }
 
 fn copy_order(order: &SigningOrder) -> SigningOrder {

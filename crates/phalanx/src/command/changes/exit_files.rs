@@ -22,7 +22,7 @@ use store::clock::unix_now;
 use store::{cluster_files, directory, names};
 
 use super::consent::{self, CheckedChange, CheckedSuggestion, FlagAnswers};
-use super::pending_changes::{PAUSE, PendingChanges};
+use super::pending_changes::{POLL_INTERVAL, PendingChanges};
 use super::{exit_directory, screen, suggest};
 use crate::arguments::ExitFiles;
 use crate::command::exit;
@@ -108,7 +108,7 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
             return Ok(());
         }
         tried = released;
-        std::thread::sleep(4 * PAUSE);
+        std::thread::sleep(4 * POLL_INTERVAL);
     }
 }
 

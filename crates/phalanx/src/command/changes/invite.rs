@@ -12,7 +12,7 @@ use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
 use super::consent::{self, CheckedChange, FlagAnswers};
-use super::pending_changes::{PAUSE, PendingChanges};
+use super::pending_changes::{POLL_INTERVAL, PendingChanges};
 use super::screen;
 use crate::arguments::InviteFlags;
 use crate::arguments::values::Operator;
@@ -155,7 +155,7 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
             _ if pending.line.is_some() => return Ok(pending),
             Some(why) => why,
             None if Instant::now() < until => {
-                std::thread::sleep(PAUSE);
+                std::thread::sleep(POLL_INTERVAL);
                 continue;
             }
             None => {
@@ -206,7 +206,7 @@ fn joined(
             unix_now() < u64::from(latest.expires),
             Explanation::new("the invitation has expired").help("run the same command to create a new one")
         );
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -26,7 +26,7 @@ const ARRIVAL: Duration = Duration::from_secs(5);
 const NAMES: Duration = Duration::from_secs(3);
 
 /// The pause between two looks at the files.
-pub(super) const PAUSE: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The fewest digits that name a suggestion: for a person, who then sees it, and for a script.
 const DIGITS: (usize, usize) = (4, 8);
@@ -197,7 +197,7 @@ impl<'a> PendingChanges<'a> {
             });
             match (&found[..], &prefix) {
                 ([only], _) => return Ok((*only).clone()),
-                ([], _) if Instant::now() < until => std::thread::sleep(PAUSE),
+                ([], _) if Instant::now() < until => std::thread::sleep(POLL_INTERVAL),
                 ([], _) => {
                     let unknown = prefix.map(|prefix| format!("suggestion {prefix} not found on this node"));
                     let remedy = absence.as_deref().unwrap_or("`phalanx changes` lists all suggestions");

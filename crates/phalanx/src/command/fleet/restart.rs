@@ -25,7 +25,7 @@ const SILENCE: Duration = Duration::from_secs(120);
 
 const NOT_RESTARTED: &str = "Not restarted";
 
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) fn restart(flags: &FleetFlags, checks_start: bool) -> anyhow::Result<ExitCode> {
     let nodes = Node::all(&flags.choice)?;
@@ -131,6 +131,6 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
             Explanation::new("the node did not recover after the restart")
                 .help(format!("Check `journalctl -u {unit}`"))
         );
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

@@ -13,7 +13,7 @@ use super::process::Process;
 use super::scene::Scene;
 
 /// The pause between two looks at the nodes' files. A look verifies the signatures of all suggestions.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause of an operator whose command has failed. The cause mostly passes, as a conflict with another suggestion does.
 const RETRY: Duration = Duration::from_secs(5);
 
@@ -54,7 +54,7 @@ pub(super) struct Others {
 impl Others {
     /// Lets every operator take its next step. It waits for nothing.
     pub(super) fn play(&mut self, scene: &mut Scene) -> anyhow::Result<()> {
-        if self.looked_at.is_some_and(|then| then.elapsed() < PAUSE) {
+        if self.looked_at.is_some_and(|then| then.elapsed() < POLL_INTERVAL) {
             return Ok(());
         }
         self.looked_at = Some(Instant::now());

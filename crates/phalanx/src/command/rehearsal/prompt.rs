@@ -29,7 +29,7 @@ const LOG_LINES: usize = 20;
 /// The pause between two looks at a command or at the keyboard.
 const GLANCE: Duration = Duration::from_millis(25);
 /// The pause between two questions to a node or to the chain.
-const PAUSE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the prompt waits for starting nodes. After that `phalanx status` tells the reader what they lack.
 const WARM_UP: Duration = Duration::from_secs(20);
 
@@ -74,7 +74,7 @@ impl Prompt {
         // These ledgers are new, so the reader need not wait two epochs for the nodes' rollback check.
         self.scene.machines.iter_mut().try_for_each(|machine| machine.start(&["--trust-ledger"]))?;
         let began = Instant::now();
-        self.until(PAUSE, |prompt| {
+        self.until(POLL_INTERVAL, |prompt| {
             let mut all_work = true;
             for position in 0..OPERATORS {
                 let status = prompt.status(position)?;
@@ -123,7 +123,7 @@ impl Prompt {
                 let position = self.scene.find(operator)?;
                 self.scene.machines[position].start(&[])?;
                 let began = Instant::now();
-                self.until(PAUSE, |prompt| {
+                self.until(POLL_INTERVAL, |prompt| {
                     Ok(prompt.status(position)?.is_some() || began.elapsed() > WARM_UP)
                 })?;
                 terminal::say(&format!("Node {operator} is running in the background."))
@@ -225,7 +225,7 @@ impl Prompt {
     /// Tells the news until the chain's verdict fulfils the condition. Returns `false` if a signal came first.
     fn wait(&mut self, has_come: impl Fn(&Verdict) -> anyhow::Result<bool>) -> anyhow::Result<bool> {
         terminal::say("Press Ctrl-C to stop waiting.")?;
-        self.until(PAUSE, |prompt| {
+        self.until(POLL_INTERVAL, |prompt| {
             prompt.tell_news()?;
             has_come(&prompt.told)
         })
@@ -243,7 +243,7 @@ impl Prompt {
     /// Plays the others until the condition holds. Returns `false` if a signal came first.
     fn until(
         &mut self,
-        pause: Duration,
+        delay: Duration,
         mut holds: impl FnMut(&mut Prompt) -> anyhow::Result<bool>,
     ) -> anyhow::Result<bool> {
         loop {
@@ -257,7 +257,7 @@ impl Prompt {
             }
             self.others.play(&mut self.scene)?;
             self.others.calls.drain(..).try_for_each(|call| terminal::say(&format!("\n* {call}")))?;
-            std::thread::sleep(pause);
+            std::thread::sleep(delay);
         }
     }
 

@@ -11,7 +11,7 @@ use crate::terminal;
 /// How long an operator has for Ctrl-C before an address that the node has found by itself leaves the machine.
 const TIME_TO_OBJECT: Duration = Duration::from_secs(5);
 
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits for the router's answer, and shows the addresses. It returns early if the operator has stopped the command.
 pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMapping, stopped: &AtomicBool) {
@@ -33,7 +33,7 @@ pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMappi
     eprintln!("Continuing in {} seconds.", TIME_TO_OBJECT.as_secs());
     let mut waited = Duration::ZERO;
     while waited < TIME_TO_OBJECT && !is_stopped() {
-        std::thread::sleep(PAUSE);
-        waited += PAUSE;
+        std::thread::sleep(POLL_INTERVAL);
+        waited += POLL_INTERVAL;
     }
 }

@@ -18,11 +18,11 @@ use crate::environment::runtime;
 use crate::terminal;
 
 /// The pause between two looks at the node.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a look at the chain that gave no advice.
-const CHAIN_PAUSE: Duration = Duration::from_secs(12);
+const CHAIN_POLL_INTERVAL: Duration = Duration::from_secs(12);
 /// The pause after one that may have fetched the queue of deposits, which has tens of megabytes.
-const QUEUE_PAUSE: Duration = Duration::from_secs(120);
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_secs(120);
 /// How long the advice waits for all nodes. After that, enough nodes for a duty will do.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -59,12 +59,12 @@ fn wait_for_advice(
     let runtime = runtime()?;
     let lock = cluster_files::load_lock(&data.join(names::LOCK))?;
     terminal::warn(Payouts::read(&lock, &node.lock_file, &node.overrides()).warnings());
-    let mut pause = PAUSE;
+    let mut delay = POLL_INTERVAL;
     let mut running_since = None;
     let mut told = None;
     let mut waits_for_backups = false;
     loop {
-        std::thread::sleep(std::mem::replace(&mut pause, PAUSE));
+        std::thread::sleep(std::mem::replace(&mut delay, POLL_INTERVAL));
         // The node does not answer while it waits for its beacon node, and says so in its log.
         let Ok(status) = runtime.block_on(setup::monitoring::fetch_status(monitoring)) else { continue };
         let Some(view) = ClusterView::of(status) else { continue };
@@ -100,12 +100,12 @@ fn wait_for_advice(
             Err(obstacle) => obstacle,
         };
         let text = caution + &advice::obstacle_text(&obstacle, &lock, &nodes, &chain.problems);
-        pause = match obstacle {
+        delay = match obstacle {
             Obstacle::ForeignCredentials(_) | Obstacle::Amounts(_) | Obstacle::NoDeposit(_) => {
                 return Ok(text);
             }
-            Obstacle::Disagreement | Obstacle::UnknownQueue => QUEUE_PAUSE,
-            Obstacle::NoFreshHead | Obstacle::TooFewNodes => CHAIN_PAUSE,
+            Obstacle::Disagreement | Obstacle::UnknownQueue => QUEUE_POLL_INTERVAL,
+            Obstacle::NoFreshHead | Obstacle::TooFewNodes => CHAIN_POLL_INTERVAL,
         };
         if told.replace(discriminant(&obstacle)) == told {
             continue;

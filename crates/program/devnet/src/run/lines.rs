@@ -30,7 +30,7 @@ const TURNS_ON_THE_WAY: usize = 1024;
 /// Proxies connect from this address of loopback. A node that tries the address from which peers see it then finds nobody there.
 const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// The pause after a failure to accept, such as for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The lines of all nodes. They take no more connections once this is dropped, and a connection ends with one of its programs.
 pub(super) struct Lines {
@@ -121,7 +121,7 @@ async fn serve(listener: TcpListener, target: SocketAddr, ends: [Arc<End>; 2]) {
         match listener.accept().await {
             // If nobody listens at the target, the dialler sees its connection closed, and tries again.
             Ok((dialler, _)) => drop(join(dialler, target, &ends).await),
-            Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
+            Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
         }
     }
 }

@@ -35,7 +35,7 @@ impl Drop for Nodes {
         for child in &mut children {
             let mut attempts = 0..REAP_ATTEMPTS;
             while matches!(child.try_wait(), Ok(None)) && attempts.next().is_some() {
-                std::thread::sleep(REAP_PAUSE);
+                std::thread::sleep(REAP_INTERVAL);
             }
         }
     }
@@ -64,7 +64,7 @@ struct Launch {
 }
 
 /// The pause between two checks whether a killed process has ended.
-const REAP_PAUSE: Duration = Duration::from_millis(2);
+const REAP_INTERVAL: Duration = Duration::from_millis(2);
 const REAP_ATTEMPTS: usize = 1000;
 
 /// File that a node logs to, in its directory.

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use validator_client::Head;
 
 use super::api::Failure;
-use super::{RETRY_PAUSE, Session};
+use super::{RETRY_DELAY, Session};
 
 /// Bytes of an event at most.
 const EVENT_BYTES: usize = 64 << 10;
@@ -31,7 +31,7 @@ pub(super) async fn follow(session: Arc<Session>) {
         if let Err(why) = listen(&session).await {
             tracing::debug!(topic = "vc", %why, "Event stream ended");
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

@@ -17,7 +17,7 @@ use validator_client::{Client, Parts, Permits};
 
 use super::api::{Api, Failure};
 use super::node::HttpNode;
-use super::{RETRY_PAUSE, Session, ValidatorClientConfig, duties};
+use super::{RETRY_DELAY, Session, ValidatorClientConfig, duties};
 
 /// The timeout until the slot duration is known.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -106,7 +106,7 @@ async fn retry<T, F: Future<Output = Result<T, Failure>>>(what: &str, mut attemp
             Ok(value) => return value,
             Err(why) => tracing::debug!(topic = "vc", what, %why, "Retrying request"),
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

@@ -6,7 +6,7 @@
 //! | peer count | once an epoch, every four slots while the endpoint is behind, and with each sync status while it is zero |
 //! | client names and version | at the start, after a reconnect, and every 16 epochs; each epoch while the answer lacks a name |
 //!
-//! With slots below twelve seconds the last two take longer than an epoch, see [`rare_pauses`].
+//! With slots below twelve seconds the last two take longer than an epoch, see [`slow_intervals`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -161,7 +161,8 @@ impl ChainClient {
         let client = &self.config.client;
         let spec = &self.config.spec;
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
-        let (between_peers, between_names) = rare_pauses(Duration::from_millis(spec.slot_duration_ms), epoch);
+        let (between_peers, between_names) =
+            slow_intervals(Duration::from_millis(spec.slot_duration_ms), epoch);
         let between_peers_behind = BETWEEN_PEERS_BEHIND_SLOTS * Duration::from_millis(spec.slot_duration_ms);
         let mut peers_at = Instant::now();
         let mut peers_behind_at = Instant::now();
@@ -322,7 +323,7 @@ impl ChainClient {
 
 /// The pauses between peer counts, and between requests for a missing name. With short slots the sync status and the attestation data
 /// take two requests a slot, and these add at most one an epoch.
-fn rare_pauses(slot: Duration, epoch: Duration) -> (Duration, Duration) {
+fn slow_intervals(slot: Duration, epoch: Duration) -> (Duration, Duration) {
     if slot < 2 * BETWEEN_POLLS { (2 * epoch, 4 * epoch) } else { (epoch, epoch) }
 }
 
@@ -347,8 +348,8 @@ mod tests {
     fn polls_and_surveys_stay_within_their_budget_at_any_slot_length() {
         for slot in (1..=240).map(|tenths| Duration::from_millis(100 * tenths)) {
             let (epoch, poll) = (8 * slot, slot.min(BETWEEN_POLLS));
-            let each = |pause: Duration| epoch.div_duration_f64(pause);
-            let (peers, names) = rare_pauses(slot, epoch);
+            let each = |delay: Duration| epoch.div_duration_f64(delay);
+            let (peers, names) = slow_intervals(slot, epoch);
             let asked = each(poll) + each(slot) + each(peers) + 2.0 * each(names);
             assert!(asked <= 2.0 * each(poll) + 1.0 + 1e-9, "{asked} requests an epoch at {slot:?}");
         }

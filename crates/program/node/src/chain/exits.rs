@@ -16,7 +16,7 @@ use tokio::task::spawn_blocking;
 use super::ChainClient;
 
 /// The shortest pause before an exit goes to a busy beacon node once more. The next try after that is an epoch away.
-const BUSY_PAUSE: Duration = Duration::from_millis(250);
+const BUSY_DELAY: Duration = Duration::from_millis(250);
 
 type Exits = Vec<(GroupKey, SignedVoluntaryExit)>;
 
@@ -59,8 +59,8 @@ impl ChainClient {
         }
         let mut error = self.config.client.submit_exit(exit).await.err();
         let slot_duration = Duration::from_millis(self.config.spec.slot_duration_ms);
-        if let Some(pause) = error.as_ref().and_then(|error| pause_if_busy(error, slot_duration)) {
-            tokio::time::sleep(pause).await;
+        if let Some(delay) = error.as_ref().and_then(|error| delay_if_busy(error, slot_duration)) {
+            tokio::time::sleep(delay).await;
             if !self.is_wanted(key, exit).await {
                 return false;
             }
@@ -181,9 +181,9 @@ impl ChainClient {
 }
 
 /// The shortest pause that a busy beacon node, or a gateway before it, asks for. `None` if none has turned the request away as busy.
-fn pause_if_busy(error: &beacon::Error, slot_duration: Duration) -> Option<Duration> {
+fn delay_if_busy(error: &beacon::Error, slot_duration: Duration) -> Option<Duration> {
     let beacon::Error::Failed { failures, .. } = error else { return None };
     let problems = failures.iter().map(|failure| &failure.problem);
     let busy = problems.filter(|problem| matches!(problem, Problem::Status { code: 429 | 502 | 503, .. }));
-    busy.map(|problem| problem.pause(BUSY_PAUSE, slot_duration)).min()
+    busy.map(|problem| problem.retry_delay(BUSY_DELAY, slot_duration)).min()
 }

@@ -42,7 +42,7 @@ struct Pacer {
     latest: BTreeMap<String, String>,
     /// At most one event of each topic, in the order of their arrival.
     waiting: Vec<Announcement>,
-    pause: Duration,
+    delay: Duration,
     /// When the next event may pass. While few come, this stays up to a burst's pauses in the past.
     free_at: Instant,
 }
@@ -50,14 +50,14 @@ struct Pacer {
 impl Pacer {
     fn new(slot: Duration, now: Instant) -> Pacer {
         let mut pacer =
-            Pacer { latest: BTreeMap::new(), waiting: Vec::new(), pause: slot / HEADS_A_SLOT, free_at: now };
+            Pacer { latest: BTreeMap::new(), waiting: Vec::new(), delay: slot / HEADS_A_SLOT, free_at: now };
         pacer.free_at = pacer.earliest_free_at(now);
         pacer
     }
 
     /// The earliest that `free_at` can be.
     fn earliest_free_at(&self, now: Instant) -> Instant {
-        now.checked_sub(self.pause * (BURST - 1)).unwrap_or(now)
+        now.checked_sub(self.delay * (BURST - 1)).unwrap_or(now)
     }
 
     fn push(&mut self, (topic, data, head): Announcement) {
@@ -73,7 +73,7 @@ impl Pacer {
         if self.waiting.is_empty() || now < self.free_at {
             return Vec::new();
         }
-        self.free_at = self.free_at.max(self.earliest_free_at(now)) + self.pause;
+        self.free_at = self.free_at.max(self.earliest_free_at(now)) + self.delay;
         std::mem::take(&mut self.waiting)
     }
 }
@@ -166,10 +166,10 @@ impl ChainClient {
 
     /// The endpoint's head, whenever a request shows another one. Its dependent roots are not known.
     fn polled_heads(&self, position: usize) -> impl Stream<Item = HeadEvent> + '_ {
-        let pause = Duration::from_millis(self.config.spec.slot_duration_ms) / POLLS_A_SLOT;
+        let delay = Duration::from_millis(self.config.spec.slot_duration_ms) / POLLS_A_SLOT;
         futures::stream::unfold(None, move |known: Option<BlockSummary>| async move {
             loop {
-                tokio::time::sleep(pause).await;
+                tokio::time::sleep(delay).await;
                 if known.is_some_and(|known| known.slot >= self.current_slot() && !known.execution_optimistic)
                 {
                     continue;
@@ -267,7 +267,7 @@ mod tests {
                 pacer.take(start + Duration::from_millis(ms)).into_iter().map(|event| event.2.slot.0),
             );
         }
-        let expected: Vec<u64> = (0..16).chain((1..48).map(|pause| 250 * pause)).collect();
+        let expected: Vec<u64> = (0..16).chain((1..48).map(|delay| 250 * delay)).collect();
         assert_eq!(passed, expected);
         assert_eq!(pacer.take(start + Duration::from_secs(12)), [of_slot(11_999)]);
     }

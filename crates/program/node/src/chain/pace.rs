@@ -20,7 +20,7 @@ const EFFORT_A_SLOT: u32 = 48;
 const TOLERATED_NS: i64 = 1_000_000_000;
 
 /// The first and the longest pause, in epochs.
-const PAUSES: (u64, u64) = (2, 64);
+const BACKOFF_EPOCHS: (u64, u64) = (2, 64);
 
 /// For how many epochs after its own a state is not final, so that beacon nodes have it at hand.
 const RECENT_EPOCHS: u64 = 2;
@@ -68,17 +68,17 @@ impl Turn {
 
 /// The latest pause.
 #[derive(Clone, Copy, Default)]
-struct Pause {
+struct BackoffWindow {
     epochs: u64,
     until: Epoch,
 }
 
-impl Pause {
+impl BackoffWindow {
     /// The pause after a late answer in this epoch. It is twice as long as the last, unless answers were timely for as long as that.
-    fn next(self, now: Epoch, longest: u64) -> Pause {
+    fn next(self, now: Epoch, longest: u64) -> BackoffWindow {
         let last = if now.0 < self.until.0 + self.epochs { self.epochs } else { 0 };
-        let epochs = (2 * last).max(PAUSES.0).min(longest);
-        Pause { epochs, until: Epoch(now.0 + epochs) }
+        let epochs = (2 * last).max(BACKOFF_EPOCHS.0).min(longest);
+        BackoffWindow { epochs, until: Epoch(now.0 + epochs) }
     }
 }
 
@@ -91,18 +91,25 @@ pub(crate) struct Pace {
     until_ns: i64,
     /// How long the slowest of the latest requests for a state has taken.
     expected_ns: i64,
-    pause: Pause,
-    longest_pause: u64,
+    backoff: BackoffWindow,
+    max_backoff: u64,
 }
 
 impl Pace {
     pub(crate) fn new(chain: ChainClient) -> Pace {
-        Pace { chain, left: 0, until_ns: 0, expected_ns: 0, pause: Pause::default(), longest_pause: PAUSES.1 }
+        Pace {
+            chain,
+            left: 0,
+            until_ns: 0,
+            expected_ns: 0,
+            backoff: BackoffWindow::default(),
+            max_backoff: BACKOFF_EPOCHS.1,
+        }
     }
 
     /// For a task whose last answer misleads once it is older than so many epochs.
-    pub(crate) fn with_longest_pause(self, epochs: u64) -> Pace {
-        Pace { longest_pause: epochs, ..self }
+    pub(crate) fn with_max_backoff(self, epochs: u64) -> Pace {
+        Pace { max_backoff: epochs, ..self }
     }
 
     /// Lets no request of a single operator wait.
@@ -132,7 +139,7 @@ impl Pace {
     pub(crate) fn allows(&self, epoch: Epoch, now: Epoch) -> Result<(), Withheld> {
         match self.chain.config.optional_requests {
             OptionalRequests::Off => Err(Withheld::Off),
-            _ if now < self.pause.until => Err(Withheld::Paused(self.pause.until)),
+            _ if now < self.backoff.until => Err(Withheld::Paused(self.backoff.until)),
             OptionalRequests::Recent if epoch.0 + RECENT_EPOCHS < now.0 => Err(Withheld::OldState),
             OptionalRequests::Recent | OptionalRequests::All => Ok(()),
         }
@@ -212,10 +219,10 @@ impl Pace {
         } else {
             TOLERATED_NS.min(slot_ns / 3)
         };
-        if now_ns - tolerated_ns - margin_ns(&config.spec) > self.until_ns && now >= self.pause.until {
-            self.pause = self.pause.next(now, self.longest_pause);
+        if now_ns - tolerated_ns - margin_ns(&config.spec) > self.until_ns && now >= self.backoff.until {
+            self.backoff = self.backoff.next(now, self.max_backoff);
             tracing::info!(
-                topic = "tracker", until_epoch = %self.pause.until,
+                topic = "tracker", until_epoch = %self.backoff.until,
                 "Pausing optional requests because the beacon node is slow"
             );
         }
@@ -298,7 +305,7 @@ mod tests {
 
     #[test]
     fn a_pause_grows_only_up_to_the_limit_of_its_task() {
-        assert_eq!(Pause { epochs: 8, until: Epoch(20) }.next(Epoch(20), 10).until, Epoch(30));
+        assert_eq!(BackoffWindow { epochs: 8, until: Epoch(20) }.next(Epoch(20), 10).until, Epoch(30));
     }
 
     #[tokio::test]

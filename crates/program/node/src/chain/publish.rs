@@ -14,10 +14,10 @@ use tokio::time::Instant;
 use super::ChainClient;
 
 /// The pauses after a submission that no beacon node has judged.
-const PAUSES: Backoff = Backoff::between_ms(250, 4_000);
+const BACKOFF: Backoff = Backoff::between_ms(250, 4_000);
 
 /// The pauses before a refused signature is offered again. It may be invalid after all, so the tries are few.
-const PAUSES_AFTER_REFUSAL: Backoff = Backoff::between_ms(250, 128_000);
+const REJECTION_BACKOFF: Backoff = Backoff::between_ms(250, 128_000);
 
 impl ChainClient {
     /// Publishes until a preferred beacon node has accepted each signature or refuses it for good, or until they are useless. The engine
@@ -55,7 +55,7 @@ impl ChainClient {
 
             let now = Instant::now();
             let again_at =
-                now + PAUSES_AFTER_REFUSAL.after(earlier_refusals, until.saturating_duration_since(now));
+                now + REJECTION_BACKOFF.after(earlier_refusals, until.saturating_duration_since(now));
             let may_change = |refusal: &&IndexedFailure| !refusal.is_final() && again_at < until;
             let indices: Vec<usize> =
                 refusals.iter().filter(may_change).map(|refusal| refusal.index).collect();
@@ -99,7 +99,7 @@ impl ChainClient {
             kind: duty.kind.name(),
             priority: Priority::Usual,
             hedge_after: lifetime,
-            pauses: PAUSES,
+            backoff: BACKOFF,
             lifetime,
         });
         let mut is_in_reserve = false;

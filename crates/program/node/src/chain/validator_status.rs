@@ -18,10 +18,10 @@ use super::pace::{Effort, Pace};
 use super::subscriptions::next_period;
 
 /// The queue of deposits is read once an epoch while it is short, and an epoch later for each so many deposits.
-const DEPOSITS_PER_PAUSE: usize = 4_000;
+const DEPOSITS_PER_EXTRA_EPOCH: usize = 4_000;
 
 /// The longest pause between two readings of a queue, in epochs: about an hour.
-const LONGEST_PAUSE: u64 = 10;
+const MAX_READ_INTERVAL: u64 = 10;
 
 /// How many validators a line of the log names.
 const NAMED: usize = 3;
@@ -44,7 +44,7 @@ impl ChainClient {
         let mut due = Due::default();
         let mut log = Log::default();
         let mut is_known = false;
-        let mut pace = Pace::new(self.clone()).with_longest_pause(LONGEST_PAUSE);
+        let mut pace = Pace::new(self.clone()).with_max_backoff(MAX_READ_INTERVAL);
         let mut answers = self.state.validator_query.answers();
         answers.mark_changed();
         loop {
@@ -118,12 +118,13 @@ impl ChainClient {
             facts.read_pace(client).await;
             if needs_deposits && facts.has_fresh_head(client).await {
                 let length = facts.read_deposits(client, lock).await;
-                let pause = length.map_or(LONGEST_PAUSE, |length| 1 + (length / DEPOSITS_PER_PAUSE) as u64);
-                due.deposits = Epoch(epoch.0 + pause.min(LONGEST_PAUSE));
+                let delay =
+                    length.map_or(MAX_READ_INTERVAL, |length| 1 + (length / DEPOSITS_PER_EXTRA_EPOCH) as u64);
+                due.deposits = Epoch(epoch.0 + delay.min(MAX_READ_INTERVAL));
             }
             if needs_departures {
                 facts.read_consolidations(client).await;
-                due.departures = Epoch(epoch.0 + LONGEST_PAUSE);
+                due.departures = Epoch(epoch.0 + MAX_READ_INTERVAL);
             }
         };
         if let Err(why) = pace.ask(Effort::State(epoch), read).await {

@@ -22,13 +22,13 @@ const SUBPROTOCOL: &str = "changes/1";
 
 /// The pause before this node asks a peer again, if neither of them has new statements. The node keeps asking only because a message might
 /// have been lost.
-const QUIET_PAUSE: Duration = Duration::from_secs(60);
+const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The pause before retrying a peer that did not answer. The peer might be starting up or running an older release.
-const UNANSWERED_PAUSE: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_secs(15);
 
 /// The shortest pause between two questions to a peer. Without it, a peer could flood this node with answers and signatures.
-const LEAST_PAUSE: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
     Asked(joining::Question),
@@ -53,7 +53,7 @@ struct Peer {
     asked_at: Option<Instant>,
     is_asking: bool,
     /// The time from the last question to the next.
-    pause: Duration,
+    interval: Duration,
 }
 
 impl Exchange {
@@ -105,7 +105,7 @@ impl Exchange {
         let Ok(question) = serde_json::from_slice::<Question>(&request.bytes) else { return };
         // If the peer has statements that we lack, shorten the pause before our next question to that peer.
         if question.has_more_than(&Question::of(board)) {
-            self.peers.entry(request.from).and_modify(|peer| peer.pause = LEAST_PAUSE);
+            self.peers.entry(request.from).and_modify(|peer| peer.interval = MIN_INTERVAL);
         }
         self.builder_reports.note(request.from, question.builders.clone());
         let missing_statements = question.answer(board);
@@ -124,7 +124,7 @@ impl Exchange {
             peer.is_asking = false;
             if answer.is_none() {
                 // The peer did not answer. It might still be starting up, so retry soon.
-                peer.pause = peer.pause.min(UNANSWERED_PAUSE);
+                peer.interval = peer.interval.min(RETRY_DELAY);
             }
         }
         for statement in answer.into_iter().flatten().take(ANSWER_STATEMENTS) {
@@ -159,16 +159,16 @@ impl Exchange {
             let peer = self.peers.entry(index).or_insert(Peer {
                 asked_at: None,
                 is_asking: false,
-                pause: LEAST_PAUSE,
+                interval: MIN_INTERVAL,
             });
             if has_question_changed {
-                peer.pause = LEAST_PAUSE;
+                peer.interval = MIN_INTERVAL;
             }
-            let is_pause_over = peer.asked_at.is_none_or(|asked_at| now >= asked_at + peer.pause);
-            if is_pause_over && !peer.is_asking {
-                // This question will bring both nodes up to date. So the next question can wait for the long `QUIET_PAUSE`, unless
+            let is_backoff_over = peer.asked_at.is_none_or(|asked_at| now >= asked_at + peer.interval);
+            if is_backoff_over && !peer.is_asking {
+                // This question will bring both nodes up to date. So the next question can wait for the long `IDLE_INTERVAL`, unless
                 // something changes.
-                *peer = Peer { asked_at: Some(now), is_asking: true, pause: QUIET_PAUSE };
+                *peer = Peer { asked_at: Some(now), is_asking: true, interval: IDLE_INTERVAL };
                 self.send_question(index, &question);
             }
         }

@@ -33,11 +33,11 @@ use super::context::Context;
 use super::locks::Locks;
 
 /// The initial pause between two questions or visits to a peer. The pause keeps doubling until the node learns something new.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The longest pause between two questions to a connected peer. A restored node also waits at most this long before it redials absent
 /// peers.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's invalid proof that a cluster lock was replaced";
 
@@ -167,20 +167,20 @@ impl RecoveryProtocol {
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
         let mut own_parcels = self.parcels.sealed.subscribe();
-        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+        let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         loop {
             // This waits until the peer is connected.
             let connection = asked.host.session(asked.peer, None).await;
             self.exchange_news(asked).await;
-            // Sleep at least `FIRST_PAUSE`. After that, a new connection, proof or parcel ends the pause early.
-            sleep(FIRST_PAUSE).await;
-            let rest_of_pause = backoff.next_delay() - FIRST_PAUSE;
+            // Sleep at least `INITIAL_BACKOFF`. After that, a new connection, proof or parcel ends the pause early.
+            sleep(INITIAL_BACKOFF).await;
+            let remaining_backoff = backoff.next_delay() - INITIAL_BACKOFF;
             let reconnected = asked.host.session(asked.peer, Some(connection));
             tokio::select! {
                 _ = reconnected => backoff.reset(),
                 _ = proofs.changed() => backoff.reset(),
                 _ = own_parcels.changed() => backoff.reset(),
-                () = sleep(rest_of_pause) => {}
+                () = sleep(remaining_backoff) => {}
             }
         }
     }

@@ -140,8 +140,8 @@ impl FirstStart {
                 );
             }
             // The wall clock may be adjusted during the wait, so the node reads it again in every slot.
-            let pause = std::time::Duration::from_nanos(left_ns.min(spec.slot_duration_ns()).unsigned_abs());
-            shutdown.run_until_cancelled(tokio::time::sleep(pause)).await;
+            let delay = std::time::Duration::from_nanos(left_ns.min(spec.slot_duration_ns()).unsigned_abs());
+            shutdown.run_until_cancelled(tokio::time::sleep(delay)).await;
         }
     }
 

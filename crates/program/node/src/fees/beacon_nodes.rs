@@ -20,7 +20,7 @@ const REMINDED_SLOTS: u64 = 2;
 const REMINDER_PERCENT: i64 = 58;
 
 /// Pauses between attempts, in seconds.
-const PAUSES_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
+const RETRY_DELAYS_S: [u64; 6] = [1, 2, 4, 8, 16, 32];
 
 /// The right to send fee recipients to one endpoint, until it is dropped.
 struct EndpointClaim {
@@ -37,9 +37,9 @@ impl Drop for EndpointClaim {
 impl EndpointClaim {
     /// Sends the fee recipients until the beacon node has acknowledged them.
     async fn send_with_retries(self) {
-        for pause_s in PAUSES_S {
+        for delay_s in RETRY_DELAYS_S {
             let Err(problem) = self.send().await else { return };
-            tokio::time::sleep(problem.pause(Duration::from_secs(pause_s), Duration::MAX)).await;
+            tokio::time::sleep(problem.retry_delay(Duration::from_secs(delay_s), Duration::MAX)).await;
         }
         let _ = self.send().await;
     }

@@ -11,7 +11,7 @@ const TRIES: u64 = 3;
 
 pub(super) struct Schedule<S> {
     /// The pause after a passed test, in slots.
-    pause: u64,
+    interval: u64,
     due: Slot,
     signs: Option<S>,
     /// Whether the party has passed since the signs last changed.
@@ -21,14 +21,14 @@ pub(super) struct Schedule<S> {
 }
 
 impl<S: PartialEq> Schedule<S> {
-    pub(super) fn new(pause: u64) -> Schedule<S> {
-        Schedule { pause, due: Slot(0), signs: None, has_passed: false, failures: 0 }
+    pub(super) fn new(interval: u64) -> Schedule<S> {
+        Schedule { interval, due: Slot(0), signs: None, has_passed: false, failures: 0 }
     }
 
     /// Other signs than at the last call void the earlier results.
     pub(super) fn is_due(&mut self, now: Slot, signs: S) -> bool {
         if self.signs.as_ref() != Some(&signs) {
-            *self = Schedule { signs: Some(signs), ..Schedule::new(self.pause) };
+            *self = Schedule { signs: Some(signs), ..Schedule::new(self.interval) };
         }
         now >= self.due
     }
@@ -38,7 +38,7 @@ impl<S: PartialEq> Schedule<S> {
         if gaps.iter().all(Gap::is_inconclusive) {
             self.has_passed = true;
             self.failures = 0;
-            self.due = Slot(now.0 + self.pause);
+            self.due = Slot(now.0 + self.interval);
             return true;
         }
         self.failures += 1;

@@ -16,7 +16,7 @@ use crate::chain::ChainClient;
 
 /// The longest pause between two attempts, in slots. A remote signer may be away for a while, and a beacon node without proposer
 /// preferences builds a payload that pays nobody.
-const LONGEST_PAUSE: u64 = 4;
+const MAX_BACKOFF: u64 = 4;
 
 /// The part of a slot, in percent, after which proposer preferences are signed. Signing those of a whole epoch earlier would delay
 /// the slot's block and attestations.
@@ -91,7 +91,7 @@ async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainCl
     let mut submitted = Vec::new();
     let mut are_builders_asked = false;
     let mut since = None;
-    let mut backoff = Backoff::new(1, LONGEST_PAUSE);
+    let mut backoff = Backoff::new(1, MAX_BACKOFF);
     loop {
         client.until_part(QUIET_PART).await;
         let first_slot = *since.get_or_insert(slot_now(&client, &chain));
@@ -116,8 +116,8 @@ async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainCl
         if !has_failed {
             backoff.reset();
         }
-        let pause = if has_failed { backoff.next_delay() } else { 1 };
-        client.until_slot(Slot(slot_now(&client, &chain).0 + pause)).await;
+        let delay = if has_failed { backoff.next_delay() } else { 1 };
+        client.until_slot(Slot(slot_now(&client, &chain).0 + delay)).await;
     }
 }
 

@@ -10,7 +10,7 @@ use signer::RemoteSigner;
 use crate::status::Status;
 
 /// The pause between two requests for the signer's keys. It may restart with others.
-const PAUSE: Duration = Duration::from_secs(12);
+const POLL_INTERVAL: Duration = Duration::from_secs(12);
 
 /// Watches a signer. `changed` is called when its keys are others than before. Never returns.
 pub(super) async fn watch(
@@ -54,6 +54,6 @@ pub(super) async fn watch(
             }
             known = Some(validators);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

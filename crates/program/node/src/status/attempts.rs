@@ -17,7 +17,7 @@ use crate::chain::ChainClient;
 /// Proposer preferences are signed up to two epochs before their slot.
 const EPOCHS_AHEAD: u64 = 3;
 
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Never returns.
 pub(crate) async fn keep(chain: ChainClient, identity: Identity, me: PeerIndex, data: DataDirectory) {
@@ -67,7 +67,7 @@ async fn follow_files(status: Arc<Status>, data: DataDirectory) {
     let mut stored = status.read(open_faults);
     let mut has_warned = false;
     loop {
-        store::clock::next_tick(BETWEEN_LOOKS).await;
+        store::clock::next_tick(POLL_INTERVAL).await;
         if status.read(|state| state.attempts.failures().next().is_some()) {
             let data = data.clone();
             let dismissed =

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::observations::BETWEEN_LOOKS;
+use diagnosis::observations::POLL_INTERVAL;
 use diagnosis::risk::Risk;
 use diagnosis::{Facts, Identity};
 use duty::Reason;
@@ -34,7 +34,7 @@ pub(crate) async fn peers(
     spec: Arc<Spec>,
 ) {
     for look in 1.. {
-        next_tick(BETWEEN_LOOKS).await;
+        next_tick(POLL_INTERVAL).await;
         let connected = host.connected();
         let others = (0..=u8::MAX).map(PeerIndex).filter(|peer| *peer != me);
         let readings: Vec<_> =

@@ -28,7 +28,7 @@ use crate::ceremony::TIMEOUT;
 const FIRST: PeerIndex = PeerIndex(0);
 
 /// The pause between two requests.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long the first operator's node may be silent before that is shown to the operator.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -390,7 +390,7 @@ impl Joining<'_> {
                         Err(why) => self.show_silence(why, operator)?,
                     }
                     self.require_time_left()?;
-                    next = Instant::now() + PAUSE;
+                    next = Instant::now() + POLL_INTERVAL;
                 }
             }
         }
@@ -406,7 +406,7 @@ impl Joining<'_> {
     async fn deliver(&self, request: Request) {
         let request = request.to_bytes();
         while self.host.ask(FIRST, &request).await.is_err() {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -21,7 +21,7 @@ const BACKLOG: u32 = 8;
 
 /// The pause after the server fails to accept a connection. The failure means that the system lacks a resource, so an immediate retry would
 /// fail too.
-const PAUSE: Duration = Duration::from_secs(1);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the path of the control socket that belongs to this ledger.
 pub(super) fn socket_path(ledger: &Path) -> PathBuf {
@@ -53,7 +53,7 @@ impl ControlServer {
                     Ok((stream, _)) => serve_one(stream, lock_hash, clock, &ledger, &lock_rotation).await,
                     Err(error) => {
                         tracing::warn!(topic = "ledger", %error, "Failed to accept a connection on the slashing DB control socket");
-                        tokio::time::sleep(PAUSE).await;
+                        tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     }
                 }
             }

@@ -19,7 +19,7 @@ use super::receiver::{Receiver, Request, Service, without_subdomain};
 /// second).
 const BETWEEN_REQUESTS: Duration = Duration::from_secs(5);
 /// The longest pause after a failure.
-const LONGEST_PAUSE: Duration = Duration::from_secs(120);
+const MAX_BACKOFF: Duration = Duration::from_secs(120);
 /// How often a message is sent again after a refusal that may pass. A proxy may refuse while the service behind it restarts.
 const RETRIES_AFTER_REFUSAL: u32 = 5;
 /// The longest pause that a receiver can demand. The limit of ntfy.sh is for a day.
@@ -80,7 +80,7 @@ impl Outbox {
 
     /// Runs for ever. `delivered` is raised to the number of each message that has arrived.
     pub(super) async fn deliver(self: Arc<Self>, to: Receiver, sender: String, delivered: Arc<AtomicU64>) {
-        let mut backoff = Backoff::new(BETWEEN_REQUESTS, LONGEST_PAUSE);
+        let mut backoff = Backoff::new(BETWEEN_REQUESTS, MAX_BACKOFF);
         let mut latest = 0;
         let mut refusals = 0;
         loop {
@@ -89,7 +89,7 @@ impl Outbox {
                 self.filled.notified().await;
                 continue;
             };
-            let mut pause = BETWEEN_REQUESTS;
+            let mut delay = BETWEEN_REQUESTS;
             if std::mem::replace(&mut latest, number) != number {
                 refusals = 0;
             }
@@ -103,7 +103,7 @@ impl Outbox {
                 }
                 Err((Some(demanded), why)) => {
                     tracing::warn!(topic = "alerts", receiver = %to, why, "Failed to send alert, will retry");
-                    pause = backoff.next_delay().max(demanded);
+                    delay = backoff.next_delay().max(demanded);
                     self.put_back(message, number);
                 }
                 Err((None, why)) => tracing::warn!(
@@ -111,7 +111,7 @@ impl Outbox {
                     "Alert rejected by receiver; run `phalanx notify test` to diagnose"
                 ),
             }
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
         }
     }
 }
@@ -151,9 +151,7 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
     let retry_after = match status.as_u16() {
         408 | 429 | 500.. => Some(demanded.unwrap_or_default()),
         // Discord restricts senders that repeat such requests.
-        _ if is_refusal && service != Service::Discord => {
-            Some(demanded.unwrap_or_default().max(LONGEST_PAUSE))
-        }
+        _ if is_refusal && service != Service::Discord => Some(demanded.unwrap_or_default().max(MAX_BACKOFF)),
         _ => None,
     };
     Failure { why: format!("HTTP {status}: {remedy}"), retry_after, is_refusal }
@@ -214,15 +212,15 @@ mod tests {
 
     #[test]
     fn a_demanded_pause_is_kept_up_to_a_day_and_a_bad_request_is_not_repeated() {
-        let pause = |status, header, body| {
+        let delay = |status, header, body| {
             let status = StatusCode::from_u16(status).expect("a status");
-            failure(Service::Json, status, header, &body).retry_after.map(|pause| pause.as_secs())
+            failure(Service::Json, status, header, &body).retry_after.map(|delay| delay.as_secs())
         };
-        assert_eq!(pause(429, Some(30.0), json!({ "retry_after": 29_500 })), Some(30));
-        assert_eq!(pause(429, None, json!({ "retry_after": 64.5 })), Some(64));
-        assert_eq!(pause(429, None, json!({ "parameters": { "retry_after": 7 } })), Some(7));
-        assert_eq!([1e99, -1.0].map(|absurd| pause(503, Some(absurd), Value::Null)), [Some(86_400), Some(0)]);
-        assert_eq!([307, 400, 410].map(|status| pause(status, None, Value::Null)), [None; 3]);
+        assert_eq!(delay(429, Some(30.0), json!({ "retry_after": 29_500 })), Some(30));
+        assert_eq!(delay(429, None, json!({ "retry_after": 64.5 })), Some(64));
+        assert_eq!(delay(429, None, json!({ "parameters": { "retry_after": 7 } })), Some(7));
+        assert_eq!([1e99, -1.0].map(|absurd| delay(503, Some(absurd), Value::Null)), [Some(86_400), Some(0)]);
+        assert_eq!([307, 400, 410].map(|status| delay(status, None, Value::Null)), [None; 3]);
     }
 
     #[test]
@@ -250,15 +248,15 @@ mod tests {
 
     #[test]
     fn a_refused_message_is_sent_five_times_more_but_never_to_discord() {
-        let pauses = |service, status| {
+        let delays = |service, status| {
             let (failure, mut refusals) = (failure(service, status, None, &Value::Null), 0);
             std::iter::from_fn(|| failure.retry(&mut refusals)).take(99).collect::<Vec<_>>()
         };
         for status in [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN, StatusCode::NOT_FOUND] {
-            assert_eq!(pauses(Service::Ntfy, status), [LONGEST_PAUSE; 5]);
-            assert!(pauses(Service::Discord, status).is_empty());
+            assert_eq!(delays(Service::Ntfy, status), [MAX_BACKOFF; 5]);
+            assert!(delays(Service::Discord, status).is_empty());
         }
-        assert_eq!(pauses(Service::Discord, StatusCode::BAD_GATEWAY).len(), 99);
+        assert_eq!(delays(Service::Discord, StatusCode::BAD_GATEWAY).len(), 99);
     }
 
     #[tokio::test]

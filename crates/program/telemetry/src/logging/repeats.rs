@@ -15,8 +15,8 @@ use tracing_subscriber::layer::{Context, Filter};
 use super::Topic;
 
 /// The pause before a lasting line is written again. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_secs(600);
-const LONGEST_PAUSE: Duration = Duration::from_secs(6 * 3600);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(600);
+const MAX_BACKOFF: Duration = Duration::from_secs(6 * 3600);
 
 /// How many lines are remembered.
 const MAX_LINES: usize = 1_024;
@@ -44,7 +44,7 @@ struct Written {
     topic: String,
     is_of_a_duty: bool,
     at: Instant,
-    pause: Duration,
+    interval: Duration,
 }
 
 impl Repeats {
@@ -67,20 +67,20 @@ impl Repeats {
         let is_of_a_duty = !words.occasion.is_empty();
         let words = if words.is_of_a_block { words.text + &words.occasion } else { words.text };
         if written.len() >= MAX_LINES {
-            written.retain(|_, line| now < line.at + line.pause);
+            written.retain(|_, line| now < line.at + line.interval);
         }
         let is_full = written.len() >= MAX_LINES;
         match written.get_mut(&(metadata.callsite(), words.clone())) {
-            Some(line) if now < line.at + line.pause => false,
+            Some(line) if now < line.at + line.interval => false,
             Some(line) => {
-                let lasts = now < line.at + 2 * line.pause;
-                line.pause = if lasts { (2 * line.pause).min(LONGEST_PAUSE) } else { FIRST_PAUSE };
+                let lasts = now < line.at + 2 * line.interval;
+                line.interval = if lasts { (2 * line.interval).min(MAX_BACKOFF) } else { INITIAL_BACKOFF };
                 line.at = now;
                 true
             }
             None => {
                 if !is_full {
-                    let line = Written { topic, is_of_a_duty, at: now, pause: FIRST_PAUSE };
+                    let line = Written { topic, is_of_a_duty, at: now, interval: INITIAL_BACKOFF };
                     written.insert((metadata.callsite(), words), line);
                 }
                 true

@@ -38,14 +38,14 @@ const HEADSTART_SECONDS: u64 = 10;
 
 /// Longer than a node needs to start on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-const START_PAUSE: Duration = Duration::from_millis(5);
+const START_DELAY: Duration = Duration::from_millis(5);
 
 /// Longest time from a kill to the end of the process.
 const EXIT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Longest time until the peers have recorded a disconnect. They write each second.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-const DISCONNECT_PAUSE: Duration = Duration::from_millis(10);
+const DISCONNECT_DELAY: Duration = Duration::from_millis(10);
 
 /// The cluster.
 pub(crate) struct Cluster {
@@ -142,7 +142,7 @@ impl Cluster {
         self.read_new()?;
         let has_parted = |now: &[u64]| now.iter().zip(before).all(|(now, before)| now > before);
         while !has_parted(self.observer.disconnects()) && begun.elapsed() < DISCONNECT_TIMEOUT {
-            tokio::time::sleep(DISCONNECT_PAUSE).await;
+            tokio::time::sleep(DISCONNECT_DELAY).await;
             self.read_new()?;
         }
         Ok(())
@@ -262,7 +262,7 @@ impl Cluster {
                     return Ok(begun.elapsed());
                 }
             }
-            tokio::time::sleep(START_PAUSE).await;
+            tokio::time::sleep(START_DELAY).await;
         }
         Err(Error::NotReady(format!("the victim does not get ready; it says: {}", self.last_log_line())))
     }

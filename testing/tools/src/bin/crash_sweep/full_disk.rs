@@ -29,7 +29,7 @@ const DISK_BYTES: u64 = 4 << 20;
 const IMAGE_BYTES: u64 = 32 << 20;
 
 /// The pause between two attempts to fill the disk. The ledger frees space when it truncates its log.
-const FILL_PAUSE: Duration = Duration::from_millis(2);
+const FILL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Runs the victim on a disk that fills up, on a read-only disk, and on a disk that becomes read-only.
 pub(crate) async fn sweep(
@@ -220,7 +220,7 @@ impl Disk {
         let thread = std::thread::spawn(move || {
             while !until.load(Ordering::Relaxed) {
                 take_all_space(&mut file);
-                std::thread::sleep(FILL_PAUSE);
+                std::thread::sleep(FILL_INTERVAL);
             }
         });
         Ok(Filler { path, ended, thread })

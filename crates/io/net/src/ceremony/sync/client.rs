@@ -15,7 +15,7 @@ use super::{ERROR, LocalStatus, NICKNAME, NO_CEREMONY, PROTOCOL, printable, read
 use crate::ceremony::peer_table::PeerTable;
 use crate::event::ConnectedPeers;
 use crate::protocol::peer_info::now_ns;
-use crate::send::{RETRY_PAUSE, SendError, stream_error};
+use crate::send::{RETRY_DELAY, SendError, stream_error};
 use crate::streams::{Control, OpenError};
 
 /// Pause between two reports when nothing has changed.
@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// How long an answer may take.
 const TIMEOUT: Duration = Duration::from_secs(7);
 /// Pause before the next report to a peer that is in another ceremony or in none.
-const REFUSED_PAUSE: Duration = Duration::from_secs(1);
+const REFUSED_DELAY: Duration = Duration::from_secs(1);
 
 /// The part of a report that never changes.
 #[derive(Clone)]
@@ -60,13 +60,13 @@ impl SyncClient {
             let connection = connected.borrow_and_update().get(&peer).copied();
             self.peers.change(peer, |peer| peer.is_connected = connection.is_some());
             let moved = connected.wait_for(|here| here.get(&peer).copied() != connection);
-            let pause = tokio::select! {
+            let delay = tokio::select! {
                 biased;
                 moved = moved => if moved.is_err() { return } else { Duration::ZERO },
-                pause = self.report_on(connection) => pause,
+                delay = self.report_on(connection) => delay,
             };
             self.peers.change(peer, |peer| peer.answers = None);
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(delay).await;
         }
     }
 
@@ -78,15 +78,15 @@ impl SyncClient {
         match self.send_reports().await {
             Ok(refusal) => {
                 self.note_peer_error(&refusal);
-                REFUSED_PAUSE
+                REFUSED_DELAY
             }
             Err(SendError::Open(OpenError::Unsupported)) => {
                 self.peers.change(self.peer, |peer| peer.refuse(NO_CEREMONY));
-                REFUSED_PAUSE
+                REFUSED_DELAY
             }
             Err(error) => {
                 tracing::debug!(peer = %self.peer, %error, "Outgoing sync stream ended");
-                RETRY_PAUSE
+                RETRY_DELAY
             }
         }
     }

@@ -15,11 +15,11 @@ use crate::changes::recovery::RecoveryProtocol;
 use crate::keeper::request::Request;
 
 /// The pause after an attempt to seal a parcel. It is long because decrypting the keystores can be slow.
-const SEAL_PAUSE: Duration = Duration::from_secs(300);
+const SEAL_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// How long to wait before repeating a job that writes to disk. In this time the node can reread its directory and see that the job is
 /// done.
-const WRITE_PAUSE: Duration = Duration::from_secs(2);
+const WRITE_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -88,12 +88,12 @@ impl Jobs {
         let Some(Ok((action, result))) = self.tasks.join_next().await else {
             return std::future::pending().await;
         };
-        let pause = match action {
-            Action::Keys(KeyAction::Seal(..)) => SEAL_PAUSE,
+        let delay = match action {
+            Action::Keys(KeyAction::Seal(..)) => SEAL_RETRY_DELAY,
             Action::VerifyNext | Action::Keys(KeyAction::CarryExits(_)) => {
                 Duration::from_millis(self.recovery.context.spec.slot_duration_ms)
             }
-            _ => WRITE_PAUSE,
+            _ => WRITE_RETRY_DELAY,
         };
         if action == Action::Keys(KeyAction::DeleteFormer) && result.is_ok() {
             self.has_deleted_former = true;
@@ -101,7 +101,7 @@ impl Jobs {
         self.running.retain(|running| *running != action);
         self.attempts.retain(|attempt| attempt.action != action);
         let error = result.err().map(|why| why.to_string());
-        self.attempts.push(Attempt { action, retry_at: Instant::now() + pause, error });
+        self.attempts.push(Attempt { action, retry_at: Instant::now() + delay, error });
     }
 }
 

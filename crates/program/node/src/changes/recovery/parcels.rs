@@ -28,7 +28,7 @@ use crate::keeper::{parcel, request};
 
 /// The minimum time between two writes of a peer's parcel. Without this limit, a peer could slow down the disk, which the ledger also
 /// needs.
-const WRITE_PAUSE: Duration = Duration::from_secs(10);
+const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct Parcels {
     context: Arc<Context>,
@@ -91,7 +91,7 @@ impl Parcels {
         let lock = self.locks.summaries().into_iter().find(|summary| label.is_of(summary))?;
         // Limit the rate of writes, so that a peer cannot keep the disk busy.
         let was_written_recently =
-            written_at.get(&(*from, lock.hash)).is_some_and(|time| time.elapsed() < WRITE_PAUSE);
+            written_at.get(&(*from, lock.hash)).is_some_and(|time| time.elapsed() < MIN_WRITE_INTERVAL);
         if was_written_recently {
             return None;
         }

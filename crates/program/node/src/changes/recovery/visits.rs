@@ -16,15 +16,15 @@ use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::messages::{Asked, LIMITS, SUBPROTOCOL};
-use super::{FIRST_PAUSE, LONGEST_PAUSE, RecoveryProtocol};
+use super::{INITIAL_BACKOFF, MAX_BACKOFF, RecoveryProtocol};
 use crate::changes::context::Context;
 
 /// The longest pause between attempts to reach a disconnected peer. Such a peer is usually just offline. If this node was restored from a
 /// backup, it might need a parcel from the peer. It then retries sooner.
-const LONGEST_VISIT_PAUSE: Duration = Duration::from_secs(300);
+const MAX_VISIT_BACKOFF: Duration = Duration::from_secs(300);
 
-/// The shorter limit that a restored node uses in place of [`LONGEST_VISIT_PAUSE`].
-const LONGEST_VISIT_PAUSE_IF_RESTORED: Duration = LONGEST_PAUSE;
+/// The shorter limit that a restored node uses in place of [`MAX_VISIT_BACKOFF`].
+const MAX_VISIT_BACKOFF_IF_RESTORED: Duration = MAX_BACKOFF;
 
 /// How long a visit waits for its connections.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,14 +40,14 @@ impl RecoveryProtocol {
     pub(super) async fn keep_visiting(&self) {
         let Context { host, is_restored, .. } = &*self.context;
         // A restored node may need newer key shares from a peer, so it retries sooner than other nodes.
-        let longest_pause = if *is_restored { LONGEST_VISIT_PAUSE_IF_RESTORED } else { LONGEST_VISIT_PAUSE };
+        let max_backoff = if *is_restored { MAX_VISIT_BACKOFF_IF_RESTORED } else { MAX_VISIT_BACKOFF };
         let mut other_shares = host.other_shares();
-        let mut backoff = Backoff::new(FIRST_PAUSE, longest_pause);
+        let mut backoff = Backoff::new(INITIAL_BACKOFF, max_backoff);
         let mut due = Instant::now();
         loop {
             // A peer counts as absent only if it is disconnected both before and after this sleep.
             let connected_before = host.connected();
-            sleep(FIRST_PAUSE).await;
+            sleep(INITIAL_BACKOFF).await;
             let recently_connected = &connected_before | &host.connected();
             let absent: Vec<_> = self.peers().filter(|peer| !recently_connected.contains(peer)).collect();
             let has_peer_announced_other_shares = other_shares.has_changed().unwrap_or(false);
@@ -67,7 +67,7 @@ impl RecoveryProtocol {
     /// So we keep dialling until it has received the proof, or its removal is a month old. Never returns.
     pub(super) async fn keep_informing_removed(&self) {
         let mut informed = BTreeSet::new();
-        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_VISIT_PAUSE);
+        let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_VISIT_BACKOFF);
         loop {
             sleep(backoff.next_delay()).await;
             let removed = self.context.ends.watch().borrow().recently_removed_nodes(self.context.epoch());

@@ -27,7 +27,7 @@ use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
 use crate::joining::{Connection, FAREWELL, Invitation, InvitationError, failed, listed, places, saved};
 
 /// The pause between two questions.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long the inviting node may be silent before that is shown to the operator.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -351,7 +351,7 @@ impl Admission {
                     self.newcomer.fetch_exit_record(&mut self.call).await?;
                 }
                 self.take(join_answer)?;
-                sleep(PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -455,7 +455,7 @@ impl Call {
             };
             self.say(format!("the inviting node is not responding ({}). {question} Retrying", self.places));
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
         None
     }
 

@@ -27,17 +27,17 @@ fn a_duty_is_done_at_once_when_a_paused_part_goes_on_in_time() {
     for ((fork, kind), responder) in
         signed_kinds().flat_map(|case| RESPONDERS.map(|responder| (case, responder)))
     {
-        for pause_ms in [1, 300, 1_100, 2_600] {
+        for delay_ms in [1, 300, 1_100, 2_600] {
             let (mut scene, sample) = Scene::when_due(fork, SLOT, kind);
             scene.hold_back(responder);
             sample.value.iter().for_each(|_| scene.fulfil(&sample));
             scene.client_asks(&sample);
             scene.peers_sign(&[1, 2], sample.duty, &sample.signed);
-            scene.wait(pause_ms);
+            scene.wait(delay_ms);
             scene.release(responder);
             scene.client_signs(&sample);
             let (seats, case) =
-                (sample.signed.len(), format!("{fork} {kind}, {responder:?} for {pause_ms} ms"));
+                (sample.signed.len(), format!("{fork} {kind}, {responder:?} for {delay_ms} ms"));
             assert_eq!((scene.sent(sample.duty), scene.done(sample.duty)), (seats, seats), "{case}");
             assert_eq!(scene.permits(sample.duty), usize::from(kind.is_slashable()), "{case}");
         }
