@@ -29,7 +29,7 @@ pub(crate) const OLD_PRIORITIES: &str = "/haron/priority/2.0.0";
 
 /// The encoding of consensus messages and partial signatures that a peer reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Dialect {
+pub(crate) enum Encoding {
     /// Charon's, which every peer reads.
     Charon,
     /// That of the fast protocol (docs/protocol/fast-wire.md).
@@ -37,18 +37,18 @@ pub(crate) enum Dialect {
 }
 
 /// The protocols of streams with many messages, in the order in which they are offered. Only Phalanx speaks them.
-const SHARED: [(Class, Dialect, &str); 4] = [
-    (Class::Consensus, Dialect::Fast, "/phalanx/consensus/2.0.0"),
-    (Class::Consensus, Dialect::Charon, "/phalanx/consensus/1.0.0"),
-    (Class::Partials, Dialect::Fast, "/phalanx/partials/2.0.0"),
-    (Class::Partials, Dialect::Charon, "/phalanx/partials/1.0.0"),
+const SHARED: [(Class, Encoding, &str); 4] = [
+    (Class::Consensus, Encoding::Fast, "/phalanx/consensus/2.0.0"),
+    (Class::Consensus, Encoding::Charon, "/phalanx/consensus/1.0.0"),
+    (Class::Partials, Encoding::Fast, "/phalanx/partials/2.0.0"),
+    (Class::Partials, Encoding::Charon, "/phalanx/partials/1.0.0"),
 ];
 
-impl Dialect {
+impl Encoding {
     /// The dialect of a protocol whose streams carry many messages. `None` for any other protocol.
-    pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Dialect> {
-        let (_, dialect, _) = SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref())?;
-        Some(dialect)
+    pub(crate) fn of_shared(protocol: &StreamProtocol) -> Option<Encoding> {
+        let (_, encoding, _) = SHARED.into_iter().find(|(_, _, id)| *id == protocol.as_ref())?;
+        Some(encoding)
     }
 }
 
@@ -97,8 +97,8 @@ impl Class {
     }
 
     /// The protocol of a stream that carries one message in that dialect.
-    pub(crate) fn protocol_in(self, dialect: Dialect) -> StreamProtocol {
-        if dialect == Dialect::Fast
+    pub(crate) fn protocol_in(self, encoding: Encoding) -> StreamProtocol {
+        if encoding == Encoding::Fast
             && let Some(shared) = self.shared_protocols().next()
         {
             return shared;

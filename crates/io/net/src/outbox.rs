@@ -120,7 +120,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::class::Dialect;
+    use crate::class::Encoding;
     use crate::frame::Frame;
     use crate::outgoing::Content;
 
@@ -131,7 +131,7 @@ mod tests {
     fn first_byte(popped: Option<QueuedMessage>) -> u8 {
         let mut written = Vec::new();
         let message = popped.expect("the queue holds a message");
-        let frame = message.outgoing.quick_frame(Dialect::Charon).expect("it is encoded already");
+        let frame = message.outgoing.quick_frame(Encoding::Charon).expect("it is encoded already");
         futures::executor::block_on(frame.write(&mut written)).expect("a vector takes all");
         written[1]
     }

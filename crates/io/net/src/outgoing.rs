@@ -7,7 +7,7 @@ use duty::{ConsensusMessage, PartialSet, PeerMessage, Signed};
 use wire::charon::{self, Codec};
 use wire::phalanx;
 
-use crate::class::Dialect;
+use crate::class::Encoding;
 use crate::frame::Frame;
 
 /// What is sent.
@@ -60,8 +60,8 @@ impl Outgoing {
     }
 
     /// Whether a peer of that dialect can read the message.
-    pub(crate) fn exists_in(&self, dialect: Dialect) -> bool {
-        dialect == Dialect::Fast
+    pub(crate) fn exists_in(&self, encoding: Encoding) -> bool {
+        encoding == Encoding::Fast
             || match &self.0.content {
                 Content::Vote { message, .. } => charon::can_encode(message),
                 Content::Message(_) => false,
@@ -73,41 +73,41 @@ impl Outgoing {
     }
 
     /// The frame, unless encoding would take so long that it holds up other messages. The message must exist in the dialect.
-    pub(crate) fn quick_frame(&self, dialect: Dialect) -> Option<Frame> {
-        let is_slow = match (&self.0.content, dialect) {
+    pub(crate) fn quick_frame(&self, encoding: Encoding) -> Option<Frame> {
+        let is_slow = match (&self.0.content, encoding) {
             // Taking out the blobs decodes and hashes the block again.
             (Content::Message(PeerMessage::Payload(_)), _) => true,
-            (Content::Encoded(_), _) | (_, Dialect::Fast) => false,
-            (_, Dialect::Charon) => self.weight() >= HEAVY,
+            (Content::Encoded(_), _) | (_, Encoding::Fast) => false,
+            (_, Encoding::Charon) => self.weight() >= HEAVY,
         };
-        if is_slow { None } else { Some(self.encoded(dialect)) }
+        if is_slow { None } else { Some(self.encoded(encoding)) }
     }
 
     /// The frame, however long it takes. The message must exist in the dialect. `None` if the runtime is shutting down.
-    pub(crate) async fn frame(&self, dialect: Dialect) -> Option<Frame> {
-        if let Some(frame) = self.quick_frame(dialect) {
+    pub(crate) async fn frame(&self, encoding: Encoding) -> Option<Frame> {
+        if let Some(frame) = self.quick_frame(encoding) {
             return Some(frame);
         }
         let message = self.clone();
-        tokio::task::spawn_blocking(move || message.encoded(dialect)).await.ok()
+        tokio::task::spawn_blocking(move || message.encoded(encoding)).await.ok()
     }
 
-    fn encoded(&self, dialect: Dialect) -> Frame {
-        let frame = if dialect == Dialect::Fast { &self.0.in_fast } else { &self.0.in_charon };
-        frame.get_or_init(|| self.0.content.encode(dialect)).clone()
+    fn encoded(&self, encoding: Encoding) -> Frame {
+        let frame = if encoding == Encoding::Fast { &self.0.in_fast } else { &self.0.in_charon };
+        frame.get_or_init(|| self.0.content.encode(encoding)).clone()
     }
 }
 
 impl Content {
-    fn encode(&self, dialect: Dialect) -> Frame {
-        Frame::new(&match (self, dialect) {
-            (Content::Vote { message, .. }, Dialect::Charon) => charon::encode_consensus(message),
-            (Content::Vote { message, sends_value }, Dialect::Fast) => {
+    fn encode(&self, encoding: Encoding) -> Frame {
+        Frame::new(&match (self, encoding) {
+            (Content::Vote { message, .. }, Encoding::Charon) => charon::encode_consensus(message),
+            (Content::Vote { message, sends_value }, Encoding::Fast) => {
                 phalanx::encode_vote(message, *sends_value)
             }
             (Content::Message(message), _) => phalanx::encode_message(message),
-            (Content::Partials(set, codec), Dialect::Charon) => codec.encode_partials(set),
-            (Content::Partials(set, codec), Dialect::Fast) => codec.encode_bundle(set),
+            (Content::Partials(set, codec), Encoding::Charon) => codec.encode_partials(set),
+            (Content::Partials(set, codec), Encoding::Fast) => codec.encode_bundle(set),
             (Content::Encoded(frame), _) => return frame.clone(),
         })
     }

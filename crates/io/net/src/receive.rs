@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::class::{Class, Dialect};
+use crate::class::{Class, Encoding};
 use crate::decode::Decoder;
 use crate::fault::PeerFault;
 use crate::frame::{self, Budget, FrameError, Received};
@@ -57,8 +57,8 @@ impl MessageReceiver {
         let Some(from) = roster.index(&peer) else { return };
         let Some(class) = Class::of(&protocol) else { return };
         let _counted = self.decoder.metrics.stream(roster.name(from), class, "inbound");
-        let handled = match Dialect::of_shared(&protocol) {
-            Some(dialect) => self.handle_all(from, (class, dialect), &mut stream, traffic).await,
+        let handled = match Encoding::of_shared(&protocol) {
+            Some(encoding) => self.handle_all(from, (class, encoding), &mut stream, traffic).await,
             None => self.handle(from, class, &mut stream).await,
         };
         if let Err(fault) = handled {
@@ -73,14 +73,14 @@ impl MessageReceiver {
     async fn handle_all(
         &self,
         from: PeerIndex,
-        (class, dialect): (Class, Dialect),
+        (class, encoding): (Class, Encoding),
         stream: &mut libp2p::Stream,
         traffic: Option<TrafficRecorder>,
     ) -> Result<(), PeerFault> {
         let budget = self.budgets.get(&from).ok_or(PeerFault::Overrun(class))?;
         let broken = |error| PeerFault::Frame { class, error };
         let mut first_limit =
-            if dialect == Dialect::Fast { Some(class.frame_limit(&self.limits)) } else { None };
+            if encoding == Encoding::Fast { Some(class.frame_limit(&self.limits)) } else { None };
         while let Some(first) = frame::first_byte(stream).await.map_err(broken)? {
             let deadline = Instant::now() + self.limits.receive_deadline;
             let limit = first_limit.take().unwrap_or(shared_stream::LARGEST);
@@ -93,9 +93,9 @@ impl MessageReceiver {
             let is_large = received.bytes.len() > shared_stream::LARGEST;
             let handled = match class {
                 Class::Consensus => {
-                    timeout_at(deadline, receive_consensus(&self.decoder, from, dialect, received)).await
+                    timeout_at(deadline, receive_consensus(&self.decoder, from, encoding, received)).await
                 }
-                _ => timeout_at(deadline, receive_partials(&self.decoder, from, dialect, received)).await,
+                _ => timeout_at(deadline, receive_partials(&self.decoder, from, encoding, received)).await,
             };
             // The next message may be a good one.
             if let Err(fault) = handled.unwrap_or(Err(PeerFault::Overrun(class))) {
@@ -137,8 +137,8 @@ impl MessageReceiver {
         let decoder = &self.decoder;
         let handling = async {
             match class {
-                Class::Consensus => receive_consensus(decoder, from, Dialect::Charon, received).await?,
-                Class::Partials => receive_partials(decoder, from, Dialect::Charon, received).await?,
+                Class::Consensus => receive_consensus(decoder, from, Encoding::Charon, received).await?,
+                Class::Partials => receive_partials(decoder, from, Encoding::Charon, received).await?,
                 Class::Registrations => receive_registrations(decoder, from, received).await?,
                 Class::PeerInfo => {
                     peer_info::respond(&self.local_info, stream).await;

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::class::{Class, Dialect};
+use crate::class::{Class, Encoding};
 use crate::event::ConnectedPeers;
 use crate::frame::Frame;
 use crate::limits::Limits;
@@ -44,10 +44,10 @@ pub(crate) enum SendError {
 
 impl SendError {
     /// Whether to retry on the same connection. An unconfirmed message has probably arrived.
-    fn is_worth_a_retry(&self, dialect: Dialect) -> bool {
+    fn is_worth_a_retry(&self, encoding: Encoding) -> bool {
         match self {
             // The stream was reset, or an old program has taken the peer's place so quickly that no new session began.
-            SendError::Open(OpenError::Unsupported) => dialect == Dialect::Fast,
+            SendError::Open(OpenError::Unsupported) => encoding == Encoding::Fast,
             SendError::Unconfirmed => false,
             _ => true,
         }
@@ -98,14 +98,14 @@ impl PeerSender {
         loop {
             let slot = Arc::clone(&slots).acquire_owned().await.expect("the semaphore is never closed");
             let (message, session) = self.next_message(&mut shared).await;
-            let dialect = shared.dialect();
+            let encoding = shared.encoding();
             let Some(message) = self.write_shared(&mut shared, message).await else { continue };
             // Take the ticket here, because the spawned tasks run in any order.
-            let ticket = self.ticket(&message, dialect);
+            let ticket = self.ticket(&message, encoding);
             let sender = self.clone();
             tasks.spawn(async move {
                 let shutdown = sender.shutdown.clone();
-                shutdown.run_until_cancelled(sender.deliver(message, (session, dialect), ticket)).await;
+                shutdown.run_until_cancelled(sender.deliver(message, (session, encoding), ticket)).await;
                 drop(slot);
             });
         }
@@ -145,11 +145,11 @@ impl PeerSender {
 
     /// Writes the message to the shared stream. Returns it if it needs a stream of its own.
     async fn write_shared(&self, shared: &mut SharedStream, message: QueuedMessage) -> Option<QueuedMessage> {
-        if !message.outgoing.exists_in(shared.dialect()) {
+        if !message.outgoing.exists_in(shared.encoding()) {
             shared.withhold(message);
             return None;
         }
-        let Some(frame) = message.outgoing.quick_frame(shared.dialect()) else { return Some(message) };
+        let Some(frame) = message.outgoing.quick_frame(shared.encoding()) else { return Some(message) };
         let begun = Instant::now();
         match shared.write(message, &frame, self.limits.send_deadline).await {
             Outcome::NeedsItsOwn(message) => Some(message),
@@ -179,13 +179,13 @@ impl PeerSender {
         protocols.push(self.class.protocol());
         let (protocol, stream) = self.control.open(self.id, protocols).await?;
         let counted = || self.metrics.stream(&self.name, self.class, "outbound");
-        Ok(Dialect::of_shared(&protocol).map(|dialect| (dialect, stream, counted())))
+        Ok(Encoding::of_shared(&protocol).map(|encoding| (encoding, stream, counted())))
     }
 
     /// A place in the order of large messages. The fast dialect has no such order: its votes do not carry the proposal again, and a
     /// proposal must not wait for a payload or another duty's value.
-    fn ticket(&self, message: &QueuedMessage, dialect: Dialect) -> Option<LockTicket> {
-        self.write_order.ticket(if dialect == Dialect::Charon { message.outgoing.weight() } else { 0 })
+    fn ticket(&self, message: &QueuedMessage, encoding: Encoding) -> Option<LockTicket> {
+        self.write_order.ticket(if encoding == Encoding::Charon { message.outgoing.weight() } else { 0 })
     }
 
     /// Sends the message on a stream of its own, after the tickets before its own. The ticket is released when the message is written or
@@ -193,12 +193,12 @@ impl PeerSender {
     async fn deliver(
         &self,
         message: QueuedMessage,
-        (session, mut dialect): (u64, Dialect),
+        (session, mut encoding): (u64, Encoding),
         mut ticket: Option<LockTicket>,
     ) {
         let has_ended = || self.session(&self.connected.borrow()) != Some(session);
         for attempt in 1.. {
-            let Some(frame) = message.outgoing.frame(dialect).await else { return };
+            let Some(frame) = message.outgoing.frame(encoding).await else { return };
             if let Some(ticket) = &mut ticket
                 && timeout_at(message.expires, ticket.acquire()).await.is_err()
             {
@@ -209,24 +209,24 @@ impl PeerSender {
             }
             let begun = Instant::now();
             let deadline = message.expires.min(begun + self.limits.send_deadline);
-            let Err(error) = self.send_frame(&frame, dialect, &mut ticket, deadline).await else {
+            let Err(error) = self.send_frame(&frame, encoding, &mut ticket, deadline).await else {
                 return self.metrics.sent(&self.name, self.class, frame.len(), begun.elapsed());
             };
             tracing::debug!(peer = self.name, topic = self.class.name(), attempt, %error, "Send failed");
             if has_ended() {
                 return self.requeue_messages([message]);
             }
-            let Some(delay) = self.retry_delay(&error, dialect, attempt, message.expires) else {
+            let Some(delay) = self.retry_delay(&error, encoding, attempt, message.expires) else {
                 return self.metrics.count_lost(&self.name, self.class, error.reason(), 1);
             };
             if matches!(error, SendError::Open(OpenError::Unsupported))
-                && message.outgoing.exists_in(Dialect::Charon)
+                && message.outgoing.exists_in(Encoding::Charon)
             {
-                dialect = Dialect::Charon;
+                encoding = Encoding::Charon;
             }
             tokio::time::sleep(delay).await;
             // An unwritten message keeps its ticket. One that was written without success needs a new one.
-            ticket = ticket.or_else(|| self.ticket(&message, dialect));
+            ticket = ticket.or_else(|| self.ticket(&message, encoding));
         }
     }
 
@@ -234,7 +234,7 @@ impl PeerSender {
     fn retry_delay(
         &self,
         error: &SendError,
-        dialect: Dialect,
+        encoding: Encoding,
         attempt: usize,
         expires: Instant,
     ) -> Option<Duration> {
@@ -244,11 +244,11 @@ impl PeerSender {
         // While Charon starts, it accepts connections but refuses its own protocols. It then lacks the messages that a peer sends on
         // connecting, and nothing would send them again.
         let is_refused = matches!(error, SendError::Open(OpenError::Unsupported));
-        let is_charons_protocol = dialect == Dialect::Charon && self.class != Class::Registrations;
+        let is_charons_protocol = encoding == Encoding::Charon && self.class != Class::Registrations;
         if is_refused && is_charons_protocol {
             return Some(STARTING_PEER_DELAY);
         }
-        if attempt < ATTEMPTS && error.is_worth_a_retry(dialect) {
+        if attempt < ATTEMPTS && error.is_worth_a_retry(encoding) {
             return Some(RETRY_DELAY);
         }
         None
@@ -261,11 +261,11 @@ impl PeerSender {
     async fn send_frame(
         &self,
         frame: &Frame,
-        dialect: Dialect,
+        encoding: Encoding,
         ticket: &mut Option<LockTicket>,
         deadline: Instant,
     ) -> Result<(), SendError> {
-        let opening = self.control.open(self.id, vec![self.class.protocol_in(dialect)]);
+        let opening = self.control.open(self.id, vec![self.class.protocol_in(encoding)]);
         let (_, mut stream) = timeout_at(deadline, opening).await.map_err(|_| SendError::Timeout)??;
         let _counted = self.metrics.stream(&self.name, self.class, "outbound");
         let writing = async {

@@ -8,7 +8,7 @@ use futures::AsyncReadExt;
 use libp2p::Stream;
 use tokio::time::{Instant, timeout};
 
-use crate::class::Dialect;
+use crate::class::Encoding;
 use crate::frame::Frame;
 use crate::metrics::StreamGuard;
 use crate::outbox::QueuedMessage;
@@ -32,7 +32,7 @@ pub(crate) struct SharedStream {
     /// The peer's session that the other fields are about.
     session: Option<u64>,
     /// `None` until the peer has answered an offer in this session.
-    dialect: Option<Dialect>,
+    encoding: Option<Encoding>,
     /// `None` while each message needs a stream of its own.
     open: Option<Open>,
     /// When to offer a stream. `None` while one is open, or if the peer wants none.
@@ -42,7 +42,7 @@ pub(crate) struct SharedStream {
 }
 
 /// A stream that the peer has accepted, and its dialect.
-pub(crate) type Accepted = (Dialect, Stream, StreamGuard);
+pub(crate) type Accepted = (Encoding, Stream, StreamGuard);
 
 struct Open {
     stream: Stream,
@@ -54,7 +54,7 @@ impl SharedStream {
     pub(crate) fn needs_offer(&mut self, session: u64) -> bool {
         if self.session != Some(session) {
             self.session = Some(session);
-            self.dialect = None;
+            self.encoding = None;
             self.open = None;
             self.offer_at = Some(Instant::now());
         }
@@ -76,11 +76,11 @@ impl SharedStream {
     pub(crate) fn offered(&mut self, result: Result<Option<Accepted>, OpenError>) -> Vec<QueuedMessage> {
         self.offer_at = None;
         match result {
-            Ok(Some((dialect, stream, counted))) => {
-                self.dialect = Some(dialect);
+            Ok(Some((encoding, stream, counted))) => {
+                self.encoding = Some(encoding);
                 self.open = Some(Open { stream, _counted: counted });
             }
-            Ok(None) => self.dialect = Some(Dialect::Charon),
+            Ok(None) => self.encoding = Some(Encoding::Charon),
             // This says nothing of the peer. If it got no statuses for the rest of the session, it would keep to the old protocol.
             Err(_) => self.offer_at = Some(Instant::now() + REOPEN_DELAY),
         }
@@ -88,13 +88,13 @@ impl SharedStream {
     }
 
     /// The dialect in which to send now. Until the peer has answered, it is the one that every peer reads.
-    pub(crate) fn dialect(&self) -> Dialect {
-        self.dialect.unwrap_or(Dialect::Charon)
+    pub(crate) fn encoding(&self) -> Encoding {
+        self.encoding.unwrap_or(Encoding::Charon)
     }
 
     /// Drops a message that does not exist in that dialect, or keeps it for the next offer if the peer has not answered yet.
     pub(crate) fn withhold(&mut self, message: QueuedMessage) {
-        if self.dialect.is_none() {
+        if self.encoding.is_none() {
             self.keep(message, Instant::now());
         }
     }

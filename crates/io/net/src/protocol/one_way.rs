@@ -10,7 +10,7 @@ use wire::charon::Codec;
 use wire::phalanx::is_vote;
 use wire::phalanx::registrations::decode;
 
-use crate::class::{Class, Dialect};
+use crate::class::{Class, Encoding};
 use crate::decode::Decoder;
 use crate::event::Event;
 use crate::fault::PeerFault;
@@ -20,16 +20,16 @@ use crate::frame::Received;
 pub(crate) async fn receive_consensus(
     decoder: &Decoder,
     from: PeerIndex,
-    dialect: Dialect,
+    encoding: Encoding,
     Received { bytes, reserved }: Received,
 ) -> Result<(), PeerFault> {
     let class = Class::Consensus;
-    let decode = move |codec: &Codec, bytes: &[u8]| match dialect {
-        Dialect::Charon => codec.consensus_message(bytes).map(|message| Event::Consensus { from, message }),
-        Dialect::Fast if is_vote(bytes) => {
+    let decode = move |codec: &Codec, bytes: &[u8]| match encoding {
+        Encoding::Charon => codec.consensus_message(bytes).map(|message| Event::Consensus { from, message }),
+        Encoding::Fast if is_vote(bytes) => {
             codec.vote(bytes).map(|message| Event::Consensus { from, message })
         }
-        Dialect::Fast => codec.peer_message(bytes).map(|message| Event::Message { from, message }),
+        Encoding::Fast => codec.peer_message(bytes).map(|message| Event::Message { from, message }),
     };
     let decoded = decoder.decode(from, class, bytes, decode).await?;
     let event = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
@@ -47,13 +47,13 @@ pub(crate) const fn is_among_phalanx(kind: DutyKind) -> bool {
 pub(crate) async fn receive_partials(
     decoder: &Decoder,
     from: PeerIndex,
-    dialect: Dialect,
+    encoding: Encoding,
     Received { bytes, reserved }: Received,
 ) -> Result<(), PeerFault> {
     let class = Class::Partials;
-    let decode = move |codec: &Codec, bytes: &[u8]| match dialect {
-        Dialect::Charon => codec.received_partial_set(bytes, from),
-        Dialect::Fast => codec.bundle(bytes, from),
+    let decode = move |codec: &Codec, bytes: &[u8]| match encoding {
+        Encoding::Charon => codec.received_partial_set(bytes, from),
+        Encoding::Fast => codec.bundle(bytes, from),
     };
     let decoded = decoder.decode(from, class, bytes, decode).await?;
     let decoded = decoded.map_err(|reject| PeerFault::Message { class, reject })?;

@@ -5,7 +5,7 @@
 mod ceremony;
 mod cluster;
 mod crowding;
-mod dialects;
+mod encodings;
 mod hostile;
 mod hosts;
 mod other_programs;
