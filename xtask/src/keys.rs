@@ -56,7 +56,7 @@ const SECRETS: Rule = Rule {
         ("store/src/directory.rs", "writes the directories of these commands"),
         // No validator's real key.
         ("cluster/src/k1.rs", "the node's identity key"),
-        ("net/src/roster.rs", "the node's identity key"),
+        ("net/src/peer_map.rs", "the node's identity key"),
         ("mockchain/src/keys.rs", "the public test keys"),
         ("mockchain/src/builders.rs", "builders with public test keys"),
         ("devnet/src/", "test networks"),

@@ -15,11 +15,11 @@ use crate::event::EventQueues;
 use crate::fault::PeerFault;
 use crate::limits::Limits;
 use crate::metrics::{FaultKind, Metrics};
+use crate::peer_map::PeerMap;
 use crate::rate_limit::{self, RateLimiter};
-use crate::roster::Roster;
 
 pub(crate) struct Decoder {
-    pub(crate) roster: Arc<Roster>,
+    pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) event_queues: EventQueues,
     pub(crate) metrics: Metrics,
     codec: Arc<Codec>,
@@ -39,7 +39,7 @@ const SMALL: usize = 2 << 10;
 
 impl Decoder {
     pub(crate) fn new(
-        roster: Arc<Roster>,
+        peer_map: Arc<PeerMap>,
         limits: &Limits,
         codec: Arc<Codec>,
         event_queues: EventQueues,
@@ -51,9 +51,9 @@ impl Decoder {
             }
             _ => RateLimiter::new(limits.messages_per_second, limits.burst, Instant::now()),
         };
-        let keys = roster.others().flat_map(|peer| Class::ALL.map(|class| (peer, class)));
+        let keys = peer_map.others().flat_map(|peer| Class::ALL.map(|class| (peer, class)));
         let limiters = keys.map(|key| (key, Arc::new(Mutex::new(limiter(key.1))))).collect();
-        Decoder { roster, event_queues, metrics, codec, limiters }
+        Decoder { peer_map, event_queues, metrics, codec, limiters }
     }
 
     /// Waits until the peer's rate allows the message, then decodes it: a large one on a thread for blocking work.
@@ -82,9 +82,9 @@ impl Decoder {
     /// Counts and reports a fault, if the peer is to blame.
     pub(crate) fn report_fault(&self, peer: PeerIndex, fault: PeerFault) {
         if !fault.is_peer_fault() {
-            return tracing::debug!(peer = self.roster.name(peer), %fault, "Dropped message");
+            return tracing::debug!(peer = self.peer_map.name(peer), %fault, "Dropped message");
         }
-        let kind = FaultKind { peer: self.roster.name(peer).to_owned(), topic: fault.class().name() };
+        let kind = FaultKind { peer: self.peer_map.name(peer).to_owned(), topic: fault.class().name() };
         self.metrics.faults.get_or_create(&kind).inc();
         self.event_queues.report(peer, fault);
     }

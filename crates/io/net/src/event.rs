@@ -19,7 +19,7 @@ use wire::charon::PeerInfo;
 use crate::class::Class;
 use crate::fault::PeerFault;
 use crate::frame::BUDGET_UNIT;
-use crate::roster::Roster;
+use crate::peer_map::PeerMap;
 
 /// Something happened.
 #[derive(Debug)]
@@ -133,11 +133,11 @@ impl Queued {
 pub(crate) struct EventQueues(BTreeMap<(PeerIndex, Class), mpsc::Sender<Queued>>);
 
 impl EventQueues {
-    /// Queues for `capacity` events for all peers of `roster`, and their reader.
-    pub(crate) fn new(roster: &Roster, capacity: usize) -> (EventQueues, EventReader) {
+    /// Queues for `capacity` events for all peers of `peer_map`, and their reader.
+    pub(crate) fn new(peer_map: &PeerMap, capacity: usize) -> (EventQueues, EventReader) {
         let mut senders = BTreeMap::new();
         let mut event_reader = SelectAll::new();
-        for peer in roster.others() {
+        for peer in peer_map.others() {
             for class in Class::ALL {
                 let (sender, receiver) = mpsc::channel(capacity);
                 senders.insert((peer, class), sender);

@@ -27,13 +27,13 @@ use crate::mesh::{self, Mesh};
 use crate::metrics::{Metrics, PeerReading};
 use crate::outbox::{Outbox, QueuedMessage};
 use crate::outgoing::{Content, Outgoing};
+use crate::peer_map::{PeerMap, require_order};
 use crate::protocol::one_way::is_among_phalanx;
 use crate::protocol::peer_info::{LocalPeerInfo, PeerInfoClient};
 use crate::protocol::priorities::Exchange;
 use crate::protocol::request::Requester;
 use crate::protocol::watermarks::{WatermarkClient, WatermarkQueryError};
 use crate::receive::MessageReceiver;
-use crate::roster::{Roster, require_order};
 use crate::send::PeerSender;
 use crate::streams::Control;
 use crate::subprotocol::Carrier;
@@ -53,7 +53,7 @@ pub enum To {
 pub struct Host(Arc<Shared>);
 
 struct Shared {
-    roster: Arc<Roster>,
+    peer_map: Arc<PeerMap>,
     codec: Arc<Codec>,
     outboxes: BTreeMap<(PeerIndex, Class), Arc<Outbox>>,
     watermark_clients: BTreeMap<PeerIndex, WatermarkClient>,
@@ -97,9 +97,9 @@ impl Host {
         let software =
             Software { version: &config.about.version, purpose: Purpose::Cluster(config.key_shares) };
         let mesh = mesh::start(&config.host, software, protocols, &metrics, (&tasks, &shutdown)).await?;
-        let Mesh { roster, control, inbound, connected, dial_requests, other_shares, carrier, .. } = mesh;
+        let Mesh { peer_map, control, inbound, connected, dial_requests, other_shares, carrier, .. } = mesh;
 
-        let (event_queues, event_reader) = EventQueues::new(&roster, config.host.limits.inbox_messages);
+        let (event_queues, event_reader) = EventQueues::new(&peer_map, config.host.limits.inbox_messages);
         let (events, node) = mpsc::channel(EVENTS);
         tasks.spawn(event_reader.forward(connected.clone(), events, shutdown.clone()));
 
@@ -108,7 +108,7 @@ impl Host {
             local_info: LocalPeerInfo::new(config.lock_hash, &config.about),
             priorities: Arc::new(Exchange::new(config.host.key.clone(), config.about.builder_api)),
             limits: config.host.limits,
-            roster,
+            peer_map,
             control,
             connected,
             dial_requests,
@@ -118,16 +118,16 @@ impl Host {
             refresh_peer_info: Arc::default(),
         };
         context.local_info.update(|info| info.last_fork_epoch = Some(config.spec.last_fork_epoch().0));
-        context.roster.set_nickname(config.host.me, &config.about.nickname);
-        context.local_info.show(context.roster.name(config.host.me), &context.metrics);
+        context.peer_map.set_nickname(config.host.me, &config.about.nickname);
+        context.local_info.show(context.peer_map.name(config.host.me), &context.metrics);
         tasks.spawn(context.receiver().run(inbound, context.shutdown.clone()));
         let outboxes = context.start(&tasks);
         let watermark_clients = context.watermark_clients();
         let priority_client = |peer| (peer, context.requester(peer, Class::Priorities));
-        let priority_clients = context.roster.others().map(priority_client).collect();
+        let priority_clients = context.peer_map.others().map(priority_client).collect();
         tasks.close();
         let TaskContext {
-            roster,
+            peer_map,
             codec,
             priorities,
             connected,
@@ -138,7 +138,7 @@ impl Host {
             ..
         } = context;
         let shared = Shared {
-            roster,
+            peer_map,
             codec,
             outboxes,
             watermark_clients,
@@ -173,8 +173,9 @@ impl Host {
     /// Sends our own partial signatures until they expire.
     pub fn send_partials(&self, to: To, set: &PartialSet, expires: Instant) {
         let partials = Content::Partials(set.clone(), Arc::clone(&self.0.codec));
-        let reads =
-            |peer: &PeerIndex| !(is_among_phalanx(set.duty.kind) && self.0.roster.runs_other_program(*peer));
+        let reads = |peer: &PeerIndex| {
+            !(is_among_phalanx(set.duty.kind) && self.0.peer_map.runs_other_program(*peer))
+        };
         self.send(Class::Partials, self.recipients(to).filter(reads), partials, expires);
     }
 
@@ -186,7 +187,7 @@ impl Host {
         expires: Instant,
     ) {
         for some in registrations.chunks(phalanx::registrations::MAX_COUNT) {
-            let to = self.recipients(to).filter(|peer| !self.0.roster.runs_other_program(*peer));
+            let to = self.recipients(to).filter(|peer| !self.0.peer_map.runs_other_program(*peer));
             let frame = Frame::new(&phalanx::registrations::encode(some));
             self.send(Class::Registrations, to, Content::Encoded(frame), expires);
         }
@@ -235,7 +236,7 @@ impl Host {
     /// Sets whether this node tells its peers that it takes builders' blocks.
     pub fn set_takes_builders(&self, takes_builders: bool) {
         self.0.local_info.update(|info| info.builder_api = takes_builders);
-        self.0.local_info.show(self.0.roster.name(self.0.roster.me), &self.0.metrics);
+        self.0.local_info.show(self.0.peer_map.name(self.0.peer_map.me), &self.0.metrics);
         self.0.priorities.set_takes_builders(takes_builders);
     }
 
@@ -271,7 +272,7 @@ impl Host {
 
     /// The number of nodes in the cluster, including this one.
     pub fn nodes(&self) -> usize {
-        self.0.roster.others().count() + 1
+        self.0.peer_map.others().count() + 1
     }
 
     /// The peers that are connected now.
@@ -291,7 +292,7 @@ impl Host {
 
     /// What has been measured of each other node, in the operators' order.
     pub fn peer_readings(&self) -> Vec<PeerReading> {
-        self.0.roster.others().map(|peer| self.0.metrics.read(self.peer_name(peer))).collect()
+        self.0.peer_map.others().map(|peer| self.0.metrics.read(self.peer_name(peer))).collect()
     }
 
     /// The addresses that are listened on, with the real ports.
@@ -301,17 +302,17 @@ impl Host {
 
     /// The name of a peer in metrics. Empty for a position outside the cluster.
     pub fn peer_name(&self, peer: PeerIndex) -> &str {
-        self.0.roster.name(peer)
+        self.0.peer_map.name(peer)
     }
 
     /// What the log calls a peer: its operator's number, its nickname and its name in metrics.
     pub fn operator(&self, peer: PeerIndex) -> String {
-        self.0.roster.operator(peer)
+        self.0.peer_map.operator(peer)
     }
 
     /// What the log calls the peer with this libp2p identity in base58, if it is of the cluster.
     pub fn name_of_identity(&self, identity: &str) -> Option<String> {
-        Some(self.operator(self.0.roster.index(&identity.parse().ok()?)?))
+        Some(self.operator(self.0.peer_map.index(&identity.parse().ok()?)?))
     }
 
     /// The codec for this cluster's messages.
@@ -326,7 +327,7 @@ impl Host {
     }
 
     fn recipients(&self, to: To) -> impl Iterator<Item = PeerIndex> {
-        self.0.roster.others().filter(move |peer| to == To::All || to == To::Peer(*peer))
+        self.0.peer_map.others().filter(move |peer| to == To::All || to == To::Peer(*peer))
     }
 
     fn send(&self, class: Class, to: impl Iterator<Item = PeerIndex>, content: Content, expires: Instant) {
@@ -335,7 +336,7 @@ impl Host {
         for peer in to {
             let Some(outbox) = self.0.outboxes.get(&(peer, class)) else { continue };
             let dropped = outbox.push(QueuedMessage { outgoing: outgoing.clone(), expires }, now);
-            self.0.metrics.count_dropped(self.0.roster.name(peer), class, dropped);
+            self.0.metrics.count_dropped(self.0.peer_map.name(peer), class, dropped);
         }
     }
 }
@@ -348,7 +349,7 @@ fn codec(config: &mut Config) -> Arc<Codec> {
 
 /// What the tasks that serve peers share.
 struct TaskContext {
-    roster: Arc<Roster>,
+    peer_map: Arc<PeerMap>,
     codec: Arc<Codec>,
     limits: Limits,
     control: Control,
@@ -365,7 +366,7 @@ struct TaskContext {
 impl TaskContext {
     fn receiver(&self) -> MessageReceiver {
         let decoder = Decoder::new(
-            Arc::clone(&self.roster),
+            Arc::clone(&self.peer_map),
             &self.limits,
             Arc::clone(&self.codec),
             self.event_queues.clone(),
@@ -377,7 +378,7 @@ impl TaskContext {
     /// Starts the tasks that send to each peer, and returns the queues that they empty.
     fn start(&self, tasks: &TaskTracker) -> BTreeMap<(PeerIndex, Class), Arc<Outbox>> {
         let mut outboxes = BTreeMap::new();
-        for peer in self.roster.others() {
+        for peer in self.peer_map.others() {
             for class in [Class::Consensus, Class::Partials, Class::Registrations] {
                 let outbox = Arc::new(Outbox::new(self.limits.outbox_messages, self.limits.outbox_bytes));
                 tasks.spawn(self.sender(peer, class, Arc::clone(&outbox)).run());
@@ -390,14 +391,14 @@ impl TaskContext {
 
     fn watermark_clients(&self) -> BTreeMap<PeerIndex, WatermarkClient> {
         let client = |peer| (peer, WatermarkClient::new(self.requester(peer, Class::Watermarks)));
-        self.roster.others().map(client).collect()
+        self.peer_map.others().map(client).collect()
     }
 
     fn sender(&self, peer: PeerIndex, class: Class, outbox: Arc<Outbox>) -> PeerSender {
         PeerSender {
             peer,
             id: self.id(peer),
-            name: self.roster.name(peer).to_owned(),
+            name: self.peer_map.name(peer).to_owned(),
             class,
             limits: self.limits,
             outbox,
@@ -413,7 +414,7 @@ impl TaskContext {
     fn peer_info_client(&self, peer: PeerIndex) -> PeerInfoClient {
         PeerInfoClient {
             requester: self.requester(peer, Class::PeerInfo),
-            roster: Arc::clone(&self.roster),
+            peer_map: Arc::clone(&self.peer_map),
             local_info: self.local_info.clone(),
             connected: self.connected.clone(),
             refresh_peer_info: Arc::clone(&self.refresh_peer_info),
@@ -425,7 +426,7 @@ impl TaskContext {
         Requester {
             peer,
             id: self.id(peer),
-            name: self.roster.name(peer).to_owned(),
+            name: self.peer_map.name(peer).to_owned(),
             class,
             limits: self.limits,
             control: self.control.clone(),
@@ -435,6 +436,6 @@ impl TaskContext {
     }
 
     fn id(&self, peer: PeerIndex) -> libp2p::PeerId {
-        self.roster.id(peer).expect("every peer of the roster has an identity")
+        self.peer_map.id(peer).expect("every peer of the roster has an identity")
     }
 }

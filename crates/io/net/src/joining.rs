@@ -29,8 +29,8 @@ use crate::event::ConnectedPeers;
 use crate::frame::{self, BUDGET_UNIT, Budget, Frame};
 use crate::mesh::{self, Mesh};
 use crate::metrics::Metrics;
+use crate::peer_map::PeerMap;
 use crate::rate_limit::RateLimiters;
-use crate::roster::Roster;
 use crate::streams::{self, Control, Inbound};
 
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/joining/1");
@@ -60,7 +60,7 @@ pub struct QuestionLimits {
 
 /// A running host. It ends with [`Host::shutdown`] or when it is dropped.
 pub struct Host {
-    roster: Arc<Roster>,
+    peer_map: Arc<PeerMap>,
     control: Control,
     listening: Vec<Multiaddr>,
     answer_bytes: usize,
@@ -144,13 +144,13 @@ impl Host {
         let software = Software { version: env!("CARGO_PKG_VERSION"), purpose };
         let metrics = Metrics::register(&mut Registry::default());
         let mesh = mesh::start(&config, software, vec![PROTOCOL], &metrics, (&tasks, &shutdown)).await?;
-        let Mesh { roster, control, inbound, connected, listening, .. } = mesh;
+        let Mesh { peer_map, control, inbound, connected, listening, .. } = mesh;
         let (sender, questions) = mpsc::channel(QUESTIONS);
         let server = Arc::new(Server {
-            roster: Arc::clone(&roster),
-            rates: RateLimiters::new(roster.others(), PER_SECOND, BURST),
+            peer_map: Arc::clone(&peer_map),
+            rates: RateLimiters::new(peer_map.others(), PER_SECOND, BURST),
             question_bytes,
-            budgets: roster.others().map(|peer| (peer, budget(question_bytes, PARALLEL))).collect(),
+            budgets: peer_map.others().map(|peer| (peer, budget(question_bytes, PARALLEL))).collect(),
             questions: sender,
         });
         let serve = move |inbound| {
@@ -162,7 +162,7 @@ impl Host {
         tasks.spawn(notice_connections(connected.clone(), Arc::clone(&was_connected), shutdown.clone()));
         tasks.close();
         Ok((
-            Host { roster, control, listening, answer_bytes, connected, was_connected, tasks, shutdown },
+            Host { peer_map, control, listening, answer_bytes, connected, was_connected, tasks, shutdown },
             questions,
         ))
     }
@@ -210,7 +210,7 @@ impl Host {
     }
 
     async fn try_ask(&self, peer: PeerIndex, question: &[u8]) -> Option<Bytes> {
-        let id = self.roster.id(peer)?;
+        let id = self.peer_map.id(peer)?;
         let (_, mut stream) = self.control.open(id, vec![PROTOCOL]).await.ok()?;
         Frame::new(question).write(&mut stream).await.ok()?;
         stream.close().await.ok()?;
@@ -243,7 +243,7 @@ async fn notice_connections(
 }
 
 struct Server {
-    roster: Arc<Roster>,
+    peer_map: Arc<PeerMap>,
     rates: RateLimiters,
     question_bytes: usize,
     budgets: BTreeMap<PeerIndex, Budget>,
@@ -253,9 +253,9 @@ struct Server {
 impl Server {
     async fn serve(&self, inbound: Inbound) {
         let Inbound { peer, mut stream, slot, .. } = inbound;
-        let Some(from) = self.roster.index(&peer) else { return };
+        let Some(from) = self.peer_map.index(&peer) else { return };
         if timeout(TIMEOUT, self.answer(from, &mut stream)).await.ok().flatten().is_none() {
-            tracing::debug!(peer = self.roster.name(from), "Request not answered");
+            tracing::debug!(peer = self.peer_map.name(from), "Request not answered");
         }
         drop(slot);
     }

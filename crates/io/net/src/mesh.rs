@@ -33,14 +33,14 @@ use crate::config::{HostConfig, OtherShares, Purpose, Software};
 use crate::error::Error;
 use crate::event::ConnectedPeers;
 use crate::metrics::Metrics;
+use crate::peer_map::{PeerMap, peer_id};
 use crate::relay::Queries;
-use crate::roster::{Roster, peer_id};
 use crate::streams::{self, Control, Inbound};
 use crate::subprotocol::{Carrier, Opening};
 
 /// A host's access to its connections.
 pub(crate) struct Mesh {
-    pub(crate) roster: Arc<Roster>,
+    pub(crate) peer_map: Arc<PeerMap>,
     /// Opens streams.
     pub(crate) control: Control,
     /// Streams that peers open.
@@ -83,22 +83,22 @@ async fn connect_or_share(
     (tasks, shutdown): (&TaskTracker, &CancellationToken),
 ) -> Result<Mesh, Error> {
     host.limits.check()?;
-    let roster = Arc::new(Roster::new(host)?);
-    metrics.init_peers(&roster);
+    let peer_map = Arc::new(PeerMap::new(host)?);
+    metrics.init_peers(&peer_map);
     let Some(subprotocol) = &host.subprotocol else {
-        return connect((host, roster), software, protocols, metrics, (tasks, shutdown)).await;
+        return connect((host, peer_map), software, protocols, metrics, (tasks, shutdown)).await;
     };
     subprotocol.check()?;
     match &subprotocol.carrier {
         Some(carrier) => {
-            open_subprotocol((host, roster), &subprotocol.name, carrier.clone(), protocols, shutdown).await
+            open_subprotocol((host, peer_map), &subprotocol.name, carrier.clone(), protocols, shutdown).await
         }
         None => {
             let purpose = if software.purpose == Purpose::Visit { Purpose::Visit } else { Purpose::Guest };
             let software = Software { purpose, ..software };
-            let own = connect((host, roster), software, Vec::new(), metrics, (tasks, shutdown)).await?;
+            let own = connect((host, peer_map), software, Vec::new(), metrics, (tasks, shutdown)).await?;
             let subprotocol =
-                open_subprotocol((host, own.roster), &subprotocol.name, own.carrier, protocols, shutdown)
+                open_subprotocol((host, own.peer_map), &subprotocol.name, own.carrier, protocols, shutdown)
                     .await?;
             Ok(Mesh { dial_requests: own.dial_requests, other_programs: own.other_programs, ..subprotocol })
         }
@@ -106,13 +106,13 @@ async fn connect_or_share(
 }
 
 async fn open_subprotocol(
-    (host, roster): (&HostConfig, Arc<Roster>),
+    (host, peer_map): (&HostConfig, Arc<PeerMap>),
     name: &str,
     carrier: Carrier,
     protocols: Vec<StreamProtocol>,
     shutdown: &CancellationToken,
 ) -> Result<Mesh, Error> {
-    if roster.id(host.me) != Some(carrier.id) {
+    if peer_map.id(host.me) != Some(carrier.id) {
         return Err(Error::ForeignKey(host.me));
     }
     let others = host.peers.iter().filter(|peer| peer.index != host.me);
@@ -131,7 +131,7 @@ async fn open_subprotocol(
     let control =
         carrier.control.in_subprotocol(name, subprotocol.peers.keys().copied(), host.limits.send_deadline);
     Ok(Mesh {
-        roster,
+        peer_map,
         control: control.with_meetings(has_meetings),
         inbound: carrier.open(subprotocol).await?,
         connected,
@@ -145,13 +145,13 @@ async fn open_subprotocol(
 
 /// Listens, and dials all peers.
 async fn connect(
-    (host, roster): (&HostConfig, Arc<Roster>),
+    (host, peer_map): (&HostConfig, Arc<PeerMap>),
     software: Software<'_>,
     protocols: Vec<StreamProtocol>,
     metrics: &Metrics,
     (tasks, shutdown): (&TaskTracker, &CancellationToken),
 ) -> Result<Mesh, Error> {
-    let others: Vec<_> = roster.others().filter_map(|peer| roster.id(peer)).collect();
+    let others: Vec<_> = peer_map.others().filter_map(|peer| peer_map.id(peer)).collect();
     let (behaviour, control, inbound) = streams::Behaviour::new(protocols, &others, host.limits);
     let started = swarm::start((host, software), &others, behaviour, metrics).await?;
     let listening = started.listening.clone();
@@ -180,14 +180,14 @@ async fn connect(
     let driver = Driver::new(
         started,
         (host, software.purpose),
-        Arc::clone(&roster),
+        Arc::clone(&peer_map),
         told,
         (dials, subprotocols, queries),
         metrics.clone(),
     );
     tasks.spawn(driver.run(shutdown.clone()));
     Ok(Mesh {
-        roster,
+        peer_map,
         control,
         inbound,
         connected,

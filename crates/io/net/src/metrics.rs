@@ -13,7 +13,7 @@ use wire::charon::PeerInfo;
 
 use crate::class::Class;
 use crate::outbox::Dropped;
-use crate::roster::Roster;
+use crate::peer_map::PeerMap;
 
 type SecondsByPeer<L> = Family<L, Histogram, fn() -> Histogram>;
 
@@ -221,13 +221,13 @@ impl Metrics {
     }
 
     /// Creates the metrics of all peers before they connect.
-    pub(crate) fn init_peers(&self, roster: &Roster) {
-        for peer in roster.all() {
-            let label = Peer { peer: roster.name(peer).to_owned() };
+    pub(crate) fn init_peers(&self, peer_map: &PeerMap) {
+        for peer in peer_map.all() {
+            let label = Peer { peer: peer_map.name(peer).to_owned() };
             self.peer_info.index.get_or_create(&label).set(i64::from(peer.0));
         }
-        for peer in roster.others() {
-            self.ping_success.get_or_create(&Peer { peer: roster.name(peer).to_owned() }).set(0);
+        for peer in peer_map.others() {
+            self.ping_success.get_or_create(&Peer { peer: peer_map.name(peer).to_owned() }).set(0);
         }
     }
 

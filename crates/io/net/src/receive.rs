@@ -36,7 +36,7 @@ impl MessageReceiver {
         local_info: peer_info::LocalPeerInfo,
         priorities: Arc<Exchange>,
     ) -> MessageReceiver {
-        let peers = decoder.roster.others();
+        let peers = decoder.peer_map.others();
         let budgets = peers.map(|peer| (peer, Budget::new(limits.bytes_per_peer))).collect();
         MessageReceiver { decoder, limits, local_info, priorities, budgets }
     }
@@ -53,10 +53,10 @@ impl MessageReceiver {
 
     async fn serve(&self, inbound: Inbound) {
         let Inbound { peer, protocol, mut stream, slot, traffic } = inbound;
-        let roster = &self.decoder.roster;
-        let Some(from) = roster.index(&peer) else { return };
+        let peer_map = &self.decoder.peer_map;
+        let Some(from) = peer_map.index(&peer) else { return };
         let Some(class) = Class::of(&protocol) else { return };
-        let _counted = self.decoder.metrics.stream(roster.name(from), class, "inbound");
+        let _counted = self.decoder.metrics.stream(peer_map.name(from), class, "inbound");
         let handled = match Encoding::of_shared(&protocol) {
             Some(encoding) => self.handle_all(from, (class, encoding), &mut stream, traffic).await,
             None => self.handle(from, class, &mut stream).await,
@@ -120,7 +120,7 @@ impl MessageReceiver {
     ) -> Result<Received, PeerFault> {
         let received = timeout_at(deadline, reading).await.map_err(|_| PeerFault::Stalled(class))?;
         let received = received.map_err(|error| PeerFault::Frame { class, error })?;
-        self.decoder.metrics.received(self.decoder.roster.name(from), class, received.bytes.len());
+        self.decoder.metrics.received(self.decoder.peer_map.name(from), class, received.bytes.len());
         Ok(received)
     }
 

@@ -22,8 +22,8 @@ use crate::containment;
 use crate::error::Error;
 use crate::listeners;
 use crate::multiplexer::{Allowance, Yamux};
+use crate::peer_map::key_pair;
 use crate::relay::Contained;
-use crate::roster::key_pair;
 
 /// The configuration of a relay.
 pub struct RelayHostConfig {

@@ -30,9 +30,9 @@ use crate::event::ConnectedPeers;
 use crate::frame::Budget;
 use crate::mesh::{self, Mesh};
 use crate::metrics::Metrics;
+use crate::peer_map::{PeerMap, key_pair, public_key};
 use crate::protocol::peer_info::LocalPeerInfo;
 use crate::rate_limit::RateLimiters;
-use crate::roster::{Roster, key_pair, public_key};
 use crate::streams::{self, Control, Inbound};
 
 /// A running network. Clones share it; it ends with [`Host::leave`] or when the last clone is dropped.
@@ -40,7 +40,7 @@ use crate::streams::{self, Control, Inbound};
 pub struct Host(Arc<Shared>);
 
 struct Shared {
-    roster: Arc<Roster>,
+    peer_map: Arc<PeerMap>,
     codec: Codec,
     listening: Vec<Multiaddr>,
     status: watch::Sender<LocalStatus>,
@@ -79,21 +79,21 @@ impl Host {
         let software = Software { version: env!("CARGO_PKG_VERSION"), purpose: Purpose::Ceremony };
         let protocols = protocols(config.charon_version);
         let mesh = mesh::start(&config.host, software, protocols, &metrics, (&tasks, &shutdown)).await?;
-        let Mesh { roster, control, inbound, connected, listening, other_programs, .. } = mesh;
+        let Mesh { peer_map, control, inbound, connected, listening, other_programs, .. } = mesh;
 
-        let peers = PeerTable::new(&roster);
+        let peers = PeerTable::new(&peer_map);
         let status = watch::Sender::new(LocalStatus::default());
         let inbox = Arc::default();
         let endorsement_requests = Arc::default();
         let registrations = Arc::new(RegistrationExchange {
-            roster: Arc::clone(&roster),
+            peer_map: Arc::clone(&peer_map),
             control: control.clone(),
             peers: peers.clone(),
             offered: watch::Sender::new(None),
         });
         let context = TaskContext {
             config,
-            roster,
+            peer_map,
             control,
             connected,
             peers,
@@ -112,10 +112,10 @@ impl Host {
         let codec = context.config.codec();
         let sender = context.sender();
         let TaskContext {
-            roster, peers, status, endorsement_requests, registrations, tasks, shutdown, ..
+            peer_map, peers, status, endorsement_requests, registrations, tasks, shutdown, ..
         } = context;
         let shared = Shared {
-            roster,
+            peer_map,
             codec,
             listening,
             status,
@@ -136,7 +136,7 @@ impl Host {
 
     /// The name of a peer in logs; the same on every node. Empty for a position outside the ceremony.
     pub fn peer_name(&self, peer: PeerIndex) -> &str {
-        self.0.roster.name(peer)
+        self.0.peer_map.name(peer)
     }
 
     /// The codec for this ceremony's messages.
@@ -207,7 +207,7 @@ impl Host {
 /// What the tasks that serve peers share.
 struct TaskContext {
     config: Config,
-    roster: Arc<Roster>,
+    peer_map: Arc<PeerMap>,
     control: Control,
     connected: watch::Receiver<ConnectedPeers>,
     peers: PeerTable,
@@ -228,10 +228,10 @@ impl TaskContext {
             version: self.config.charon_version.to_string(),
             nickname: self.config.nickname.clone(),
         };
-        for peer in self.roster.others() {
+        for peer in self.peer_map.others() {
             let client = SyncClient {
                 peer,
-                id: self.roster.id(peer).expect("every peer of the roster has an identity"),
+                id: self.peer_map.id(peer).expect("every peer of the roster has an identity"),
                 header: header.clone(),
                 control: self.control.clone(),
                 connected: self.connected.clone(),
@@ -261,13 +261,13 @@ impl TaskContext {
         let budget = |peer| (peer, Budget::new(limits.bytes_per_peer));
         let object = NodeInfo { nickname: self.config.nickname.clone(), ..NodeInfo::default() };
         let receiver = Arc::new(CeremonyReceiver {
-            roster: Arc::clone(&self.roster),
+            peer_map: Arc::clone(&self.peer_map),
             charon_version: self.config.charon_version,
             frame_limit: limits.ceremony_frame,
-            budgets: self.roster.others().map(budget).collect(),
-            rates: RateLimiters::new(self.roster.others(), receive::PER_SECOND, receive::BURST),
+            budgets: self.peer_map.others().map(budget).collect(),
+            rates: RateLimiters::new(self.peer_map.others(), receive::PER_SECOND, receive::BURST),
             validator_rates: RateLimiters::new(
-                self.roster.others(),
+                self.peer_map.others(),
                 limits.messages_per_second,
                 limits.burst,
             ),
@@ -293,7 +293,7 @@ impl TaskContext {
             keys: keys.collect(),
             status: self.status.subscribe(),
             peers: self.peers.clone(),
-            rates: RateLimiters::new(self.roster.others(), sync::PER_SECOND, sync::BURST),
+            rates: RateLimiters::new(self.peer_map.others(), sync::PER_SECOND, sync::BURST),
         }
     }
 
@@ -307,7 +307,7 @@ impl TaskContext {
 
     fn sender(&self) -> CeremonySender {
         CeremonySender::new(send::Shared {
-            roster: Arc::clone(&self.roster),
+            peer_map: Arc::clone(&self.peer_map),
             charon_version: self.config.charon_version,
             control: self.control.clone(),
             peers: self.peers.clone(),
@@ -316,7 +316,7 @@ impl TaskContext {
             shutdown: self.shutdown.clone(),
             runtime: Handle::current(),
             in_flight: Mutex::default(),
-            slots: self.roster.others().map(|peer| (peer, send::slots())).collect(),
+            slots: self.peer_map.others().map(|peer| (peer, send::slots())).collect(),
         })
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::Event;
 use super::inbox::Inbox;
-use crate::roster::Roster;
+use crate::peer_map::PeerMap;
 
 /// The state of one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -71,8 +71,8 @@ pub(crate) struct PeerTable {
 }
 
 impl PeerTable {
-    pub(crate) fn new(roster: &Roster) -> PeerTable {
-        let peer_states = roster.others().map(|peer| (peer, PeerState::default())).collect();
+    pub(crate) fn new(peer_map: &PeerMap) -> PeerTable {
+        let peer_states = peer_map.others().map(|peer| (peer, PeerState::default())).collect();
         PeerTable { peer_states: watch::Sender::new(peer_states), sessions: Arc::default() }
     }
 

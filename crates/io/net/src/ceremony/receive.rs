@@ -17,9 +17,9 @@ use super::registrations::{self, RegistrationExchange};
 use super::sync::{self, SyncServer};
 use crate::class::Class;
 use crate::frame::{self, Budget, Received};
+use crate::peer_map::PeerMap;
 use crate::protocol::peer_info::{self, LocalPeerInfo};
 use crate::rate_limit::RateLimiters;
-use crate::roster::Roster;
 use crate::streams::Inbound;
 
 /// How long a message may take to arrive and, if it is a request, to be answered (docs/protocol/wire.md 2.4).
@@ -43,7 +43,7 @@ const OPENED: [Channel; 8] = [
 ];
 
 pub(crate) struct CeremonyReceiver {
-    pub(crate) roster: Arc<Roster>,
+    pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) charon_version: CharonVersion,
     pub(crate) frame_limit: usize,
     pub(crate) budgets: BTreeMap<PeerIndex, Budget>,
@@ -70,7 +70,7 @@ pub(crate) fn protocols(charon_version: CharonVersion) -> Vec<StreamProtocol> {
 impl CeremonyReceiver {
     pub(crate) async fn serve(&self, inbound: Inbound) {
         let Inbound { peer, protocol, mut stream, slot, .. } = inbound;
-        let Some(from) = self.roster.index(&peer) else { return };
+        let Some(from) = self.peer_map.index(&peer) else { return };
         let channel =
             OPENED.into_iter().find(|channel| self.charon_version.protocol(*channel) == protocol.as_ref());
         if protocol == sync::PROTOCOL {
@@ -82,7 +82,7 @@ impl CeremonyReceiver {
         } else if let Some(channel) = channel {
             let receiving = timeout(TIMEOUT, self.receive(from, channel, &mut stream));
             if let Err(why) = receiving.await.unwrap_or_else(|_| Err("timed out".into())) {
-                tracing::debug!(peer = self.roster.name(from), ?channel, %why, "Dropped message");
+                tracing::debug!(peer = self.peer_map.name(from), ?channel, %why, "Dropped message");
             }
         } else {
             // A timeout only means that the peer does not read the answer.

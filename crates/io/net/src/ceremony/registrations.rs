@@ -15,7 +15,7 @@ use wire::phalanx::registrations::{BYTES, decode, encode};
 
 use super::peer_table::PeerTable;
 use crate::frame::{self, Budget, Frame, Received};
-use crate::roster::Roster;
+use crate::peer_map::PeerMap;
 use crate::send::RETRY_DELAY;
 use crate::streams::Control;
 
@@ -29,7 +29,7 @@ const ATTEMPTS: usize = 3;
 
 /// Both sides of the protocol.
 pub(crate) struct RegistrationExchange {
-    pub(crate) roster: Arc<Roster>,
+    pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) control: Control,
     pub(crate) peers: PeerTable,
     /// This node's answer, once it has one.
@@ -68,7 +68,7 @@ impl RegistrationExchange {
     }
 
     async fn ask_once(&self, peer: PeerIndex, max_bytes: usize) -> Option<Vec<SignedValidatorRegistration>> {
-        let (_, mut stream) = self.control.open(self.roster.id(peer)?, vec![PROTOCOL]).await.ok()?;
+        let (_, mut stream) = self.control.open(self.peer_map.id(peer)?, vec![PROTOCOL]).await.ok()?;
         Frame::new(&[]).write(&mut stream).await.ok()?;
         stream.close().await.ok()?;
         decode(&read(&mut stream, max_bytes).await?.bytes).ok()

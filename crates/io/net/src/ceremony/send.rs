@@ -18,7 +18,7 @@ use wire::ceremony::{Channel, CharonVersion, IncomingMessage, OutgoingMessage, S
 use super::inbox::Inbox;
 use super::peer_table::PeerTable;
 use crate::frame::{self, Budget, Frame, FrameError};
-use crate::roster::Roster;
+use crate::peer_map::PeerMap;
 use crate::send::{RETRY_DELAY, SendError, read_to_end, stream_error};
 use crate::streams::Control;
 
@@ -36,7 +36,7 @@ const MAX_ANSWER: usize = 1 << 10;
 pub(crate) struct CeremonySender(Arc<Shared>);
 
 pub(crate) struct Shared {
-    pub(crate) roster: Arc<Roster>,
+    pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) charon_version: CharonVersion,
     pub(crate) control: Control,
     pub(crate) peers: PeerTable,
@@ -101,7 +101,7 @@ impl CeremonySender {
         while let Err(error) =
             timeout(TIMEOUT, self.try_send(outgoing)).await.unwrap_or(Err(SendError::Timeout))
         {
-            let peer = self.0.roster.name(outgoing.to);
+            let peer = self.0.peer_map.name(outgoing.to);
             tracing::debug!(peer, channel = ?outgoing.channel, %error, "Delivery failed, retrying");
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -117,7 +117,7 @@ impl CeremonySender {
     }
 
     async fn try_send(&self, outgoing: &OutgoingMessage) -> Result<(), SendError> {
-        let id = self.0.roster.id(outgoing.to).expect("every peer with a session is an operator");
+        let id = self.0.peer_map.id(outgoing.to).expect("every peer with a session is an operator");
         let protocol = StreamProtocol::new(self.0.charon_version.protocol(outgoing.channel));
         let (_, mut stream) = self.0.control.open(id, vec![protocol]).await?;
         let frame = match outgoing.channel {

@@ -29,9 +29,9 @@ use crate::limits::Limits;
 use crate::listeners::try_port;
 use crate::mapping::Mapping;
 use crate::metrics::{self, Metrics};
+use crate::peer_map::PeerMap;
 use crate::redial::Redial;
 use crate::relay::Queries;
-use crate::roster::Roster;
 use crate::subprotocol::{Opening, Request};
 use crate::unreachable::UnreachablePeers;
 
@@ -130,7 +130,7 @@ impl Driver {
     pub(super) fn new(
         started: ListeningSwarm,
         (host, purpose): (&HostConfig, Purpose),
-        roster: Arc<Roster>,
+        peer_map: Arc<PeerMap>,
         told: Told,
         (dial_requests, subprotocol_requests, relay_answers): (
             mpsc::Receiver<PeerIndex>,
@@ -154,7 +154,7 @@ impl Driver {
         let connections = BTreeMap::new();
         let mut driver = Driver {
             swarm,
-            members: Members::new(roster),
+            members: Members::new(peer_map),
             limits,
             addresses,
             external: host.external.clone(),

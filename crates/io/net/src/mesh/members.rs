@@ -6,19 +6,19 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use qbft::PeerIndex;
 
-use crate::roster::Roster;
+use crate::peer_map::PeerMap;
 
 /// What the log calls every guest.
 const GUEST: &str = "guest";
 
 /// A guest has an index that no peer has. It means nothing outside the driver.
 pub(super) struct Members {
-    pub(super) peers: Arc<Roster>,
+    pub(super) peers: Arc<PeerMap>,
     guests: BTreeMap<PeerIndex, PeerId>,
 }
 
 impl Members {
-    pub(super) fn new(peers: Arc<Roster>) -> Members {
+    pub(super) fn new(peers: Arc<PeerMap>) -> Members {
         Members { peers, guests: BTreeMap::new() }
     }
 

@@ -57,7 +57,7 @@ pub(crate) async fn receive_partials(
     };
     let decoded = decoder.decode(from, class, bytes, decode).await?;
     let decoded = decoded.map_err(|reject| PeerFault::Message { class, reject })?;
-    if is_among_phalanx(decoded.set.duty.kind) && decoder.roster.runs_other_program(from) {
+    if is_among_phalanx(decoded.set.duty.kind) && decoder.peer_map.runs_other_program(from) {
         return Ok(());
     }
     for (entry, reject) in decoded.refused {

@@ -21,7 +21,7 @@ use crate::event::{ConnectedPeers, Event};
 use crate::fault::PeerFault;
 use crate::frame::{Frame, Received};
 use crate::metrics::{Metrics, Peer};
-use crate::roster::Roster;
+use crate::peer_map::PeerMap;
 
 /// The protocol version that this node announces. Older peers accept only versions of this form (docs/protocol/wire.md
 /// 2.5).
@@ -113,7 +113,7 @@ pub(crate) async fn receive_announcement(
 /// Asks one peer for its information when it connects, and then at intervals.
 pub(crate) struct PeerInfoClient {
     pub(crate) requester: Requester,
-    pub(crate) roster: Arc<Roster>,
+    pub(crate) peer_map: Arc<PeerMap>,
     pub(crate) local_info: LocalPeerInfo,
     pub(crate) connected: watch::Receiver<ConnectedPeers>,
     /// Notified when the node needs fresh information.
@@ -173,10 +173,10 @@ impl PeerInfoClient {
             Ok(info) => {
                 let round_trip = begun.elapsed();
                 let clock_offset_ns = clock_offset_ns(info.sent_at_ns, now_ns(), round_trip);
-                self.roster.set_program(*peer, info.client == CLIENT);
-                let before = self.roster.operator(*peer);
-                self.roster.set_nickname(*peer, &info.nickname);
-                let operator = self.roster.operator(*peer);
+                self.peer_map.set_program(*peer, info.client == CLIENT);
+                let before = self.peer_map.operator(*peer);
+                self.peer_map.set_nickname(*peer, &info.nickname);
+                let operator = self.peer_map.operator(*peer);
                 if operator != before {
                     tracing::debug!(topic = "nickname", peer = operator, "Peer nickname received");
                 }

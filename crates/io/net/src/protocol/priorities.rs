@@ -22,7 +22,7 @@ use crate::class::{Class, OLD_PRIORITIES};
 use crate::decode::Decoder;
 use crate::fault::PeerFault;
 use crate::frame::Frame;
-use crate::roster::peer_id;
+use crate::peer_map::peer_id;
 
 /// The versions of the protocol suite that this node speaks: v1.11 and all before.
 const LATEST_MINOR_VERSION: u32 = 11;

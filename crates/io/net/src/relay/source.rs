@@ -10,7 +10,7 @@ use reqwest::Url;
 
 use super::RelayInfo;
 use crate::address::{is_dialable, tcp_address};
-use crate::roster::peer_id;
+use crate::peer_map::peer_id;
 
 /// Addresses kept of one relay.
 const ADDRESSES: usize = 8;

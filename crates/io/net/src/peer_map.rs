@@ -14,7 +14,7 @@ use crate::peer_name::peer_names;
 
 /// The peers of a host, ourselves included.
 #[derive(Debug)]
-pub(crate) struct Roster {
+pub(crate) struct PeerMap {
     pub(crate) me: PeerIndex,
     peers: BTreeMap<PeerIndex, (PeerId, String)>,
     indices: BTreeMap<PeerId, PeerIndex>,
@@ -33,8 +33,8 @@ pub(crate) fn require_order(peers: &[PeerConfig]) -> Result<(), Error> {
     }
 }
 
-impl Roster {
-    pub(crate) fn new(host: &HostConfig) -> Result<Roster, Error> {
+impl PeerMap {
+    pub(crate) fn new(host: &HostConfig) -> Result<PeerMap, Error> {
         let mut ids = BTreeMap::new();
         let mut indices = BTreeMap::new();
         for peer in &host.peers {
@@ -54,7 +54,7 @@ impl Roster {
         let given = |index| host.peers.iter().find(|peer| peer.index == index)?.name.clone();
         let peers =
             ids.into_iter().zip(names).map(|((peer, id), name)| (peer, (id, given(peer).unwrap_or(name))));
-        Ok(Roster {
+        Ok(PeerMap {
             me: host.me,
             peers: peers.collect(),
             indices,
