@@ -2,8 +2,8 @@
 //!
 //! libp2p's own adapter cannot set that limit, and lets the windows of one connection grow to 1 GiB.
 
-mod allowance;
 mod closing;
+mod quota;
 mod unread;
 
 use std::collections::VecDeque;
@@ -19,8 +19,8 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 use tokio_util::sync::CancellationToken;
 use yamux::{ConnectionError, Mode};
 
-use self::allowance::Share;
-pub(crate) use self::allowance::{Allowance, Allowances, Window};
+use self::quota::Share;
+pub(crate) use self::quota::{Quota, Quotas, Window};
 use self::unread::{Metered, Stream};
 
 /// Bytes by which the windows of all streams of a connection may grow together, beyond the 256 KiB with which the protocol
@@ -36,7 +36,7 @@ pub(crate) struct Yamux {
     /// The most streams that are open at once.
     pub(crate) streams: usize,
     /// What the other side may have sent and nobody has read.
-    pub(crate) unread: Allowance,
+    pub(crate) unread: Quota,
 }
 
 /// A connection that carries streams.

@@ -21,7 +21,7 @@ use crate::address::{for_others, with_twins};
 use crate::containment;
 use crate::error::Error;
 use crate::listeners;
-use crate::multiplexer::{Allowance, Yamux};
+use crate::multiplexer::{Quota, Yamux};
 use crate::peer_map::key_pair;
 use crate::relay::Contained;
 
@@ -215,7 +215,7 @@ fn build_swarm(config: &RelayHostConfig) -> Result<Swarm<Behaviour>, Error> {
     let limits = config.limits;
     let transport = |error: &dyn std::fmt::Display| Error::Transport(error.to_string());
     // A relay holds what slow receivers have not taken yet, which only the windows of its few streams bound.
-    let muxer = || Yamux { streams: STREAMS_PER_CONNECTION, unread: Allowance::of_its_own(usize::MAX) };
+    let muxer = || Yamux { streams: STREAMS_PER_CONNECTION, unread: Quota::of_its_own(usize::MAX) };
     let keys = key_pair(&config.key);
     let public_key = keys.public();
     let version = config.version.clone();

@@ -20,10 +20,10 @@
     reason = "an I/O crate uses the clock and threads"
 )]
 
-mod allowance;
 mod input_copy;
 mod line;
 mod lines;
+mod quota;
 pub mod replay;
 mod schema;
 mod signature_mark;

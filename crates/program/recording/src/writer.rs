@@ -20,9 +20,9 @@ use zstd::stream::raw::CParameter;
 use zstd::stream::write::Encoder;
 
 use super::FORMAT;
-use super::allowance::{Allowances, WAITING_BYTES};
 use super::input_copy::{INPUT_BYTES, InputCopy, size_of_copy};
 use super::lines::MAX_LINE;
+use super::quota::{Quotas, WAITING_BYTES};
 use super::schema::{BeaconNodes, Bytes, Cluster, Entry, Header, Line};
 
 /// Bytes after which the next file begins, whatever the time.
@@ -85,7 +85,7 @@ pub struct RecorderConfig {
 /// The runtime's end of the recorder.
 pub struct Recorder {
     sender: mpsc::Sender<Message>,
-    allowances: Allowances,
+    quotas: Quotas,
     lost: Arc<AtomicU64>,
 }
 
@@ -110,7 +110,7 @@ impl Recorder {
         }
         // There is room for all that the allowances admit, so that no source displaces another.
         let (sender, messages) = mpsc::channel(config.peers.len().max(1) * WAITING_BYTES / INPUT_BYTES);
-        let allowances = Allowances::new(config.spec.slot_duration_ns());
+        let quotas = Quotas::new(config.spec.slot_duration_ns());
         let lost = Arc::new(AtomicU64::new(0));
         let counted = Arc::clone(&lost);
         tokio::task::spawn_blocking(move || Writer::new(config, counted).run(messages));
@@ -124,12 +124,12 @@ impl Recorder {
                 let _ = writer.try_send(Message::Flush);
             }
         });
-        Some(Recorder { sender, allowances, lost })
+        Some(Recorder { sender, quotas, lost })
     }
 
     /// Records an input before the engine sees it. `from` is the peer that sent it, if one did.
     pub fn record(&mut self, at: Time, next_job: u64, from: Option<PeerIndex>, input: &Input) {
-        let waiting = self.allowances.take(from, size_of_copy(input), at);
+        let waiting = self.quotas.take(from, size_of_copy(input), at);
         let message =
             waiting.map(|waiting| Message::Input { at, next_job, input: InputCopy::of(input), waiting });
         if message.is_none_or(|message| self.sender.try_send(message).is_err()) {
@@ -422,7 +422,7 @@ pub(super) mod tests {
     #[test]
     fn with_a_stalled_writer_a_peers_large_messages_are_left_out_and_other_inputs_are_not() {
         let (sender, stalled) = mpsc::channel(1_000);
-        let mut recorder = Recorder { sender, allowances: Allowances::new(1), lost: Arc::default() };
+        let mut recorder = Recorder { sender, quotas: Quotas::new(1), lost: Arc::default() };
         let large = large_input();
         (0..100).for_each(|slot| recorder.record(Time(slot), 0, Some(PeerIndex(1)), &large));
         assert_eq!((stalled.len(), recorder.lost.load(Ordering::Relaxed)), (32, 68));

@@ -14,7 +14,7 @@ use super::security::EitherHandshake;
 use crate::error::Error;
 use crate::handshakes::Handshakes;
 use crate::limits::Limits;
-use crate::multiplexer::{Allowances, Yamux};
+use crate::multiplexer::{Quotas, Yamux};
 use crate::name_lookup::WithNames;
 
 /// Streams per connection. More than both sides keep open at once.
@@ -28,10 +28,10 @@ pub(super) fn build(
     handshakes: &Handshakes,
     limits: &Limits,
 ) -> Result<Secured, Error> {
-    let allowances = Allowances::new(limits.unread_per_peer);
-    let tcp = secured(tcp::tokio::Transport::new(tcp::Config::default()), keys, allowances.clone())?;
-    let circuits = secured(circuits, keys, allowances.clone())?;
-    let quic = quic(keys, allowances, limits.unread_per_peer / (2 * limits.connections_per_peer));
+    let quotas = Quotas::new(limits.unread_per_peer);
+    let tcp = secured(tcp::tokio::Transport::new(tcp::Config::default()), keys, quotas.clone())?;
+    let circuits = secured(circuits, keys, quotas.clone())?;
+    let quic = quic(keys, quotas, limits.unread_per_peer / (2 * limits.connections_per_peer));
     let direct = WithNames::new(handshakes.limit(either(tcp, quic)).boxed());
     Ok(either(handshakes.limit(circuits).boxed(), direct.boxed()))
 }
@@ -40,7 +40,7 @@ fn either(first: Secured, second: Secured) -> Secured {
     first.or_transport(second).map(|either, _| either.into_inner()).boxed()
 }
 
-fn secured<T>(transport: T, keys: &Keypair, allowances: Allowances) -> Result<Secured, Error>
+fn secured<T>(transport: T, keys: &Keypair, quotas: Quotas) -> Result<Secured, Error>
 where
     T: Transport<
             Output: AsyncRead + AsyncWrite + Send + Unpin,
@@ -59,18 +59,18 @@ where
         .upgrade(Version::V1Lazy)
         .authenticate(EitherHandshake(handshakes))
         .multiplex_ext(move |peer, _| {
-            Multiplexer(Yamux { streams: STREAMS_PER_CONNECTION, unread: allowances.of(*peer) })
+            Multiplexer(Yamux { streams: STREAMS_PER_CONNECTION, unread: quotas.of(*peer) })
         })
         .boxed())
 }
 
 /// QUIC bounds the unread bytes of a connection itself. That window counts against the peer's allowance as a whole.
-fn quic(keys: &Keypair, allowances: Allowances, window: usize) -> Secured {
+fn quic(keys: &Keypair, quotas: Quotas, window: usize) -> Secured {
     let mut config = quic::Config::new(keys);
     config.max_connection_data = u32::try_from(window).unwrap_or(u32::MAX);
     config.max_stream_data = config.max_connection_data / 2;
     let counted = move |(peer, connection), _| {
-        let reserved = allowances
+        let reserved = quotas
             .of(peer)
             .reserve(window)
             .ok_or_else(|| io::Error::other("the peer has too many QUIC connections"));

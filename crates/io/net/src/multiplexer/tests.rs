@@ -68,14 +68,14 @@ impl AsyncWrite for Socket {
     }
 }
 
-fn over(socket: &Socket, unread: &Allowance) -> Connection<Socket> {
+fn over(socket: &Socket, unread: &Quota) -> Connection<Socket> {
     Yamux { streams: 1024, unread: unread.clone() }.over(socket.clone(), Mode::Server)
 }
 
 #[test]
 fn a_fast_sender_with_a_long_round_trip_gets_a_bounded_window() {
     let (socket, cx) = (Socket::default(), &mut Context::from_waker(Waker::noop()));
-    let mut connection = over(&socket, &Allowance::of_its_own(usize::MAX));
+    let mut connection = over(&socket, &Quota::of_its_own(usize::MAX));
     connection.exchange_frames(cx).expect("it is open");
     let ping = socket.take(PING)[0];
     // A window doubles whenever half of it is read within two round trips.
@@ -100,7 +100,7 @@ fn a_fast_sender_with_a_long_round_trip_gets_a_bounded_window() {
 #[test]
 fn streams_that_nobody_takes_do_not_pile_up() {
     let (socket, cx) = (Socket::default(), &mut Context::from_waker(Waker::noop()));
-    let mut connection = over(&socket, &Allowance::of_its_own(usize::MAX));
+    let mut connection = over(&socket, &Quota::of_its_own(usize::MAX));
     for number in 0..2_000 {
         socket.deliver(DATA, SYN, 2 * number + 1, 0);
         assert!(Pin::new(&mut connection).poll(cx).is_pending(), "the connection stays open");
@@ -109,7 +109,7 @@ fn streams_that_nobody_takes_do_not_pile_up() {
     assert_eq!(taken.count(), BACKLOG);
 }
 
-const ALLOWANCE: usize = 1 << 20;
+const QUOTA: usize = 1 << 20;
 const PIECE: u32 = 100_000;
 
 /// Lets the connection work until nothing more changes, and takes the stream that the other side has opened.
@@ -136,10 +136,10 @@ fn read(stream: &mut Stream) -> Option<usize> {
 
 #[test]
 fn the_fullest_stream_of_any_connection_of_a_peer_is_reset_and_no_other() {
-    let (allowances, peer) = (Allowances::new(ALLOWANCE), libp2p::PeerId::random());
+    let (quotas, peer) = (Quotas::new(QUOTA), libp2p::PeerId::random());
     let sockets = [(); 3].map(|()| Socket::default());
     let [mut first, mut second, mut of_other] = [(0, peer), (1, peer), (2, libp2p::PeerId::random())]
-        .map(|(place, peer)| over(&sockets[place], &allowances.of(peer)));
+        .map(|(place, peer)| over(&sockets[place], &quotas.of(peer)));
     let mut streams =
         vec![opened(&sockets[2], &mut of_other, 0, 250_000), opened(&sockets[0], &mut first, 0, 2 * PIECE)];
     streams.extend((0..9).map(|number| opened(&sockets[1], &mut second, number, PIECE)));
@@ -147,14 +147,14 @@ fn the_fullest_stream_of_any_connection_of_a_peer_is_reset_and_no_other() {
     streams.push(opened(&sockets[1], &mut second, 9, PIECE));
     let held: Vec<_> = streams.iter_mut().map(|stream| read(stream.as_mut().expect("it opens"))).collect();
     assert_eq!(held, [vec![Some(250_000), None], vec![Some(PIECE as usize); 10]].concat());
-    assert_eq!(allowances.of(peer).held(), 0);
+    assert_eq!(quotas.of(peer).held(), 0);
 }
 
 /// A relay forwards what a stranger sends on a circuit, and must not lose its connection for that.
 #[test]
 fn frames_of_one_byte_count_with_what_it_takes_to_keep_them_and_cost_only_their_stream() {
     let socket = Socket::default();
-    let mut connection = over(&socket, &Allowance::of_its_own(ALLOWANCE));
+    let mut connection = over(&socket, &Quota::of_its_own(QUOTA));
     let [mut good, mut circuit] =
         [0, 1].map(|number| opened(&socket, &mut connection, number, PIECE).expect("it opens"));
     (0..10_000).for_each(|_| socket.deliver(DATA, 0, 3, 1));
@@ -165,18 +165,18 @@ fn frames_of_one_byte_count_with_what_it_takes_to_keep_them_and_cost_only_their_
 
 #[test]
 fn what_was_dropped_counts_no_longer_also_after_its_connection() {
-    let (socket, allowance) = (Socket::default(), Allowance::of_its_own(ALLOWANCE));
-    let mut connection = over(&socket, &allowance);
+    let (socket, quota) = (Socket::default(), Quota::of_its_own(QUOTA));
+    let mut connection = over(&socket, &quota);
     drop(opened(&socket, &mut connection, 0, PIECE));
     settle(&mut connection);
     socket.deliver(DATA, 0, 1, PIECE);
     settle(&mut connection);
-    assert_eq!(allowance.held(), 0);
+    assert_eq!(quota.held(), 0);
     let [early, late] = [1, 2].map(|number| opened(&socket, &mut connection, number, PIECE));
     drop((early, connection));
-    assert_eq!(allowance.held() / PIECE as usize, 1);
+    assert_eq!(quota.held() / PIECE as usize, 1);
     drop(late);
-    assert_eq!(allowance.held(), 0);
+    assert_eq!(quota.held(), 0);
 }
 
 /// The multiplexer keeps a dropped stream, with its data, until it has written the stream's end.
@@ -184,7 +184,7 @@ fn what_was_dropped_counts_no_longer_also_after_its_connection() {
 fn a_peer_that_reads_nothing_is_not_read_beyond_its_allowance_until_it_does() {
     let socket = Socket::default();
     socket.is_blocked.set(true);
-    let mut connection = over(&socket, &Allowance::of_its_own(ALLOWANCE));
+    let mut connection = over(&socket, &Quota::of_its_own(QUOTA));
     assert_eq!((0..100).map_while(|number| opened(&socket, &mut connection, number, PIECE)).count(), 11);
     socket.is_blocked.set(false);
     assert!(settle(&mut connection).is_some());
@@ -193,8 +193,8 @@ fn a_peer_that_reads_nothing_is_not_read_beyond_its_allowance_until_it_does() {
 #[test]
 fn a_stream_with_the_number_of_a_dropped_one_is_counted_too() {
     const RST: u8 = 8;
-    let (socket, allowance) = (Socket::default(), Allowance::of_its_own(ALLOWANCE));
-    let mut connection = over(&socket, &allowance);
+    let (socket, quota) = (Socket::default(), Quota::of_its_own(QUOTA));
+    let mut connection = over(&socket, &quota);
     let first = opened(&socket, &mut connection, 0, 1);
     socket.deliver(DATA, RST, 1, 0);
     settle(&mut connection);
@@ -202,16 +202,16 @@ fn a_stream_with_the_number_of_a_dropped_one_is_counted_too() {
     let _again = opened(&socket, &mut connection, 0, PIECE).expect("the number is free");
     socket.deliver(DATA, 0, 1, PIECE);
     settle(&mut connection);
-    assert_eq!(allowance.held() / PIECE as usize, 2);
+    assert_eq!(quota.held() / PIECE as usize, 2);
 }
 
 #[test]
 fn windows_leave_a_quarter_of_the_allowance_to_streams() {
-    let allowance = Allowance::of_its_own(ALLOWANCE);
-    let windows: Vec<Window> = (0..100).map_while(|_| allowance.reserve(ALLOWANCE / 8)).collect();
+    let quota = Quota::of_its_own(QUOTA);
+    let windows: Vec<Window> = (0..100).map_while(|_| quota.reserve(QUOTA / 8)).collect();
     assert_eq!(windows.len(), 6);
     drop(windows);
-    assert_eq!(allowance.held(), 0);
+    assert_eq!(quota.held(), 0);
 }
 
 /// A task that notes whether it was woken.
@@ -228,7 +228,7 @@ impl Wake for Task {
 #[test]
 fn closing_a_connection_ends_the_reads_and_writes_that_wait_on_it() {
     let socket = Socket::default();
-    let mut connection = over(&socket, &Allowance::of_its_own(ALLOWANCE));
+    let mut connection = over(&socket, &Quota::of_its_own(QUOTA));
     let mut stream = opened(&socket, &mut connection, 0, 0).expect("it opens");
     let tasks = [(); 2].map(|()| Arc::new(Task::default()));
     let [reader, writer] = tasks.clone().map(Waker::from);

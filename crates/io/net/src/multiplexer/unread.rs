@@ -12,8 +12,8 @@ use futures::{AsyncRead, AsyncWrite};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::allowance::{Allowance, Share, Slot};
 use super::closing::ClosingWatch;
+use super::quota::{Quota, Share, Slot};
 
 /// The bytes of a frame's head: version, type, two of flags, four of the stream's number, four of the length.
 const HEAD: usize = 12;
@@ -25,7 +25,7 @@ const SYN: u8 = 1;
 /// A stream whose unread frames are counted. It fails from the moment at which it is reset for them.
 pub(crate) struct Stream {
     slot: Slot,
-    allowance: Allowance,
+    quota: Quota,
     key: u64,
     /// Different tasks may read and write, so each has a watch.
     reader: ClosingWatch,
@@ -44,7 +44,7 @@ impl Stream {
         let key = share.open(number, Arc::clone(&slot), is_inbound);
         Stream {
             slot,
-            allowance: share.allowance.clone(),
+            quota: share.quota.clone(),
             key,
             reader: ClosingWatch::new(closing),
             writer: ClosingWatch::new(closing),
@@ -67,7 +67,7 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.allowance.end(self.key);
+        self.quota.end(self.key);
     }
 }
 
@@ -79,7 +79,7 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<usize>> {
         let polled = self.poll(|stream| stream.poll_read(cx, buffer));
         let count = ready!(self.reader.guard(cx, polled))?;
-        self.allowance.note_read(self.key, count);
+        self.quota.note_read(self.key, count);
         Poll::Ready(Ok(count))
     }
 }

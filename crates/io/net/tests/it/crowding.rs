@@ -76,7 +76,7 @@ async fn until_reset(connections: &mut [(RawPeer, Vec<SubstreamBox>)], count: us
 }
 
 /// Of 360 streams with 240 KiB each, fewer than 70 fit into 16 MiB.
-const BEYOND_THE_ALLOWANCE: usize = 290;
+const BEYOND_THE_QUOTA: usize = 290;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes over five seconds"]
@@ -85,7 +85,7 @@ async fn a_peer_that_exceeds_its_unread_bytes_loses_those_streams_and_harms_no_o
         start(with_host(config(0, 3), |host| host.limits = with_long_timeouts(Limits::default()))).await;
     let address = node.host.listening()[0].clone();
     let mut connections = flood(&address).await;
-    until_reset(&mut connections, BEYOND_THE_ALLOWANCE).await;
+    until_reset(&mut connections, BEYOND_THE_QUOTA).await;
     assert_eq!(node.metric("p2p_peer_connection_types", "direct"), 4.0);
     let other = RawPeer::connect(&key(2), &address).await;
     other.send(Class::Consensus.id(), &frame(&wire::charon::encode_consensus(&prepare(2, 5)))).await;
@@ -108,7 +108,7 @@ async fn by_hand_a_flooding_peer_takes_little_more_memory_than_its_budget() {
     let address = node.host.listening()[0].clone();
     RawPeer::connect(&key(1), &address).await.send(Class::Consensus.id(), &frame(b"garbage")).await;
     let before = peak_mib();
-    until_reset(&mut flood(&address).await, BEYOND_THE_ALLOWANCE).await;
+    until_reset(&mut flood(&address).await, BEYOND_THE_QUOTA).await;
     let grown = peak_mib() - before;
     println!("the process, with the flooding peer in it, has grown by {grown} MiB");
     assert!((60..80).contains(&grown), "{grown} MiB");

@@ -6,8 +6,8 @@ use eth::containers::mainnet::fulu::BlockContents;
 use eth::{AttestationData, Checkpoint, Proposal};
 
 use super::*;
-use crate::allowance::Allowances;
 use crate::input_copy::size_of_copy;
+use crate::quota::Quotas;
 
 fn rules() -> BeaconRules {
     BeaconRules { roles: vec![Role::Main, Role::Fallback, Role::Spare], quorum: Some(2), two_clients: true }
@@ -176,8 +176,8 @@ fn the_blocks_of_three_beacon_nodes_fit_into_the_allowance_with_their_values() {
     };
     let (blinded, full) = (fetched(true), fetched(false));
     assert!(size_of_copy(&blinded) < 16 << 10, "blobs are left out");
-    let mut allowances = Allowances::new(spec.slot_duration_ns());
-    let waiting = [(); 3].map(|()| allowances.take(None, size_of_copy(&full), Time(0)));
+    let mut quotas = Quotas::new(spec.slot_duration_ns());
+    let waiting = [(); 3].map(|()| quotas.take(None, size_of_copy(&full), Time(0)));
     assert!(waiting.iter().all(Option::is_some));
 
     let codec = Codec::new(Vec::new(), spec.clone().into());

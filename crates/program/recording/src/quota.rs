@@ -18,20 +18,20 @@ pub(super) const WAITING_BYTES: usize = 32 << 20;
 pub(super) const BYTES_PER_SLOT: usize = 4 << 20;
 
 /// The allowances of all sources. `None` stands for the node itself.
-pub(super) struct Allowances {
+pub(super) struct Quotas {
     slot_ns: i64,
-    sources: BTreeMap<Option<PeerIndex>, Allowance>,
+    sources: BTreeMap<Option<PeerIndex>, Quota>,
 }
 
-struct Allowance {
+struct Quota {
     waiting: Arc<Semaphore>,
     /// When all that the peer has sent would be paid for at [`BYTES_PER_SLOT`].
     paid_at: Time,
 }
 
-impl Allowances {
-    pub(super) fn new(slot_ns: i64) -> Allowances {
-        Allowances { slot_ns, sources: BTreeMap::new() }
+impl Quotas {
+    pub(super) fn new(slot_ns: i64) -> Quotas {
+        Quotas { slot_ns, sources: BTreeMap::new() }
     }
 
     /// Takes these bytes from the source's allowance, if it has them. They count as waiting until the permit is dropped.
@@ -41,17 +41,17 @@ impl Allowances {
         bytes: usize,
         now: Time,
     ) -> Option<OwnedSemaphorePermit> {
-        let new = || Allowance { waiting: Arc::new(Semaphore::new(WAITING_BYTES)), paid_at: now };
-        let allowance = self.sources.entry(from).or_insert_with(new);
-        let waiting = Arc::clone(&allowance.waiting).try_acquire_many_owned(bytes.try_into().ok()?).ok()?;
+        let new = || Quota { waiting: Arc::new(Semaphore::new(WAITING_BYTES)), paid_at: now };
+        let quota = self.sources.entry(from).or_insert_with(new);
+        let waiting = Arc::clone(&quota.waiting).try_acquire_many_owned(bytes.try_into().ok()?).ok()?;
         if from.is_some() {
             let worth_ns =
                 |bytes: usize| (bytes as i128 * i128::from(self.slot_ns) / BYTES_PER_SLOT as i128) as i64;
-            let paid_at = Time(allowance.paid_at.max(now).0 + worth_ns(bytes));
+            let paid_at = Time(quota.paid_at.max(now).0 + worth_ns(bytes));
             if paid_at.0 - now.0 > worth_ns(WAITING_BYTES) {
                 return None;
             }
-            allowance.paid_at = paid_at;
+            quota.paid_at = paid_at;
         }
         Some(waiting)
     }
@@ -65,25 +65,25 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     /// How many of a hundred inputs of one MiB are taken.
-    fn offer(allowances: &mut Allowances, from: Option<u8>, slot: i64) -> Vec<OwnedSemaphorePermit> {
-        (0..100).filter_map(|_| allowances.take(from.map(PeerIndex), MIB, Time(slot * SLOT_NS))).collect()
+    fn offer(quotas: &mut Quotas, from: Option<u8>, slot: i64) -> Vec<OwnedSemaphorePermit> {
+        (0..100).filter_map(|_| quotas.take(from.map(PeerIndex), MIB, Time(slot * SLOT_NS))).collect()
     }
 
     #[test]
     fn while_the_writer_stalls_each_source_fills_only_its_own_room() {
-        let mut allowances = Allowances::new(SLOT_NS);
-        let waiting = [Some(1), Some(2), None].map(|from| offer(&mut allowances, from, 0));
+        let mut quotas = Quotas::new(SLOT_NS);
+        let waiting = [Some(1), Some(2), None].map(|from| offer(&mut quotas, from, 0));
         assert_eq!(waiting.each_ref().map(Vec::len), [32; 3]);
-        assert!(offer(&mut allowances, Some(1), 1_000).is_empty(), "time frees no memory");
+        assert!(offer(&mut quotas, Some(1), 1_000).is_empty(), "time frees no memory");
         drop(waiting);
-        assert_eq!(offer(&mut allowances, Some(1), 1_000).len(), 32);
+        assert_eq!(offer(&mut quotas, Some(1), 1_000).len(), 32);
     }
 
     #[test]
     fn a_flooding_peer_is_recorded_at_a_fixed_rate_and_the_node_itself_in_full() {
-        let mut allowances = Allowances::new(SLOT_NS);
-        let taken = [0, 0, 1, 2, 4].map(|slot| offer(&mut allowances, Some(1), slot).len());
+        let mut quotas = Quotas::new(SLOT_NS);
+        let taken = [0, 0, 1, 2, 4].map(|slot| offer(&mut quotas, Some(1), slot).len());
         assert_eq!(taken, [32, 0, 4, 4, 8]);
-        assert!((0..100).all(|_| allowances.take(None, MIB, Time(0)).is_some()));
+        assert!((0..100).all(|_| quotas.take(None, MIB, Time(0)).is_some()));
     }
 }

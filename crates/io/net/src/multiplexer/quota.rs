@@ -10,6 +10,9 @@ use std::task::{Context, Poll, Waker};
 use libp2p::PeerId;
 use parking_lot::Mutex;
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "net::multiplexer::allowance";
+
 /// What it takes to keep a frame beside its data, here and in the multiplexer. Frames of one byte would otherwise cost nearly nothing.
 const FRAME_OVERHEAD: usize = 160;
 
@@ -18,31 +21,31 @@ pub(super) type Slot = Arc<Mutex<Option<yamux::Stream>>>;
 
 /// The allowance of each connected peer.
 #[derive(Clone)]
-pub(crate) struct Allowances {
+pub(crate) struct Quotas {
     limit: usize,
     all: Arc<Mutex<BTreeMap<PeerId, Weak<Mutex<Account>>>>>,
 }
 
-impl Allowances {
-    pub(crate) fn new(limit: usize) -> Allowances {
-        Allowances { limit, all: Arc::default() }
+impl Quotas {
+    pub(crate) fn new(limit: usize) -> Quotas {
+        Quotas { limit, all: Arc::default() }
     }
 
     /// The allowance that all connections of the peer share, also those that are closing.
-    pub(crate) fn of(&self, peer: PeerId) -> Allowance {
+    pub(crate) fn of(&self, peer: PeerId) -> Quota {
         let mut all = self.all.lock();
         all.retain(|_, account| account.strong_count() > 0);
         let new =
             || Arc::new(Mutex::new(Account { limit: self.limit, to_name: Some(peer), ..Account::default() }));
         let account = all.get(&peer).and_then(Weak::upgrade).unwrap_or_else(new);
         all.insert(peer, Arc::downgrade(&account));
-        Allowance(account)
+        Quota(account)
     }
 }
 
 /// How many unread bytes a peer may have, and has.
 #[derive(Clone)]
-pub(crate) struct Allowance(Arc<Mutex<Account>>);
+pub(crate) struct Quota(Arc<Mutex<Account>>);
 
 #[derive(Default)]
 struct Account {
@@ -143,15 +146,15 @@ impl Account {
         let Some((&key, _)) = open.max_by_key(|(_, stream)| stream.bytes) else { return };
         self.end(key);
         if let Some(peer) = self.to_name.take() {
-            tracing::warn!(topic = "p2p", %peer, "Peer exceeded the receive buffer limit, resetting its largest streams");
+            tracing::warn!(target: LOG_TARGET, topic = "p2p", %peer, "Peer exceeded the receive buffer limit, resetting its largest streams");
         }
     }
 }
 
-impl Allowance {
+impl Quota {
     /// An allowance that nothing else shares.
-    pub(crate) fn of_its_own(limit: usize) -> Allowance {
-        Allowance(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
+    pub(crate) fn of_its_own(limit: usize) -> Quota {
+        Quota(Arc::new(Mutex::new(Account { limit, ..Account::default() })))
     }
 
     /// Counts the receive window of a connection that bounds its unread bytes itself. `None` if such windows would take more than three
@@ -163,14 +166,14 @@ impl Allowance {
         }
         account.windows += bytes;
         account.held += bytes;
-        Some(Window { allowance: self.clone(), bytes })
+        Some(Window { quota: self.clone(), bytes })
     }
 
     pub(super) fn connect(&self) -> Share {
         let mut account = self.0.lock();
         let key = account.new_key();
         account.connections.insert(key, Link::default());
-        Share { allowance: self.clone(), key }
+        Share { quota: self.clone(), key }
     }
 
     /// The user of the stream has read so many bytes.
@@ -200,13 +203,13 @@ impl Allowance {
 
 /// A receive window that counts against an allowance until it is dropped.
 pub(crate) struct Window {
-    allowance: Allowance,
+    quota: Quota,
     bytes: usize,
 }
 
 impl Drop for Window {
     fn drop(&mut self) {
-        let mut account = self.allowance.0.lock();
+        let mut account = self.quota.0.lock();
         account.windows -= self.bytes;
         account.release(self.bytes);
     }
@@ -214,18 +217,18 @@ impl Drop for Window {
 
 /// One connection's part of an allowance.
 pub(super) struct Share {
-    pub(super) allowance: Allowance,
+    pub(super) quota: Quota,
     key: u64,
 }
 
 impl Share {
     fn with_link<T: Default>(&self, change: impl FnOnce(&mut Link) -> T) -> T {
-        self.allowance.0.lock().connections.get_mut(&self.key).map(change).unwrap_or_default()
+        self.quota.0.lock().connections.get_mut(&self.key).map(change).unwrap_or_default()
     }
 
     /// Counts a new stream from now on, and returns its key. One that the peer has opened begins with the data of the opening frame.
     pub(super) fn open(&self, number: u32, slot: Slot, is_inbound: bool) -> u64 {
-        let mut account = self.allowance.0.lock();
+        let mut account = self.quota.0.lock();
         let key = account.new_key();
         let stream = Unread {
             connection: self.key,
@@ -245,7 +248,7 @@ impl Share {
 
     /// A frame has arrived whole, with so many bytes of data. The multiplexer discards data for a stream that it does not have.
     pub(super) fn note_frame(&self, number: u32, opens_stream: bool, length: usize) {
-        let mut account = self.allowance.0.lock();
+        let mut account = self.quota.0.lock();
         let Some(link) = account.connections.get_mut(&self.key) else { return };
         if opens_stream {
             link.opening = length;
@@ -256,7 +259,7 @@ impl Share {
 
     /// Ready when the connection may read another frame.
     pub(super) fn poll_room(&self, cx: &mut Context<'_>) -> Poll<()> {
-        let mut account = self.allowance.0.lock();
+        let mut account = self.quota.0.lock();
         if account.held <= account.limit {
             return Poll::Ready(());
         }
@@ -277,7 +280,7 @@ impl Share {
             let gone: Vec<u64> = self.with_link(|link| {
                 if link.is_blocked { Vec::new() } else { link.ended.drain(..ended).collect() }
             });
-            let mut account = self.allowance.0.lock();
+            let mut account = self.quota.0.lock();
             for key in gone {
                 account.forget(key);
             }
@@ -288,7 +291,7 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        let mut account = self.allowance.0.lock();
+        let mut account = self.quota.0.lock();
         let ended = account.connections.remove(&self.key).map(|link| link.ended).unwrap_or_default();
         for key in ended {
             account.forget(key);
