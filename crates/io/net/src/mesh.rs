@@ -7,10 +7,10 @@ mod dialling;
 mod driver;
 mod identifying;
 mod links;
-mod meetings;
 mod members;
 mod old_name;
 mod pings;
+mod recovery_links;
 mod relaying;
 mod relays;
 mod security;
@@ -119,12 +119,12 @@ async fn open_subprotocol(
     let peers = others.map(|peer| (peer_id(&peer.public_key), (peer.index, peer.addresses.clone())));
     let (told, connected) = watch::channel(ConnectedPeers::new());
     let shutdown = shutdown.clone();
-    let has_meetings = carrier.has_meetings;
+    let has_recovery_links = carrier.has_recovery_links;
     let subprotocol = Opening {
         name: name.to_owned(),
         protocols,
         peers: peers.collect(),
-        has_meetings,
+        has_recovery_links,
         connected: told,
         shutdown,
     };
@@ -132,7 +132,7 @@ async fn open_subprotocol(
         carrier.control.in_subprotocol(name, subprotocol.peers.keys().copied(), host.limits.send_deadline);
     Ok(Mesh {
         peer_map,
-        control: control.with_meetings(has_meetings),
+        control: control.with_recovery_links(has_recovery_links),
         inbound: carrier.open(subprotocol).await?,
         connected,
         dial_requests: mpsc::channel(1).0,
@@ -165,7 +165,7 @@ async fn connect(
         listening: listening.clone(),
         control: control.clone(),
         requests,
-        has_meetings: false,
+        has_recovery_links: false,
     };
     let (found, other_programs) = mpsc::channel(REQUESTS);
     let told = Told {

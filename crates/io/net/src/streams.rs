@@ -75,7 +75,7 @@ pub(crate) fn is_refusal(error: &std::io::Error) -> bool {
 pub(crate) struct OpenRequest {
     pub(crate) protocols: Vec<StreamProtocol>,
     /// Whether the stream may go to a node with other key shares.
-    pub(crate) uses_meeting: bool,
+    pub(crate) uses_recovery_link: bool,
     pub(crate) reply: oneshot::Sender<Result<(StreamProtocol, Stream), OpenError>>,
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct OpenRequest {
 pub(crate) struct Control {
     requests: mpsc::Sender<(PeerId, OpenRequest)>,
     subprotocol: Option<Arc<Opener>>,
-    has_meetings: bool,
+    has_recovery_links: bool,
 }
 
 impl Control {
@@ -98,8 +98,8 @@ impl Control {
     }
 
     /// Sets whether streams also go to peers with other key shares.
-    pub(crate) fn with_meetings(self, has_meetings: bool) -> Control {
-        Control { has_meetings, ..self }
+    pub(crate) fn with_recovery_links(self, has_recovery_links: bool) -> Control {
+        Control { has_recovery_links, ..self }
     }
 
     /// Opens a stream to a connected peer, offering `protocols` in order.
@@ -125,7 +125,7 @@ impl Control {
     ) -> Result<(StreamProtocol, Stream), OpenError> {
         let (reply, answer) = oneshot::channel();
         self.requests
-            .send((peer, OpenRequest { protocols, uses_meeting: self.has_meetings, reply }))
+            .send((peer, OpenRequest { protocols, uses_recovery_link: self.has_recovery_links, reply }))
             .await
             .map_err(|_| OpenError::NotConnected)?;
         answer.await.unwrap_or(Err(OpenError::ConnectionClosed))
@@ -175,7 +175,7 @@ pub(crate) struct Behaviour {
     /// The connection on which streams to each peer are opened.
     chosen: BTreeMap<PeerId, ConnectionId>,
     /// The same for each peer's node with other key shares.
-    meetings: BTreeMap<PeerId, ConnectionId>,
+    recovery_links: BTreeMap<PeerId, ConnectionId>,
     pub(crate) traffic: Traffic,
 }
 
@@ -201,10 +201,10 @@ impl Behaviour {
             inbound,
             requests,
             chosen: BTreeMap::new(),
-            meetings: BTreeMap::new(),
+            recovery_links: BTreeMap::new(),
             traffic: Traffic::default(),
         };
-        (behaviour, Control { requests: sender, subprotocol: None, has_meetings: false }, receiver)
+        (behaviour, Control { requests: sender, subprotocol: None, has_recovery_links: false }, receiver)
     }
 
     pub(crate) fn subprotocols(&self) -> &Subprotocols {
@@ -238,16 +238,16 @@ impl Behaviour {
     }
 
     /// The same for the streams that may go to the peer's node with other key shares.
-    pub(crate) fn choose_meeting(&mut self, peer: PeerId, connection: Option<ConnectionId>) {
+    pub(crate) fn choose_recovery_link(&mut self, peer: PeerId, connection: Option<ConnectionId>) {
         match connection {
-            Some(connection) => self.meetings.insert(peer, connection),
-            None => self.meetings.remove(&peer),
+            Some(connection) => self.recovery_links.insert(peer, connection),
+            None => self.recovery_links.remove(&peer),
         };
     }
 
     fn connection_for(&self, peer: &PeerId, open: &OpenRequest) -> Option<ConnectionId> {
         match self.chosen.get(peer) {
-            None if open.uses_meeting => self.meetings.get(peer).copied(),
+            None if open.uses_recovery_link => self.recovery_links.get(peer).copied(),
             chosen => chosen.copied(),
         }
     }

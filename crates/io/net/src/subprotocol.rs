@@ -49,8 +49,8 @@ pub struct Carrier {
     pub(crate) listening: Vec<Multiaddr>,
     pub(crate) control: Control,
     pub(crate) requests: mpsc::Sender<Request>,
-    /// See [`Carrier::with_meetings`].
-    pub(crate) has_meetings: bool,
+    /// See [`Carrier::with_recovery_links`].
+    pub(crate) has_recovery_links: bool,
 }
 
 /// What a carrier asks of the task that owns the connections.
@@ -68,8 +68,8 @@ pub(crate) struct Opening {
     pub(crate) protocols: Vec<StreamProtocol>,
     /// The other peers, each with its index in the subprotocol and its addresses.
     pub(crate) peers: BTreeMap<PeerId, (PeerIndex, Vec<Multiaddr>)>,
-    /// See [`Carrier::with_meetings`].
-    pub(crate) has_meetings: bool,
+    /// See [`Carrier::with_recovery_links`].
+    pub(crate) has_recovery_links: bool,
     /// Gets the sessions of the connected peers, by their indices in the subprotocol.
     pub(crate) connected: watch::Sender<BTreeMap<PeerIndex, u64>>,
     /// Closes the subprotocol.
@@ -83,8 +83,8 @@ impl Carrier {
     }
 
     /// The carrier of a subprotocol in which peers with other key shares count as connected too (docs/protocol/recovery.md).
-    pub fn with_meetings(self) -> Carrier {
-        Carrier { has_meetings: true, ..self }
+    pub fn with_recovery_links(self) -> Carrier {
+        Carrier { has_recovery_links: true, ..self }
     }
 
     /// Lets this identity visit the subprotocols that are opened with it from now on.

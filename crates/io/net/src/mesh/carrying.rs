@@ -148,7 +148,7 @@ impl Driver {
             let session = |id| {
                 let peer = self.members.index(id)?;
                 match self.sessions.get(&peer) {
-                    None if subprotocol.has_meetings => Some(self.meeting_with(peer)?.session),
+                    None if subprotocol.has_recovery_links => Some(self.recovery_link_to(peer)?.session),
                     session => session.copied(),
                 }
             };

@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use super::links::{Link, Links, Meeting, NewSession, Route};
+use super::links::{Link, Links, NewSession, RecoveryLink, Route};
 use super::members::Members;
 use super::relays::Relays;
 use super::swarm::{Behaviour, BehaviourEvent, ListeningSwarm};
@@ -72,7 +72,7 @@ pub(crate) struct Driver {
     pub(super) sessions: ConnectedPeers,
     last_session: u64,
     /// The connections to each peer's node with other key shares, the oldest first.
-    pub(super) meetings: BTreeMap<PeerIndex, Vec<Meeting>>,
+    pub(super) recovery_links: BTreeMap<PeerIndex, Vec<RecoveryLink>>,
     pub(super) told: Told,
     pub(super) subprotocols: Vec<Opening>,
     pub(super) subprotocol_ends: FuturesUnordered<WaitForCancellationFutureOwned>,
@@ -184,7 +184,7 @@ impl Driver {
             dial_requests,
             sessions: ConnectedPeers::new(),
             last_session: 0,
-            meetings: BTreeMap::new(),
+            recovery_links: BTreeMap::new(),
             purpose,
             metrics,
             guest_metrics: Metrics::register(&mut Default::default()),
@@ -282,7 +282,7 @@ impl Driver {
         }
         self.close_all().await;
         self.sessions.clear();
-        self.meetings.clear();
+        self.recovery_links.clear();
         self.show_sessions();
     }
 
@@ -292,7 +292,7 @@ impl Driver {
             self.pace_pings(peer, &arrivals);
             self.choose_connection(peer);
         }
-        self.review_meetings();
+        self.expire_recovery_links();
         self.schedule_dials();
         self.announce_addresses();
         self.push_addresses();
@@ -443,7 +443,7 @@ impl Driver {
 
     fn on_closed(&mut self, id: PeerId, connection: ConnectionId) {
         let Some(peer) = self.members.index(&id) else { return self.on_relay_closed(id, connection) };
-        self.end_meeting(peer, connection);
+        self.close_recovery_link(peer, connection);
         self.remove_link(peer, id, connection);
     }
 
@@ -497,7 +497,7 @@ impl Driver {
             return self.on_relay_ping(event.peer, event.connection, event.result.is_ok());
         };
         if event.result.is_err() {
-            self.end_meeting(peer, event.connection);
+            self.close_recovery_link(peer, event.connection);
         }
         let Some(link) = self.link_mut(peer, event.connection) else { return };
         match &event.result {

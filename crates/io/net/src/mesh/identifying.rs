@@ -62,7 +62,7 @@ impl Driver {
         protocol_version: &str,
     ) {
         // A node identifies itself again from time to time.
-        if self.is_meeting(peer, connection) {
+        if self.is_recovery_link(peer, connection) {
             return;
         }
         self.avoid_other_program(peer, connection);
@@ -76,7 +76,7 @@ impl Driver {
                 links.distrust(connection);
             }
             self.remove_link(peer, id, connection);
-            self.begin_meeting(peer, connection, shares);
+            self.open_recovery_link(peer, connection, shares);
         }
     }
 

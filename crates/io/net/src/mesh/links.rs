@@ -110,7 +110,7 @@ impl Link {
 }
 
 /// A connection to the peer's node with other key shares. It carries no message of the cluster.
-pub(super) struct Meeting {
+pub(super) struct RecoveryLink {
     pub(super) connection: ConnectionId,
     /// The key shares that the node has announced.
     pub(super) shares: [u8; 8],

@@ -270,19 +270,19 @@ async fn nodes_with_other_shares_ask_each_other_in_one_subprotocol_although_only
     wait_until(|| nodes[0].host.other_shares().borrow().instead.get(&PeerIndex(1)) == Some(&[8; 8])).await;
     wait_until(|| !nodes[1].host.other_shares().borrow().instead.is_empty()).await;
 
-    let (mut meeting, mut ordinary) = (Vec::new(), Vec::new());
+    let (mut recovery_link, mut ordinary) = (Vec::new(), Vec::new());
     for (me, node) in (0..).zip(&nodes) {
         let mut config = subprotocol("line/1", me, &[0, 1], None);
         config.subprotocol = Some(Subprotocol {
             name: "line/1".to_owned(),
-            carrier: Some(node.host.carrier().with_meetings()),
+            carrier: Some(node.host.carrier().with_recovery_links()),
         });
-        meeting.push(echo(config).await);
+        recovery_link.push(echo(config).await);
         ordinary.push(echo(subprotocol("changes/1", me, &[0, 1], Some(node))).await);
     }
-    assert_eq!(answer(&meeting[0], 1).await, [0, b'?']);
-    assert_eq!(answer(&meeting[1], 0).await, [1, b'?']);
-    assert_eq!(meeting[0].connected(), [PeerIndex(1)].into());
+    assert_eq!(answer(&recovery_link[0], 1).await, [0, b'?']);
+    assert_eq!(answer(&recovery_link[1], 0).await, [1, b'?']);
+    assert_eq!(recovery_link[0].connected(), [PeerIndex(1)].into());
     assert!(ordinary.iter().all(|subprotocol| subprotocol.connected().is_empty()));
     assert!(nodes.iter().all(|node| node.host.connected().is_empty()));
 }

@@ -32,7 +32,7 @@ use crate::signals::StopSignals;
 use crate::terminal;
 
 /// How long one cluster may hold up the others of a fleet.
-const MEETING_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(90);
+const JOIN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(90);
 
 /// Joins, and takes part in the ceremony that gives this node its key shares.
 pub(super) fn join(
@@ -73,7 +73,7 @@ pub(super) fn show_number(arguments: &Up, newcomer: Newcomer, prepared: &Prepare
             fingerprint(&entry.id.0)
         ))
     };
-    let shown = runtime.block_on(async { tokio::time::timeout(MEETING_TIMEOUT, show).await });
+    let shown = runtime.block_on(async { tokio::time::timeout(JOIN_TIMEOUT, show).await });
     runtime.shutdown_background();
     shown.ok().context(
         "the inviting node is not responding. For details, run `phalanx up` with this cluster's --data-dir",

@@ -56,8 +56,8 @@ pub(super) struct RecoveryProtocol {
 pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let (peers, node_keys) = recovery.admit_visitors();
     // The carrier lets this protocol reuse the node's connections. A node that has missed a cluster change has other key shares than its
-    // peers, but must still reach them. `with_meetings` allows that.
-    let carrier = Some(recovery.context.host.carrier().with_meetings());
+    // peers, but must still reach them. `with_recovery_links` allows that.
+    let carrier = Some(recovery.context.host.carrier().with_recovery_links());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
     let (host, questions) = match Host::start_with(config, LIMITS).await {

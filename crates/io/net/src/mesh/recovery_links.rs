@@ -10,7 +10,7 @@ use qbft::PeerIndex;
 use tokio::time::Instant;
 
 use super::driver::Driver;
-use super::links::Meeting;
+use super::links::RecoveryLink;
 
 /// How long a meeting may last. That is enough for the lock of 10,000 validators.
 const LONGEST: Duration = Duration::from_secs(300);
@@ -19,31 +19,38 @@ const LONGEST: Duration = Duration::from_secs(300);
 const LONGEST_BESIDE_PEER: Duration = Duration::from_secs(10);
 
 impl Driver {
-    pub(super) fn is_meeting(&self, peer: PeerIndex, connection: ConnectionId) -> bool {
-        self.meetings.get(&peer).into_iter().flatten().any(|meeting| meeting.connection == connection)
+    pub(super) fn is_recovery_link(&self, peer: PeerIndex, connection: ConnectionId) -> bool {
+        self.recovery_links
+            .get(&peer)
+            .into_iter()
+            .flatten()
+            .any(|recovery_link| recovery_link.connection == connection)
     }
 
     /// Keeps this connection, which is none of the peer's links any more. Beyond the limit the older meetings stay, since one of them may be
     /// carrying a lock.
-    pub(super) fn begin_meeting(&mut self, peer: PeerIndex, connection: ConnectionId, shares: [u8; 8]) {
+    pub(super) fn open_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId, shares: [u8; 8]) {
         let session = self.next_session();
-        let meetings = self.meetings.entry(peer).or_default();
-        if meetings.len() >= self.limits.connections_per_peer {
+        let recovery_links = self.recovery_links.entry(peer).or_default();
+        if recovery_links.len() >= self.limits.connections_per_peer {
             self.swarm.close_connection(connection);
             return;
         }
-        meetings.push(Meeting { connection, shares, since: Instant::now(), session });
-        self.show_meeting(peer);
+        recovery_links.push(RecoveryLink { connection, shares, since: Instant::now(), session });
+        self.publish_recovery_link(peer);
     }
 
     /// Closes this connection if it is a meeting.
-    pub(super) fn end_meeting(&mut self, peer: PeerIndex, connection: ConnectionId) {
-        if !self.is_meeting(peer, connection) {
+    pub(super) fn close_recovery_link(&mut self, peer: PeerIndex, connection: ConnectionId) {
+        if !self.is_recovery_link(peer, connection) {
             return;
         }
         self.swarm.close_connection(connection);
-        self.meetings.entry(peer).or_default().retain(|meeting| meeting.connection != connection);
-        self.show_meeting(peer);
+        self.recovery_links
+            .entry(peer)
+            .or_default()
+            .retain(|recovery_link| recovery_link.connection != connection);
+        self.publish_recovery_link(peer);
     }
 
     /// An operator may run the nodes of old and new key shares side by side. Then the one with this node's shares stays its peer.
@@ -56,30 +63,30 @@ impl Driver {
     }
 
     /// Ends the meetings whose time is over, and notices a peer of which only the node with other shares is left.
-    pub(super) fn review_meetings(&mut self) {
+    pub(super) fn expire_recovery_links(&mut self) {
         let mut ended = Vec::new();
-        for (peer, meetings) in &self.meetings {
-            if let Some(latest) = meetings.last() {
+        for (peer, recovery_links) in &self.recovery_links {
+            if let Some(latest) = recovery_links.last() {
                 self.note_other_shares(*peer, latest.shares);
             }
             let longest = if self.sessions.contains_key(peer) { LONGEST_BESIDE_PEER } else { LONGEST };
-            let old = meetings.iter().filter(|meeting| meeting.since.elapsed() >= longest);
-            ended.extend(old.map(|meeting| (*peer, meeting.connection)));
+            let old = recovery_links.iter().filter(|recovery_link| recovery_link.since.elapsed() >= longest);
+            ended.extend(old.map(|recovery_link| (*peer, recovery_link.connection)));
         }
         for (peer, connection) in ended {
-            self.end_meeting(peer, connection);
+            self.close_recovery_link(peer, connection);
         }
     }
 
     /// The meeting on which subprotocols reach the peer.
-    pub(super) fn meeting_with(&self, peer: PeerIndex) -> Option<&Meeting> {
-        self.meetings.get(&peer)?.first()
+    pub(super) fn recovery_link_to(&self, peer: PeerIndex) -> Option<&RecoveryLink> {
+        self.recovery_links.get(&peer)?.first()
     }
 
-    fn show_meeting(&mut self, peer: PeerIndex) {
+    fn publish_recovery_link(&mut self, peer: PeerIndex) {
         let Some(id) = self.members.id(peer) else { return };
-        let connection = self.meeting_with(peer).map(|meeting| meeting.connection);
-        self.swarm.behaviour_mut().streams.choose_meeting(id, connection);
+        let connection = self.recovery_link_to(peer).map(|recovery_link| recovery_link.connection);
+        self.swarm.behaviour_mut().streams.choose_recovery_link(id, connection);
         self.show_sessions();
     }
 }
