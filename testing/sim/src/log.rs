@@ -115,7 +115,9 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
             ("sync status", None, status.map_or(u64::MAX, |status| status.head_slot.0))
         }
         Input::Clients { source, .. } => ("clients", None, source.0.into()),
-        Input::Surveyed { data, .. } => ("surveyed", None, data.map_or(0, |data| first(&data.target.root.0))),
+        Input::CheckpointsPolled { data, .. } => {
+            ("surveyed", None, data.map_or(0, |data| first(&data.target.root.0)))
+        }
         Input::Liveness { live, .. } => {
             ("liveness", None, live.as_ref().map_or(u64::MAX, |live| live.len() as u64))
         }
@@ -159,7 +161,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
     match output {
         Output::Resolve(epoch) => ("resolve", None, epoch.0),
         Output::Fetch { duty, .. } => ("fetch", Some(*duty), 0),
-        Output::Survey { source, .. } => ("survey", None, source.0.into()),
+        Output::PollCheckpoints { source, .. } => ("survey", None, source.0.into()),
         Output::RankBeaconNodes(ranking) => ("rank", None, ranking.preferred.len() as u64),
         Output::FollowHead { head, .. } => ("follow head", None, first(&head.root.0)),
         Output::Register(epoch) => ("register", None, epoch.0),
@@ -250,7 +252,7 @@ fn shown_input(input: &Input) -> String {
         }
         Input::Head { source, .. }
         | Input::SyncStatus { source, .. }
-        | Input::Surveyed { source, .. }
+        | Input::CheckpointsPolled { source, .. }
         | Input::FetchFailed { source: Some(source), .. } => format!(" from beacon node {}", source.0),
         Input::Connected(peer) | Input::Disconnected(peer) => format!(" {peer}"),
         Input::Consulted { refused, .. } => format!(", {} refused", refused.len()),
@@ -278,7 +280,7 @@ fn shown_output(output: &Output) -> String {
         Output::SendMessage { to, message } => format!("{} to {to:?}", shown_message(message)),
         Output::Answer { answer, .. } => format!(" {}", name_of(&format!("{answer:?}"))),
         Output::Fetch { source: Some(source), .. }
-        | Output::Survey { source, .. }
+        | Output::PollCheckpoints { source, .. }
         | Output::FollowHead { source, .. } => {
             format!(" of beacon node {}", source.0)
         }

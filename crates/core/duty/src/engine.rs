@@ -279,7 +279,7 @@ impl Engine {
             Input::Head { source, head } => self.handle_head_event(source, head, out),
             Input::SyncStatus { source, status } => self.handle_sync_status(source, status),
             Input::Clients { source, clients } => self.beacon.local.note_clients(source, clients),
-            Input::Surveyed { source, slot, data } => {
+            Input::CheckpointsPolled { source, slot, data } => {
                 self.handle_checkpoints_response(source, slot, data, out)
             }
             Input::Fetched { duty, value, info } => self.handle_fetched_value(duty, value, info, out),

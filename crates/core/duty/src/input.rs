@@ -69,8 +69,8 @@ pub enum Input {
         /// The clients. One that is not named stays as it was.
         clients: Clients,
     },
-    /// The response to [`crate::Output::Survey`].
-    Surveyed {
+    /// The response to [`crate::Output::PollCheckpoints`].
+    CheckpointsPolled {
         /// The beacon node.
         source: BeaconNodeId,
         /// The slot that was asked for.

@@ -37,9 +37,9 @@ pub enum Output {
         /// the beacon nodes are asked by their ranks.
         source: Option<BeaconNodeId>,
     },
-    /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `Surveyed`. With several beacon
+    /// Request the slot's attestation data from one beacon node, to learn its checkpoints; respond with `CheckpointsPolled`. With several beacon
     /// nodes the response is waited for as long as [`crate::chain::CHECKPOINTS_TIMEOUT_MS`].
-    Survey {
+    PollCheckpoints {
         /// The beacon node.
         source: BeaconNodeId,
         /// The slot.

@@ -33,6 +33,7 @@ pub mod peers;
 
 mod address;
 mod address_book;
+mod address_snapshot;
 mod class;
 mod config;
 mod containment;
@@ -66,13 +67,13 @@ mod send;
 mod shared_stream;
 mod streams;
 mod subprotocol;
-mod survey;
 mod ticket_lock;
 mod unreachable;
 mod visitors;
 mod vital;
 
 pub use address::{ipv4_and_port, is_dialable, is_known_elsewhere, is_public_ip, tcp_address};
+pub use address_snapshot::{AddressSnapshot, PeerAddresses, RendezvousPoint, Way};
 pub use class::Class;
 pub use config::{Config, HostConfig, NodeInfo, OtherShares, PeerConfig};
 pub use containment::is_contained;
@@ -93,5 +94,4 @@ pub use relay::{RelayConfig, RelaySource, RelaySourceError};
 pub use relay_host::{RelayHost, RelayHostConfig, RelayLimits};
 pub use route::{Exposure, is_tunnelled};
 pub use subprotocol::{Carrier, Subprotocol};
-pub use survey::{PeerSurvey, RendezvousPoint, Survey, Way};
 pub use vital::Vital;

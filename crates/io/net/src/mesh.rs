@@ -15,7 +15,7 @@ mod relaying;
 mod relays;
 mod security;
 mod sightings;
-mod surveying;
+mod snapshots;
 mod swarm;
 mod transport;
 

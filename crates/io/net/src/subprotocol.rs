@@ -7,10 +7,10 @@ use qbft::PeerIndex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
+use crate::address_snapshot::AddressSnapshot;
 use crate::error::Error;
 use crate::mapping::Mapping;
 use crate::streams::{Control, Inbound};
-use crate::survey::Survey;
 use crate::visitors::Visitors;
 
 /// Subprotocols that are open on one host at once.
@@ -59,7 +59,7 @@ pub(crate) enum Request {
     Addresses(PeerIndex, oneshot::Sender<Vec<Multiaddr>>),
     Follow(watch::Receiver<Mapping>),
     Recall(PeerIndex, Vec<Multiaddr>),
-    Survey(oneshot::Sender<Survey>),
+    Snapshot(oneshot::Sender<AddressSnapshot>),
 }
 
 /// A subprotocol, as its carrier knows it.
@@ -112,8 +112,8 @@ impl Carrier {
     }
 
     /// What the host knows of addresses and ways now. `None` after it has stopped.
-    pub async fn survey(&self) -> Option<Survey> {
-        self.ask(Request::Survey).await
+    pub async fn address_snapshot(&self) -> Option<AddressSnapshot> {
+        self.ask(Request::Snapshot).await
     }
 
     /// Opens a subprotocol. The receiver gets the streams that peers open in it.

@@ -195,7 +195,7 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::Fetch { duty, source: Some(source), .. } => {
             format!("{duty}: fetch the data to sign from beacon node {}", source.0)
         }
-        Output::Survey { source, slot } => {
+        Output::PollCheckpoints { source, slot } => {
             format!("request checkpoints from beacon node {} for slot {slot}", source.0)
         }
         Output::FollowHead { source, head } => {
@@ -402,7 +402,7 @@ mod tests {
         use duty::beacon_nodes::{Condition, Exposure};
         let source = BeaconNodeId(1);
         let outputs = [
-            Output::Survey { source, slot: Slot(12) },
+            Output::PollCheckpoints { source, slot: Slot(12) },
             Output::RankBeaconNodes(Ranking {
                 preferred: vec![BeaconNodeId(0)],
                 reserve: vec![source],

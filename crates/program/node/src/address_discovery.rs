@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::NodePublicKey;
 use diagnosis::facts::Move;
-use net::{Host, Mapping, PeerConfig, Survey, Way};
+use net::{AddressSnapshot, Host, Mapping, PeerConfig, Way};
 use qbft::PeerIndex;
 use store::learned_addresses::LearnedAddresses;
 use tokio::time::Instant;
@@ -43,8 +43,8 @@ struct SoleWays(BTreeMap<PeerIndex, (Way, Instant)>);
 
 impl SoleWays {
     /// Returns those that have lasted.
-    fn look(&mut self, survey: &Survey, now: Instant) -> BTreeMap<usize, Way> {
-        let sole = survey.peers.iter().filter_map(|(peer, known)| {
+    fn look(&mut self, snapshot: &AddressSnapshot, now: Instant) -> BTreeMap<usize, Way> {
+        let sole = snapshot.peers.iter().filter_map(|(peer, known)| {
             let way = known.ways.first().filter(|way| known.ways.len() == 1 && **way != Way::Direct)?;
             let since = self.0.get(peer).filter(|(before, _)| before == way).map_or(now, |(_, since)| *since);
             Some((*peer, (way.clone(), since)))
@@ -81,8 +81,8 @@ impl AddressDiscovery {
         let mut last_word = Instant::now();
         loop {
             store::clock::next_tick(POLL_INTERVAL).await;
-            let Some(survey) = carrier.survey().await else { continue };
-            learned = self.updated(&learned, &survey);
+            let Some(snapshot) = carrier.address_snapshot().await else { continue };
+            learned = self.updated(&learned, &snapshot);
             if learned != stored && Instant::now() >= next_write {
                 next_write = Instant::now() + BETWEEN_WRITES;
                 match tokio::task::block_in_place(|| learned.write(data)) {
@@ -92,24 +92,24 @@ impl AddressDiscovery {
                     }
                 }
             }
-            let sole = sole_ways.look(&survey, Instant::now());
+            let sole = sole_ways.look(&snapshot, Instant::now());
             self.host.set_sole_relays(
                 sole.values().filter_map(|way| if let Way::Peer(peer) = way { Some(*peer) } else { None }),
             );
             self.status.update(|state| state.ways.sole = sole.into_iter().filter_map(indirect).collect());
-            let has_peer = survey.peers.values().any(|peer| !peer.ways.is_empty());
+            let has_peer = snapshot.peers.values().any(|peer| !peer.ways.is_empty());
             if has_peer || last_word.elapsed() >= BETWEEN_QUESTIONS {
-                self.show(if has_peer { None } else { self.moved(learned.own, &survey).await });
+                self.show(if has_peer { None } else { self.moved(learned.own, &snapshot).await });
                 last_word = Instant::now();
             }
         }
     }
 
     /// Whether the router or the beacon node names another public address than the one at which peers last saw this node.
-    async fn moved(&self, seen_at: Option<Ipv4Addr>, survey: &Survey) -> Option<Move> {
+    async fn moved(&self, seen_at: Option<Ipv4Addr>, snapshot: &AddressSnapshot) -> Option<Move> {
         let from = seen_at?;
         let port = self.config.p2p_tcp_addresses.first()?.port();
-        let to = match survey.mapping {
+        let to = match snapshot.mapping {
             Mapping::Open { ip, tcp, .. } => SocketAddrV4::new(ip, tcp),
             _ => SocketAddrV4::new(
                 setup::joining::public_ip(self.config.beacon_node_endpoints.first()).await?,
@@ -128,10 +128,10 @@ impl AddressDiscovery {
         }
     }
 
-    fn updated(&self, before: &LearnedAddresses, survey: &Survey) -> LearnedAddresses {
+    fn updated(&self, before: &LearnedAddresses, snapshot: &AddressSnapshot) -> LearnedAddresses {
         let of_peer = |peer: &PeerConfig| {
             let mut addresses: Vec<String> =
-                survey.peers.get(&peer.index)?.learned.iter().map(ToString::to_string).collect();
+                snapshot.peers.get(&peer.index)?.learned.iter().map(ToString::to_string).collect();
             // Peers announce them in any order.
             addresses.sort();
             if addresses.is_empty() { None } else { Some((peer.public_key.to_string(), addresses)) }
@@ -141,7 +141,7 @@ impl AddressDiscovery {
         let removed = self.known_nodes.iter().filter(is_removed).map(ToString::to_string);
         let kept = removed.filter_map(|node| Some((node.clone(), before.peers.get(&node)?.clone())));
         LearnedAddresses {
-            own: survey.seen_at.or(before.own),
+            own: snapshot.seen_at.or(before.own),
             peers: self.peers.iter().filter_map(of_peer).chain(kept).collect(),
         }
     }
@@ -156,9 +156,10 @@ mod tests {
         let (mut sole, start, rendezvous_point) =
             (SoleWays::default(), Instant::now(), Way::Peer(PeerIndex(0)));
         let mut look = |seconds, ways: &[Way]| {
-            let peer = net::PeerSurvey { ways: ways.iter().cloned().collect(), ..Default::default() };
-            let survey = Survey { peers: [(PeerIndex(2), peer)].into(), ..Survey::default() };
-            sole.look(&survey, start + Duration::from_secs(seconds)).remove(&2)
+            let peer = net::PeerAddresses { ways: ways.iter().cloned().collect(), ..Default::default() };
+            let snapshot =
+                AddressSnapshot { peers: [(PeerIndex(2), peer)].into(), ..AddressSnapshot::default() };
+            sole.look(&snapshot, start + Duration::from_secs(seconds)).remove(&2)
         };
         let one = std::slice::from_ref(&rendezvous_point);
         assert_eq!(

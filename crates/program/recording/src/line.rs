@@ -86,7 +86,9 @@ impl Line {
                 Line::Clients(clients.consensus.map(letters), clients.execution.map(letters))
                     .of_beacon_node(*source)
             }
-            &Input::Surveyed { source, slot, data } => Line::Surveyed { slot, data }.of_beacon_node(source),
+            &Input::CheckpointsPolled { source, slot, data } => {
+                Line::CheckpointsPolled { slot, data }.of_beacon_node(source)
+            }
             &Input::PeerClock { peer, sample: ClockSample { ahead_ns, wall_ahead_ns, doubt_ns } } => {
                 Line::PeerClock { peer: peer.0, ahead_ns, doubt_ns, wall_ahead_ns }
             }
@@ -232,7 +234,7 @@ impl Line {
                 source,
                 clients: Clients { consensus: client(consensus)?, execution: client(execution)? },
             },
-            Line::Surveyed { slot, data } => Input::Surveyed { source, slot, data },
+            Line::CheckpointsPolled { slot, data } => Input::CheckpointsPolled { source, slot, data },
             Line::PeerClock { peer, ahead_ns, doubt_ns, wall_ahead_ns } => Input::PeerClock {
                 peer: PeerIndex(peer),
                 sample: ClockSample { ahead_ns, wall_ahead_ns, doubt_ns },

@@ -290,7 +290,7 @@ fn source_of(input: &Input) -> Option<BeaconNodeId> {
         Input::Head { source, .. }
         | Input::SyncStatus { source, .. }
         | Input::Clients { source, .. }
-        | Input::Surveyed { source, .. } => Some(*source),
+        | Input::CheckpointsPolled { source, .. } => Some(*source),
         Input::Fetched { info, .. } => Some(info.source),
         Input::FetchFailed { source, .. } | Input::BlockChecked { source, .. } => *source,
         _ => None,
@@ -392,10 +392,10 @@ fn shown(input: &Input) -> String {
         Input::Clients { clients, .. } => {
             format!("the beacon node is running {}", beacon_nodes::clients(*clients))
         }
-        Input::Surveyed { slot, data: None, .. } => {
+        Input::CheckpointsPolled { slot, data: None, .. } => {
             format!("the beacon node returned no attestation data for slot {slot}")
         }
-        Input::Surveyed { slot, data: Some(data), .. } => {
+        Input::CheckpointsPolled { slot, data: Some(data), .. } => {
             format!("at slot {slot} the beacon node has {}", beacon_nodes::checkpoints(data.into()))
         }
         Input::PeerClock { peer, sample } => {

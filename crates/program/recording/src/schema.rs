@@ -207,7 +207,8 @@ pub(crate) enum Line {
     SyncStatusFailed,
     /// The letters of the consensus client and of the execution client.
     Clients(Option<String>, Option<String>),
-    Surveyed {
+    #[serde(rename = "surveyed")]
+    CheckpointsPolled {
         slot: Slot,
         data: Option<AttestationData>,
     },

@@ -155,7 +155,7 @@ impl Node {
 pub(super) fn is_of_watch(output: &Output) -> bool {
     matches!(
         output,
-        Output::Survey { .. }
+        Output::PollCheckpoints { .. }
             | Output::RankBeaconNodes(_)
             | Output::FollowHead { .. }
             | Output::SendMessage { message: PeerMessage::BeaconNodes(_), .. }

@@ -28,7 +28,7 @@ impl World {
             Output::Fetch { duty, what, head, source } => {
                 self.fetch((node, source), duty, &what, head.as_ref())
             }
-            Output::Survey { source, slot } => self.survey(node, source, slot),
+            Output::PollCheckpoints { source, slot } => self.poll_checkpoints(node, source, slot),
             Output::RankBeaconNodes(ranking) => self.nodes[node].endpoints.ranking = ranking,
             Output::FollowHead { source, head } => {
                 self.nodes[node]

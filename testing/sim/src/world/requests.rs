@@ -56,11 +56,11 @@ impl World {
         self.input_from_beacon(node, checked);
     }
 
-    pub(super) fn survey(&mut self, node: usize, source: BeaconNodeId, slot: Slot) {
+    pub(super) fn poll_checkpoints(&mut self, node: usize, source: BeaconNodeId, slot: Slot) {
         self.nodes[node].endpoints.asked.extend(self.settings.is_observed.then_some((source, slot)));
         let beacon = self.nodes[node].beacon_at(source.0.into());
         let data = self.chain.served_data(slot, beacon).filter(|_| responds_in_time(beacon));
-        self.input_from_named(node, slot, waited_ms(beacon), Input::Surveyed { source, slot, data });
+        self.input_from_named(node, slot, waited_ms(beacon), Input::CheckpointsPolled { source, slot, data });
     }
 
     pub(super) fn fetch(

@@ -24,7 +24,7 @@ pub(super) struct BeaconWatch {
     pub(super) local: LocalBeaconNodes,
     pub(super) cluster: ClusterBeaconNodes,
     /// The first slots in which the checkpoints have not been requested, and the beacon nodes have not been reviewed.
-    next_survey: Slot,
+    next_poll: Slot,
     next_review: Slot,
     ranking: Ranking,
     /// Whether the local beacon nodes have contradicted the last decided source on which they had a say.
@@ -37,7 +37,7 @@ impl BeaconWatch {
         BeaconWatch {
             local: LocalBeaconNodes::new(&config.beacon_nodes, window),
             cluster: ClusterBeaconNodes::new(config.peers),
-            next_survey: Slot(0),
+            next_poll: Slot(0),
             next_review: Slot(0),
             ranking: Ranking::default(),
             disputes_source: false,
@@ -46,11 +46,11 @@ impl BeaconWatch {
     }
 
     /// Checkpoints are requested when attestations are due, since the slot's block is there by then.
-    pub(super) fn survey_at(&self, now: Time, window: &Window) -> Option<Time> {
+    pub(super) fn poll_at(&self, now: Time, window: &Window) -> Option<Time> {
         if self.local.len() == 0 {
             return None;
         }
-        let slot = self.next_survey.max(window.slot_at(now));
+        let slot = self.next_poll.max(window.slot_at(now));
         Some(window.due(Duty::new(slot, DutyKind::Attester)))
     }
 
@@ -261,14 +261,14 @@ impl Engine {
     pub(super) fn request_checkpoints(&mut self, slot: Slot, out: &mut Vec<Output>) {
         for source in self.beacon.local.unasked(slot, self.now) {
             self.beacon.local.note_request(source, slot, self.now);
-            out.push(Output::Survey { source, slot });
+            out.push(Output::PollCheckpoints { source, slot });
         }
     }
 
     pub(super) fn request_checkpoints_if_due(&mut self, out: &mut Vec<Output>) {
-        if self.has_fired(EngineTimer::Survey) {
+        if self.has_fired(EngineTimer::PollCheckpoints) {
             let slot = self.slot_at(self.now);
-            self.beacon.next_survey = Slot(slot.0.saturating_add(1));
+            self.beacon.next_poll = Slot(slot.0.saturating_add(1));
             self.request_checkpoints(slot, out);
         }
     }

@@ -21,7 +21,7 @@ pub(super) enum EngineTimer {
     /// The first [`Timer`] of any duty fires.
     Duties,
     /// The beacon nodes are asked for their checkpoints.
-    Survey,
+    PollCheckpoints,
     /// A request for selection proofs has waited long enough.
     Selections,
 }
@@ -33,7 +33,7 @@ impl EngineTimer {
         EngineTimer::Status,
         EngineTimer::Review,
         EngineTimer::Duties,
-        EngineTimer::Survey,
+        EngineTimer::PollCheckpoints,
         EngineTimer::Selections,
     ];
 }
@@ -46,7 +46,7 @@ impl Engine {
             EngineTimer::Status => self.announced.next_at,
             EngineTimer::Review => self.beacon.review_at(now.max(self.now), &self.window),
             EngineTimer::Duties => Some(self.duties.deadline(&self.window)),
-            EngineTimer::Survey => self.beacon.survey_at(now.max(self.now), &self.window),
+            EngineTimer::PollCheckpoints => self.beacon.poll_at(now.max(self.now), &self.window),
             EngineTimer::Selections => self.selections.deadline(),
         }
     }

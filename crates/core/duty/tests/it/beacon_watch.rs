@@ -45,7 +45,7 @@ fn watching_a_single_beacon_node_changes_no_other_output_and_no_time() {
             let is_watch = |output: &Output| {
                 matches!(
                     output,
-                    Output::Survey { .. }
+                    Output::PollCheckpoints { .. }
                         | Output::FollowHead { .. }
                         | Output::Notice(Notice::BeaconNodes(_))
                 )

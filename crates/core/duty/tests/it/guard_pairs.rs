@@ -104,7 +104,11 @@ impl Guarded {
     fn beacon_node_names_source(&mut self, is_decided_one: bool) {
         let mut data = data(&self.scene.node.vote(SLOT, 0));
         data.source.root.0[0] ^= u8::from(!is_decided_one);
-        self.scene.step(Input::Surveyed { source: BeaconNodeId(0), slot: data.slot, data: Some(data) });
+        self.scene.step(Input::CheckpointsPolled {
+            source: BeaconNodeId(0),
+            slot: data.slot,
+            data: Some(data),
+        });
     }
 
     fn peers_witness(&mut self) {

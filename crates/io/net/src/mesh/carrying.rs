@@ -30,7 +30,7 @@ impl Driver {
                 self.addresses.recall(peer, &addresses);
                 self.dial_soon(peer);
             }
-            Request::Survey(reply) => drop(reply.send(self.survey())),
+            Request::Snapshot(reply) => drop(reply.send(self.address_snapshot())),
             Request::Addresses(peer, reply) => {
                 let mut addresses = self.addresses.of(peer);
                 addresses.retain(|address| is_dialable(address) && !self.members.is_guest(peer));

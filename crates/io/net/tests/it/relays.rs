@@ -372,7 +372,7 @@ async fn a_relayed_pair_goes_on_through_its_second_relay_when_one_falls_silent()
             let ways = async || {
                 node.host
                     .carrier()
-                    .survey()
+                    .address_snapshot()
                     .await
                     .expect("it runs")
                     .peers

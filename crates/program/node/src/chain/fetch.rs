@@ -95,12 +95,12 @@ impl ChainClient {
     }
 
     /// Requests one beacon node's attestation data, for the checkpoints in it.
-    pub(crate) async fn survey(self, source: BeaconNodeId, slot: Slot) -> Input {
+    pub(crate) async fn poll_checkpoints(self, source: BeaconNodeId, slot: Slot) -> Input {
         let data = self.fetch_attestation_data(&self.client_of(Some(source)), slot, Some(source)).await;
         if let Err(error) = &data {
             tracing::debug!(topic = "fetcher", %slot, %error, "Failed to fetch checkpoints from beacon node");
         }
-        Input::Surveyed { source, slot, data: data.ok() }
+        Input::CheckpointsPolled { source, slot, data: data.ok() }
     }
 
     fn client_of(&self, source: Option<BeaconNodeId>) -> Client {

@@ -30,7 +30,9 @@ impl Runtime {
                     self.parts.chain.until(self.expiry(duty)).reporting_to(self.result_sender.clone());
                 self.spawn(|_| chain.fetch(duty, what, head, source))
             }
-            Output::Survey { source, slot } => self.spawn(|parts| parts.chain.clone().survey(source, slot)),
+            Output::PollCheckpoints { source, slot } => {
+                self.spawn(|parts| parts.chain.clone().poll_checkpoints(source, slot))
+            }
             Output::RankBeaconNodes(ranking) => self.parts.chain.rank(&ranking),
             Output::FollowHead { source, head } => {
                 self.parts.chain.follow_head(source, head);

@@ -37,7 +37,7 @@ requests! {
     Aggregate = Output::Fetch { what: Fetch::Aggregates { .. }, .. },
     Contribution = Output::Fetch { what: Fetch::Contributions(_), .. },
     PayloadAttestationData = Output::Fetch { what: Fetch::PayloadAttestation(_), .. },
-    Checkpoints = Output::Survey { .. },
+    Checkpoints = Output::PollCheckpoints { .. },
     Header = Output::CheckBlock { .. },
     Liveness = Output::CheckLiveness(_),
     Register = Output::Register(_),

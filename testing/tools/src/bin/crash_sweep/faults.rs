@@ -44,7 +44,7 @@ pub(crate) async fn sweep(
     report: &mut Report,
     progress: &mut impl FnMut(&str),
 ) -> Result<(), Error> {
-    let seen = survey(cluster, scratch, report).await?;
+    let seen = count_calls(cluster, scratch, report).await?;
     progress(&format!("ledger's files: {seen:?} in a slot"));
     let everything =
         ERRORS.map(|error| Fault { error, calls: OUTGOING.join(","), at: 1, extent: Extent::Everything });
@@ -56,7 +56,7 @@ pub(crate) async fn sweep(
 }
 
 /// How many calls of each name the ledger makes on its files in a slot in which the victim works.
-async fn survey(
+async fn count_calls(
     cluster: &mut Cluster,
     scratch: &Path,
     report: &mut Report,

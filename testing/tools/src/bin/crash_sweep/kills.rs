@@ -73,7 +73,7 @@ pub(crate) async fn sweep(
     // Only one slot of an epoch qualifies, so a partial sweep skips these.
     let roles = ROLES.into_iter().filter(|role| *role != ThreadRole::Upkeep || options.every == 1);
     for role in roles {
-        let mut seen = survey(cluster, role, scratch, report).await?;
+        let mut seen = count_calls(cluster, role, scratch, report).await?;
         seen.retain(|name, _| options.system_calls.is_empty() || options.system_calls.contains(name));
         progress(&format!("{role}: {seen:?} in a slot"));
         for (name, count) in seen {
@@ -93,7 +93,7 @@ pub(crate) async fn sweep(
 }
 
 /// Counts the calls of the thread by name in a slot in which the victim attests.
-async fn survey(
+async fn count_calls(
     cluster: &mut Cluster,
     role: ThreadRole,
     scratch: &Path,
@@ -113,7 +113,7 @@ async fn survey(
         let mut count = BTreeMap::new();
         for call in &seen {
             *count.entry(call.name.clone()).or_default() += 1;
-            report.survey(&place(role, call, cluster));
+            report.note_counting(&place(role, call, cluster));
         }
         return Ok(count);
     }

@@ -66,7 +66,7 @@ impl Report {
         self.rows.values().map(|row| row.points).sum()
     }
 
-    pub(crate) fn survey(&mut self, place: &str) {
+    pub(crate) fn note_counting(&mut self, place: &str) {
         *self.slot.entry(place.to_owned()).or_default() += 1;
     }
 
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn the_text_of_a_report_is_pinned() {
         let mut report = Report { not_reached: 1, slow_slots: 2, released: 246, ..Report::default() };
-        report.survey("ledger fdatasync ledger's log");
+        report.note_counting("ledger fdatasync ledger's log");
         report.point("kill", "ledger fdatasync ledger's log", Vec::new());
         report.point("kill", "network writev peer", vec!["it forgot".to_owned()]);
         report.ready.add(Duration::from_millis(375));

@@ -252,7 +252,8 @@ async fn a_named_beacon_node_is_the_only_one_asked_and_is_named_in_the_answer() 
     let failed = chain.clone().fetch(DUTY, what, None, Some(id(2))).await;
     assert!(matches!(failed, Input::FetchFailed { duty: DUTY, source: Some(BeaconNodeId(2)) }), "{failed:?}");
     for (position, has_data) in [(1, true), (2, false)] {
-        let Input::Surveyed { source, slot, data } = chain.clone().survey(id(position), DUTY.slot).await
+        let Input::CheckpointsPolled { source, slot, data } =
+            chain.clone().poll_checkpoints(id(position), DUTY.slot).await
         else {
             panic!("a survey")
         };

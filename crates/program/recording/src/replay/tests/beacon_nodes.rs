@@ -70,9 +70,9 @@ fn five_slots() -> Vec<(i64, Input)> {
             (0..3).map(|id| (at(100), Input::SyncStatus { source: BeaconNodeId(id), status: status(id) })),
         );
         inputs.push((at(4_000), Input::Tick));
-        inputs.extend(
-            (0..3).map(|id| (at(4_100), Input::Surveyed { source: BeaconNodeId(id), slot, data: data(id) })),
-        );
+        inputs.extend((0..3).map(|id| {
+            (at(4_100), Input::CheckpointsPolled { source: BeaconNodeId(id), slot, data: data(id) })
+        }));
         inputs.push((at(9_000), Input::Tick));
     }
     inputs

@@ -111,13 +111,13 @@ impl Inviter {
         pending: &PendingInvitation,
         rendezvous: &Rendezvous,
     ) -> (Vec<String>, Vec<RelaySource>) {
-        let survey = self.carrier.survey().await.unwrap_or_default();
-        let public_ip = survey.seen_at.or(pending.public_ip);
-        let mapping = survey.mapping.clone();
+        let snapshot = self.carrier.address_snapshot().await.unwrap_or_default();
+        let public_ip = snapshot.seen_at.or(pending.public_ip);
+        let mapping = snapshot.mapping.clone();
         let connection = Connection { public_ip, mapping, ..self.connection.clone() };
         let addresses = places::of_this_node(&self.key, &connection).addresses;
         let rendezvous = rendezvous
-            .find(&pending.key(&self.key.public_key()).public_key(), &survey, addresses.is_empty())
+            .find(&pending.key(&self.key.public_key()).public_key(), &snapshot, addresses.is_empty())
             .await;
         (addresses, rendezvous.into_iter().chain(connection.relays).collect())
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cluster::{NodeKey, NodePublicKey};
 use futures::future::join_all;
 use net::joining::{Host, Question, QuestionLimits};
-use net::{Carrier, HostConfig, PeerConfig, RelaySource, Subprotocol, Survey};
+use net::{AddressSnapshot, Carrier, HostConfig, PeerConfig, RelaySource, Subprotocol};
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -130,11 +130,11 @@ impl Rendezvous {
     pub(super) async fn find(
         &self,
         guest: &NodePublicKey,
-        survey: &Survey,
+        snapshot: &AddressSnapshot,
         takes_private: bool,
     ) -> Vec<RelaySource> {
         let rendezvous =
-            survey.peers.iter().filter_map(|(peer, known)| Some((*peer, known.rendezvous_point.as_ref()?)));
+            snapshot.peers.iter().filter_map(|(peer, known)| Some((*peer, known.rendezvous_point.as_ref()?)));
         let asked =
             rendezvous.filter(|(_, rendezvous_point)| rendezvous_point.is_public || takes_private).map(
                 async |(peer, rendezvous_point)| {

@@ -7,12 +7,16 @@ use super::driver::Driver;
 use super::links::Link;
 use super::relaying::relay_name;
 use crate::address::{is_loopback, is_public, socket_of};
-use crate::survey::{PeerSurvey, RendezvousPoint, Survey, Way};
+use crate::address_snapshot::{AddressSnapshot, PeerAddresses, RendezvousPoint, Way};
 
 impl Driver {
-    pub(super) fn survey(&self) -> Survey {
-        let peers = self.members.peers.others().map(|peer| (peer, self.survey_peer(peer)));
-        Survey { seen_at: self.seen_at(), mapping: self.mapping.borrow().clone(), peers: peers.collect() }
+    pub(super) fn address_snapshot(&self) -> AddressSnapshot {
+        let peers = self.members.peers.others().map(|peer| (peer, self.peer_addresses(peer)));
+        AddressSnapshot {
+            seen_at: self.seen_at(),
+            mapping: self.mapping.borrow().clone(),
+            peers: peers.collect(),
+        }
     }
 
     pub(super) fn is_reached_from_outside(&self) -> bool {
@@ -20,7 +24,7 @@ impl Driver {
         links.any(|link| link.shows_open_port && !link.is_late(Instant::now(), &self.limits))
     }
 
-    fn survey_peer(&self, peer: PeerIndex) -> PeerSurvey {
+    fn peer_addresses(&self, peer: PeerIndex) -> PeerAddresses {
         let mut learned = self.addresses.learned(peer);
         learned.retain(|address| !is_loopback(address));
         let way = |link: &Link| match link.relay() {
@@ -30,7 +34,11 @@ impl Driver {
         let timely = self
             .links_of(peer)
             .filter(|link| link.is_identified && !link.is_late(Instant::now(), &self.limits));
-        PeerSurvey { learned, ways: timely.map(way).collect(), rendezvous_point: self.rendezvous_point(peer) }
+        PeerAddresses {
+            learned,
+            ways: timely.map(way).collect(),
+            rendezvous_point: self.rendezvous_point(peer),
+        }
     }
 
     fn rendezvous_point(&self, peer: PeerIndex) -> Option<RendezvousPoint> {

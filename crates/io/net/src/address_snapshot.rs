@@ -10,18 +10,18 @@ use crate::mapping::Mapping;
 
 /// The state of a host's addresses at one moment.
 #[derive(Clone, Debug, Default)]
-pub struct Survey {
+pub struct AddressSnapshot {
     /// The public IPv4 address at which most peers and relays see this node.
     pub seen_at: Option<Ipv4Addr>,
     /// What the router has made of the request to open the port.
     pub mapping: Mapping,
     /// Each other node of the cluster.
-    pub peers: BTreeMap<PeerIndex, PeerSurvey>,
+    pub peers: BTreeMap<PeerIndex, PeerAddresses>,
 }
 
 /// What a host knows of one peer's whereabouts.
 #[derive(Clone, Debug, Default)]
-pub struct PeerSurvey {
+pub struct PeerAddresses {
     /// The addresses that the peer has announced or was seen at, without those of loopback.
     pub learned: Vec<Multiaddr>,
     /// The ways on which it answers in time.
