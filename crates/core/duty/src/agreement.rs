@@ -1,6 +1,6 @@
 //! The agreement on one duty: its consensus instance, its values, and what the local beacon node has reported for it.
 
-mod inquiry;
+mod fan_out;
 mod requests;
 mod round_timeout;
 mod rules;
@@ -17,7 +17,7 @@ use crate::judge::{Alternative, OwnBlock};
 use crate::window::Window;
 use crate::{BlockPosition, BlockStatus, Content, Duty, Fetch, FetchInfo, HeadPayload, Reason, Value};
 
-pub(crate) use self::inquiry::Inquiry;
+pub(crate) use self::fan_out::FanOut;
 use self::requests::ValueRequests;
 pub(crate) use self::requests::{Reply, Search};
 use self::round_timeout::RoundTimeout;
@@ -107,7 +107,7 @@ pub(crate) struct OwnView {
     /// An earlier response that lacks some aggregators. It is proposed if the request for all fails or is overdue.
     pub(crate) incomplete: Option<(Value, FetchInfo)>,
     /// The requests to several beacon nodes.
-    pub(crate) inquiry: Inquiry,
+    pub(crate) fan_out: FanOut,
     /// When to repeat the request.
     pub(crate) ask_at: Option<Time>,
     /// How many requests have failed since the beacon node last had news.
@@ -285,7 +285,7 @@ impl Agreement {
         self.decided = Some(hash);
         self.values.keep_only(hash);
         self.requests.keep_only(hash);
-        let fetching = self.own.fetching && self.own.inquiry.since.is_none();
+        let fetching = self.own.fetching && self.own.fan_out.since.is_none();
         self.own = OwnView { fetching, answered_at: self.own.answered_at, ..OwnView::default() };
     }
 

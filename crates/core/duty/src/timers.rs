@@ -21,7 +21,7 @@ pub(crate) enum Timer {
     /// The weaker rules for values begin.
     WeakerRules,
     /// The inquiry among several beacon nodes stops waiting for one of them.
-    Inquiry,
+    FanOut,
     /// The beacon node is asked again for a value or about a block.
     AskAgain,
     /// The next peer is asked for a missing value.
@@ -42,7 +42,7 @@ impl Timer {
         Timer::Follow,
         Timer::OwnBlock,
         Timer::WeakerRules,
-        Timer::Inquiry,
+        Timer::FanOut,
         Timer::AskAgain,
     ];
 
@@ -65,9 +65,9 @@ impl DutyState {
             Timer::Follow => undecided()?.follow_at,
             Timer::OwnBlock => undecided()?.own.compare_at,
             Timer::WeakerRules => undecided()?.relax_at,
-            Timer::Inquiry => {
+            Timer::FanOut => {
                 let own = &undecided()?.own;
-                own.inquiry.check_at.or(own.overdue_at)
+                own.fan_out.check_at.or(own.overdue_at)
             }
             Timer::AskAgain => undecided()?.own.ask_at,
             Timer::ValueRequest => {

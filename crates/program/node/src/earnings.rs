@@ -3,7 +3,7 @@
 mod block_log;
 mod execution;
 mod fee_check;
-mod inquiry;
+mod query;
 pub(crate) mod rebuild;
 mod sync_seats;
 #[cfg(test)]
@@ -19,8 +19,8 @@ use earnings::{
 };
 use eth::{Epoch, Slot};
 pub(crate) use fee_check::FeeCheck;
-use inquiry::{Inquiry, SyncCommittee, Untold};
 use qbft::PeerIndex;
+use query::{RewardsQuery, SyncCommittee, Untold};
 use store::cluster_files::Membership;
 use store::names;
 
@@ -246,22 +246,21 @@ impl Collector {
             self.unfinished.remove(&epoch).unwrap_or_default();
         payments.epoch = epoch;
         payments.proposers = payments.proposers.take().or(seen.proposers(epoch));
-        let mut inquiry = Inquiry { source: &source, pace: &mut self.pace, spec, head };
-        let (is_complete, untold) =
-            match inquiry.complete(&mut payments, validators, &mut self.committee).await {
-                Ok(refusal) => {
-                    journal.note_empty_slots(epoch, payments.empty_slots(spec), spec);
-                    let operators = (self.names)().len();
-                    let accounts =
-                        Accounts::of(&payments, &seen, validators, operators, self.threshold, spec);
-                    let is_complete = accounts.is_complete();
-                    if is_complete || !is_inherited {
-                        self.on_disk(move |file| file.store(&accounts)).await?;
-                    }
-                    (is_complete, refusal)
+        let mut query = RewardsQuery { source: &source, pace: &mut self.pace, spec, head };
+        let (is_complete, untold) = match query.complete(&mut payments, validators, &mut self.committee).await
+        {
+            Ok(refusal) => {
+                journal.note_empty_slots(epoch, payments.empty_slots(spec), spec);
+                let operators = (self.names)().len();
+                let accounts = Accounts::of(&payments, &seen, validators, operators, self.threshold, spec);
+                let is_complete = accounts.is_complete();
+                if is_complete || !is_inherited {
+                    self.on_disk(move |file| file.store(&accounts)).await?;
                 }
-                Err(untold) => (false, Some(untold)),
-            };
+                (is_complete, refusal)
+            }
+            Err(untold) => (false, Some(untold)),
+        };
         // A node that was stopped has not seen these blocks published.
         let own = payments.blocks.iter().filter(|(_, block)| validators.contains_key(&block.proposer));
         self.chain.state.unchecked_blocks.lock().extend(own.map(|(slot, block)| (*slot, block.root)));
@@ -304,8 +303,9 @@ impl Collector {
         {
             let mut confirmed = finalized;
             for (&epoch, anchor) in open.range(settled..) {
-                let mut inquiry = Inquiry { source: &source, pace: &mut self.pace, spec: &config.spec, head };
-                match inquiry.anchor(epoch).await {
+                let mut query =
+                    RewardsQuery { source: &source, pace: &mut self.pace, spec: &config.spec, head };
+                match query.anchor(epoch).await {
                     Ok(root) if root == *anchor => {}
                     Ok(_) => {
                         self.unfinished.remove(&epoch);

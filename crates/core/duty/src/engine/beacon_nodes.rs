@@ -162,7 +162,7 @@ impl Engine {
             }
             let confirmed = self.beacon.local.confirmed(self.window.spec().epoch_of(duty.slot), self.now);
             self.withdraw_unconfirmed_values(duty, confirmed, out);
-            self.advance_inquiry(duty, out);
+            self.advance_fan_out(duty, out);
             // A head that is not followed, or a peer's report, may complete the evidence for another target.
             self.judge_open_values(duty, out);
         }

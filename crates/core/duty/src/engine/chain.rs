@@ -179,8 +179,8 @@ impl Engine {
         agreement.own.ask_at = None;
         self.duties.state(duty).planned = None;
         if self.is_inquired(duty) && !is_decided {
-            self.agreement(duty).own.inquiry.open(now);
-            return self.advance_inquiry(duty, out);
+            self.agreement(duty).own.fan_out.open(now);
+            return self.advance_fan_out(duty, out);
         }
         if duty.kind == DutyKind::Attester
             && let Some(only) = self.only_beacon_node()
@@ -275,12 +275,12 @@ impl Engine {
         match (self.duties.agreement_mut(&duty), answer) {
             (Some(agreement), answer) if is_inquired && agreement.decided.is_none() => {
                 let own = &mut agreement.own;
-                let is_needed = own.inquiry.since.is_some() || own.value.is_none();
+                let is_needed = own.fan_out.since.is_some() || own.value.is_none();
                 if let Some(source) = source {
                     let answer = if is_needed { answer } else { None };
-                    own.inquiry.end(source, answer, self.now);
+                    own.fan_out.end(source, answer, self.now);
                 }
-                self.advance_inquiry(duty, out);
+                self.advance_fan_out(duty, out);
             }
             (_, Some((value, info))) => self.take_own_value(duty, value, info, out),
             (_, None) => self.handle_failed_fetch(duty, out),

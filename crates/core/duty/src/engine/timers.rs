@@ -120,8 +120,8 @@ impl Engine {
         if must_compare || must_relax {
             self.judge_open_values(duty, out);
         }
-        if take_if_due(&mut self.agreement(duty).own.inquiry.check_at, now) {
-            self.advance_inquiry(duty, out);
+        if take_if_due(&mut self.agreement(duty).own.fan_out.check_at, now) {
+            self.advance_fan_out(duty, out);
         }
         if take_if_due(&mut self.agreement(duty).own.overdue_at, now)
             && !self.fall_back_on_incomplete_value(duty, out)

@@ -6,7 +6,7 @@ use eth::{AttestationData, Fork, Slot};
 use qbft::Time;
 
 use super::Engine;
-use crate::agreement::Inquiry;
+use crate::agreement::FanOut;
 use crate::beacon_nodes::Checkpoints;
 use crate::chain::{BIDS_TIMEOUT_MS, Candidate, GRACE_MS, best_block};
 use crate::judge::{self, Judgement};
@@ -66,24 +66,24 @@ impl Engine {
     }
 
     /// Takes the duty's inquiry as far as it can go now. One that has failed still takes a value that has become usable since.
-    pub(super) fn advance_inquiry(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn advance_fan_out(&mut self, duty: Duty, out: &mut Vec<Output>) {
         loop {
             let confirmed = self.confirmed_checkpoints(duty.slot);
             if !self.is_inquired(duty) {
                 return;
             }
             let Some(agreement) = self.duties.agreement(&duty) else { return };
-            let inquiry = &agreement.own.inquiry;
-            let is_open = agreement.own.inquiry.since.is_some();
+            let fan_out = &agreement.own.fan_out;
+            let is_open = agreement.own.fan_out.since.is_some();
             if agreement.decided.is_some() || (!is_open && agreement.own.value.is_some()) {
                 return;
             }
             let next = match duty.kind {
-                DutyKind::Attester => self.next_for_attestation(duty, inquiry, confirmed),
-                _ => self.next_for_block(duty, inquiry),
+                DutyKind::Attester => self.next_for_attestation(duty, fan_out, confirmed),
+                _ => self.next_for_block(duty, fan_out),
             };
             let is_unconfirmed = duty.kind == DutyKind::Attester
-                && self.beacon.local.ids().any(|id| inquiry.answer(id).is_some());
+                && self.beacon.local.ids().any(|id| fan_out.answer(id).is_some());
             if is_unconfirmed {
                 self.agreement(duty).own.refused = Some(Reason::CheckpointsUnconfirmed);
             }
@@ -93,7 +93,7 @@ impl Engine {
                 Next::Ask(sources) => self.fetch_from_each(duty, sources, out),
                 Next::WaitUntil(at) => return self.wake_fan_out_at(duty, at, out),
                 Next::Fail => {
-                    self.agreement(duty).own.inquiry.close();
+                    self.agreement(duty).own.fan_out.close();
                     return self.handle_failed_fetch(duty, out);
                 }
             }
@@ -105,10 +105,10 @@ impl Engine {
         let what = steps(duty.kind).fetch(self.view(), duty.slot);
         for source in sources {
             let head = self.beacon.local.head(source).copied();
-            let inquiry = &mut self.agreement(duty).own.inquiry;
-            inquiry.ask(source, head.map(|head| head.root), now);
+            let fan_out = &mut self.agreement(duty).own.fan_out;
+            fan_out.ask(source, head.map(|head| head.root), now);
             let Some(what) = what.clone() else {
-                inquiry.end(source, None, now);
+                fan_out.end(source, None, now);
                 continue;
             };
             if duty.kind == DutyKind::Attester {
@@ -124,7 +124,7 @@ impl Engine {
         let now = self.now;
         let is_overdue =
             duty.kind == DutyKind::Attester && now >= self.window.due(duty).plus_ms(LAST_RESORT_MS);
-        self.agreement(duty).own.inquiry.check_at = Some(at);
+        self.agreement(duty).own.fan_out.check_at = Some(at);
         if is_overdue {
             self.note_overdue_request(duty, out);
         }
@@ -152,9 +152,9 @@ impl Engine {
 
     fn choose_response(&mut self, duty: Duty, source: BeaconNodeId, out: &mut Vec<Output>) {
         let ids = self.beacon.local.ids();
-        let inquiry = &mut self.agreement(duty).own.inquiry;
-        let others = ids.filter(|id| *id != source).filter_map(|id| inquiry.answer(id)?.1.payload_gwei).max();
-        let Some((value, mut info)) = inquiry.choose(source) else { return };
+        let fan_out = &mut self.agreement(duty).own.fan_out;
+        let others = ids.filter(|id| *id != source).filter_map(|id| fan_out.answer(id)?.1.payload_gwei).max();
+        let Some((value, mut info)) = fan_out.choose(source) else { return };
         // A leader's bid is compared with this amount. One beacon node that overstates it must not make this node refuse honest blocks.
         info.payload_gwei = info.payload_gwei.map(|claimed| claimed.min(others.unwrap_or(claimed)));
         self.take_own_value(duty, value, info, out);
@@ -162,15 +162,15 @@ impl Engine {
 
     /// Until the attestation is due only beacon nodes that have announced the slot's block are asked, because the others would name the
     /// block before it, and in an epoch's first slot another target. Then all are asked, and the newest head wins.
-    fn next_for_attestation(&self, duty: Duty, inquiry: &Inquiry, confirmed: Option<Checkpoints>) -> Next {
+    fn next_for_attestation(&self, duty: Duty, fan_out: &FanOut, confirmed: Option<Checkpoints>) -> Next {
         let now = self.now;
         let due = self.window.due(duty);
         let local = &self.beacon.local;
-        let data_of = |id: BeaconNodeId| inquiry.answer(id)?.0.content.attestation_data();
+        let data_of = |id: BeaconNodeId| fan_out.answer(id)?.0.content.attestation_data();
         let head_slot = |id: BeaconNodeId| local.head_slot(id).unwrap_or_default().min(duty.slot);
         let rank = |id: BeaconNodeId| {
             let data = data_of(id).filter(|data| Some(Checkpoints::from(*data)) == confirmed)?;
-            self.check_without_beacon_node(duty, &inquiry.answer(id)?.0.content).ok()?;
+            self.check_without_beacon_node(duty, &fan_out.answer(id)?.0.content).ok()?;
             let announced = local.slot_of(data.beacon_block_root);
             // A block that nobody has announced is newer than the last one that its beacon node was seen to have.
             let slot = announced.unwrap_or(Slot(head_slot(id).0.saturating_add(1))).min(duty.slot);
@@ -191,19 +191,19 @@ impl Engine {
         {
             return Next::Choose(best.source.0);
         }
-        let to_ask = |id: &BeaconNodeId| self.should_fetch_attestation(duty, *id, inquiry, data_of(*id));
+        let to_ask = |id: &BeaconNodeId| self.should_fetch_attestation(duty, *id, fan_out, data_of(*id));
         let sources: Vec<BeaconNodeId> = local.ids().filter(to_ask).collect();
-        if !sources.is_empty() && inquiry.since.is_some() {
+        if !sources.is_empty() && fan_out.since.is_some() {
             return Next::Ask(sources);
         }
         if now < due {
             return Next::WaitUntil(due.min(now.plus_ms(RETRY_DELAY_MS)));
         }
         let Some(AttestationRank { is_believed, slot, source: Reverse(id), .. }) = best else {
-            if inquiry.running().any(|(id, _)| local.answers(id, now)) {
+            if fan_out.running().any(|(id, _)| local.answers(id, now)) {
                 return Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS));
             }
-            let spares: Vec<BeaconNodeId> = local.ids().filter(|id| inquiry.request(*id).is_none()).collect();
+            let spares: Vec<BeaconNodeId> = local.ids().filter(|id| fan_out.request(*id).is_none()).collect();
             return if spares.is_empty() { Next::Fail } else { Next::Ask(spares) };
         };
         let awaited_until = |(other, asked_at): (BeaconNodeId, Time)| {
@@ -214,7 +214,7 @@ impl Engine {
                 && (newer_by > 0 || !is_believed || other == id);
             if is_better { Some(asked_at.plus_ms(timeout_ms)) } else { None }
         };
-        match inquiry.running().filter_map(awaited_until).filter(|until| now < *until).min() {
+        match fan_out.running().filter_map(awaited_until).filter(|until| now < *until).min() {
             Some(until) => Next::WaitUntil(until),
             None => Next::Choose(id),
         }
@@ -224,12 +224,12 @@ impl Engine {
         &self,
         duty: Duty,
         id: BeaconNodeId,
-        inquiry: &Inquiry,
+        fan_out: &FanOut,
         answer: Option<&AttestationData>,
     ) -> bool {
         let local = &self.beacon.local;
         let announced = local.head(id).filter(|head| head.slot >= duty.slot);
-        let Some(request) = inquiry.request(id) else {
+        let Some(request) = fan_out.request(id) else {
             return announced.is_some() || (self.now >= self.window.due(duty) && !local.is_idle(id));
         };
         let Some(head) = announced.filter(|head| head.slot == duty.slot) else { return false };
@@ -248,15 +248,15 @@ impl Engine {
 
     /// All preferred beacon nodes build. Those that have the followed head are waited for until the time for building is over, and a
     /// moment longer than the first of them has taken.
-    fn next_for_block(&self, duty: Duty, inquiry: &Inquiry) -> Next {
+    fn next_for_block(&self, duty: Duty, fan_out: &FanOut) -> Next {
         let now = self.now;
         let local = &self.beacon.local;
         let ranking = local.ranking();
         let unasked = |ids: &[BeaconNodeId]| -> Vec<BeaconNodeId> {
-            ids.iter().copied().filter(|id| inquiry.request(*id).is_none()).collect()
+            ids.iter().copied().filter(|id| fan_out.request(*id).is_none()).collect()
         };
         let ranked = || ranking.preferred.iter().chain(&ranking.reserve).copied();
-        let valid = |id: BeaconNodeId| Some((id, self.block_candidate(duty, inquiry.answer(id)?)?));
+        let valid = |id: BeaconNodeId| Some((id, self.block_candidate(duty, fan_out.answer(id)?)?));
         let is_fit = |id: BeaconNodeId| {
             ranking.preferred.contains(&id) && local.is_believed(id) && local.is_current(id)
         };
@@ -266,16 +266,16 @@ impl Engine {
             let place = best_block(&candidates, self.schedule.head().map(|head| head.root))?;
             Some(Next::Choose(blocks[place].0))
         };
-        let Some(since) = inquiry.since else { return choose(&fit).unwrap_or(Next::Fail) };
+        let Some(since) = fan_out.since else { return choose(&fit).unwrap_or(Next::Fail) };
         if fit.is_empty() && !unasked(&ranking.preferred).is_empty() {
             return Next::Ask(unasked(&ranking.preferred));
         }
-        let first_at = fit.iter().filter_map(|(id, _)| inquiry.request(*id)?.ended_at).min();
+        let first_at = fit.iter().filter_map(|(id, _)| fan_out.request(*id)?.ended_at).min();
         let budget_ends = self.window.due(duty).plus_ms(self.building_ms(duty.slot));
         let until =
             first_at.map_or(since.plus_ms(LAST_RESORT_MS), |at| at.plus_ms(GRACE_MS).max(budget_ends));
         let is_awaited = |id: BeaconNodeId| is_fit(id) || (fit.is_empty() && unfit.is_empty());
-        if now < until && inquiry.running().any(|(id, _)| is_awaited(id)) {
+        if now < until && fan_out.running().any(|(id, _)| is_awaited(id)) {
             return Next::WaitUntil(until);
         }
         if let Some(chosen) = choose(&fit).or_else(|| choose(&unfit)) {
@@ -284,14 +284,14 @@ impl Engine {
         // The reserve beacon nodes are asked one at a time, so that a worse beacon node does not win by being quick.
         let mut reserve = unasked(&ranking.reserve);
         reserve.retain(|id| !ranking.contradicted.contains(id));
-        let latest = inquiry.running().map(|(_, asked_at)| asked_at.plus_ms(LAST_RESORT_MS)).max();
+        let latest = fan_out.running().map(|(_, asked_at)| asked_at.plus_ms(LAST_RESORT_MS)).max();
         match (latest.filter(|until| now < *until), reserve.first()) {
             (Some(until), _) => Next::WaitUntil(until),
             (None, Some(next)) => Next::Ask(vec![*next]),
             (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS)),
             // Only unacceptable blocks are left. Choosing one gets it refused with a reason that the operator sees.
             (None, None) => {
-                ranked().find(|id| inquiry.answer(*id).is_some()).map_or(Next::Fail, Next::Choose)
+                ranked().find(|id| fan_out.answer(*id).is_some()).map_or(Next::Fail, Next::Choose)
             }
         }
     }

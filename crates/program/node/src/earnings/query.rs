@@ -28,7 +28,7 @@ pub(super) enum Untold {
 /// The last sync committee that was asked for: its period, and the member in each seat.
 pub(super) type SyncCommittee = Option<(u64, Vec<ValidatorIndex>)>;
 
-pub(super) struct Inquiry<'a> {
+pub(super) struct RewardsQuery<'a> {
     pub(super) source: &'a RewardSource,
     pub(super) pace: &'a mut Pace,
     pub(super) spec: &'a Spec,
@@ -36,7 +36,7 @@ pub(super) struct Inquiry<'a> {
     pub(super) head: Slot,
 }
 
-impl Inquiry<'_> {
+impl RewardsQuery<'_> {
     /// The root of the last block up to the end of the epoch. It is the parent of the first later block: a slot without an answer may be
     /// empty or unknown, but a parent is certain.
     pub(super) async fn anchor(&mut self, epoch: Epoch) -> Result<Root, Untold> {

@@ -9,7 +9,7 @@ use crate::{BeaconNodeId, FetchInfo, Value};
 
 /// The requests for one duty.
 #[derive(Debug, Default)]
-pub(crate) struct Inquiry {
+pub(crate) struct FanOut {
     /// Since when a value is being looked for. `None` once one was chosen, or none could be had.
     pub(crate) since: Option<Time>,
     /// When to look again, although no response has come.
@@ -31,7 +31,7 @@ pub(crate) struct Request {
     pub(crate) answer: Option<(Value, FetchInfo)>,
 }
 
-impl Inquiry {
+impl FanOut {
     /// Begins anew. Requests that are still running are not repeated, and their responses count.
     pub(crate) fn open(&mut self, now: Time) {
         self.since = Some(now);
