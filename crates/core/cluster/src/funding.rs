@@ -134,7 +134,7 @@ pub struct TopUp {
 
 /// Why nobody may be told to pay.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum Blocker {
     /// No beacon node has a verified head that is fresh.
     NoFreshHead,
     /// The stakes of these validators go to these credentials, which are not those of the lock. That lasts for good.
@@ -157,7 +157,7 @@ pub enum Obstacle {
 ///
 /// # Errors
 /// Why nobody may be told to pay.
-pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) -> Result<Advice, Obstacle> {
+pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) -> Result<Advice, Blocker> {
     let mut advice = Advice::default();
     let mut unpaid = Vec::new();
     for (position, standing) in agreed_standings(lock, observations)?.into_iter().enumerate() {
@@ -178,10 +178,10 @@ pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) ->
         }
     }
     if !unpaid.is_empty() {
-        advice.amounts = lock.definition.activating_deposits().map_err(Obstacle::Amounts)?;
+        advice.amounts = lock.definition.activating_deposits().map_err(Blocker::Amounts)?;
     }
     if advice.asks_for_payment() && !has_enough_nodes(lock, nodes) {
-        return Err(Obstacle::TooFewNodes);
+        return Err(Blocker::TooFewNodes);
     }
     let mut distinct = advice.amounts.clone();
     distinct.dedup();
@@ -189,7 +189,7 @@ pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) ->
     for position in unpaid {
         for amount in &distinct {
             let Some(signed) = signed_deposit(lock, position, *amount) else {
-                return Err(Obstacle::NoDeposit(Box::new(advice)));
+                return Err(Blocker::NoDeposit(Box::new(advice)));
             };
             deposits.push(signed);
         }
@@ -215,9 +215,9 @@ enum Funds {
 }
 
 /// The standing of each validator, if it is the same at all beacon nodes that can know it.
-fn agreed_standings(lock: &Lock, observations: &[Observation]) -> Result<Vec<Standing>, Obstacle> {
+fn agreed_standings(lock: &Lock, observations: &[Observation]) -> Result<Vec<Standing>, Blocker> {
     let fresh: Vec<&Observation> = observations.iter().filter(|observed| observed.is_fresh()).collect();
-    let first = fresh.first().ok_or(Obstacle::NoFreshHead)?;
+    let first = fresh.first().ok_or(Blocker::NoFreshHead)?;
     let mut complete = Vec::new();
     for observed in &fresh {
         let standings = standings(lock, observed);
@@ -229,12 +229,12 @@ fn agreed_standings(lock: &Lock, observations: &[Observation]) -> Result<Vec<Sta
     }
     let differ = fresh.iter().any(|observed| observed.validators != first.validators);
     if differ || complete.windows(2).any(|pair| pair[0] != pair[1]) {
-        return Err(Obstacle::Disagreement);
+        return Err(Blocker::Disagreement);
     }
-    complete.pop().ok_or(Obstacle::UnknownQueue)
+    complete.pop().ok_or(Blocker::UnknownQueue)
 }
 
-fn require_own_credentials(lock: &Lock, standings: &[Standing]) -> Result<(), Obstacle> {
+fn require_own_credentials(lock: &Lock, standings: &[Standing]) -> Result<(), Blocker> {
     let foreign = standings.iter().enumerate().filter_map(|(position, standing)| {
         let credentials =
             standing.credentials.filter(|credentials| !lock.is_withdrawal(position, credentials))?;
@@ -244,7 +244,7 @@ fn require_own_credentials(lock: &Lock, standings: &[Standing]) -> Result<(), Ob
         if is_exempt { None } else { Some((validator.group_key, credentials)) }
     });
     let foreign: BTreeMap<GroupKey, Hash32> = foreign.collect();
-    if foreign.is_empty() { Ok(()) } else { Err(Obstacle::ForeignCredentials(foreign)) }
+    if foreign.is_empty() { Ok(()) } else { Err(Blocker::ForeignCredentials(foreign)) }
 }
 
 /// The standing of each validator of the lock, as one beacon node tells it.

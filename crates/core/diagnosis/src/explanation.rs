@@ -10,7 +10,7 @@ use qbft::PeerIndex;
 use reconfiguration::lifecycle::PeerLock;
 
 use crate::beacon_nodes;
-use crate::facts::{Facts, Obstacle};
+use crate::facts::{Blocker, Facts};
 use crate::readiness::Readiness;
 use crate::risk::Lapse;
 use crate::step::Step;
@@ -58,17 +58,17 @@ fn details(facts: &Facts) -> Option<Advice> {
     if facts.readiness == Readiness::SharesExpired {
         return facts.shares_notice().map(|notice| notice.advice);
     }
-    Some(match facts.obstacle.as_ref()? {
-        Obstacle::KeystoresLocked => keystores_locked(),
-        Obstacle::Brake(slashed) => brake(slashed),
-        Obstacle::RollbackCheck(check) => rollback_check(check),
-        Obstacle::Unsigned(by_signer) => unsigned(by_signer),
-        Obstacle::RestoredShares(_) if facts.wait.is_some() => Advice::new(
+    Some(match facts.blocker.as_ref()? {
+        Blocker::KeystoresLocked => keystores_locked(),
+        Blocker::Brake(slashed) => brake(slashed),
+        Blocker::RollbackCheck(check) => rollback_check(check),
+        Blocker::Unsigned(by_signer) => unsigned(by_signer),
+        Blocker::RestoredShares(_) if facts.wait.is_some() => Advice::new(
             WAITS_AFTER_RESTORE,
             "keep the node running. The check takes one epoch, or three if the cluster is down",
         ),
-        Obstacle::RestoredShares(Some(peers)) => Advice::new(WAITS_AFTER_RESTORE, whom_to_ask(facts, peers)),
-        Obstacle::RestoredShares(None) => Advice::new(
+        Blocker::RestoredShares(Some(peers)) => Advice::new(WAITS_AFTER_RESTORE, whom_to_ask(facts, peers)),
+        Blocker::RestoredShares(None) => Advice::new(
             WAITS_AFTER_RESTORE,
             "connect this node to every attesting peer: open its P2P port, and send those operators its address for --p2p-peers",
         ),

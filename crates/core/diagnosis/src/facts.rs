@@ -70,7 +70,7 @@ pub struct Facts {
     /// Whether this node is ready.
     pub readiness: Readiness,
     /// The details of that readiness, if it has any.
-    pub obstacle: Option<Obstacle>,
+    pub blocker: Option<Blocker>,
     /// Why the node is not ready, if that belongs to its start.
     pub wait: Option<Wait>,
     /// The state of the key shares.
@@ -209,7 +209,7 @@ pub struct Failure {
 
 /// What exactly keeps a node from being ready.
 #[derive(Clone, Debug)]
-pub enum Obstacle {
+pub enum Blocker {
     /// None of its keystores opens.
     KeystoresLocked,
     /// These slashed validators hold the brake.

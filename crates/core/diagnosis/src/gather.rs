@@ -11,7 +11,7 @@ use wire::charon::Ability;
 
 use crate::attempts::{Attempt, Component};
 use crate::exits;
-use crate::facts::{Age, Facts, Failure, Isolation, LidoFacts, NodeFacts, Obstacle, Stages, Tally, Wait};
+use crate::facts::{Age, Blocker, Facts, Failure, Isolation, LidoFacts, NodeFacts, Stages, Tally, Wait};
 use crate::history::{History, KEPT_ATTESTATIONS, KINDS, Steps};
 use crate::identity::Identity;
 use crate::nicknames::with_nicknames;
@@ -94,7 +94,7 @@ impl Facts {
                 .last_end()
                 .is_some_and(|end| seconds_between(end, now) < RECOVERY_S),
             readiness,
-            obstacle: moment.obstacle(readiness),
+            blocker: moment.blocker(readiness),
             shares: observed.shares.clone(),
             risks: observed.risks.iter().filter(|(_, end)| now < **end).map(|(risk, _)| *risk).collect(),
             ruled_out: observed.ruled_out.clone(),
@@ -240,18 +240,18 @@ impl Moment<'_> {
         signed
     }
 
-    fn obstacle(&self, readiness: Readiness) -> Option<Obstacle> {
+    fn blocker(&self, readiness: Readiness) -> Option<Blocker> {
         let observed = self.observed;
         match readiness {
-            Readiness::KeysMissing if observed.is_locked_out() => Some(Obstacle::KeystoresLocked),
-            Readiness::Brake => Some(Obstacle::Brake(observed.brake.clone())),
+            Readiness::KeysMissing if observed.is_locked_out() => Some(Blocker::KeystoresLocked),
+            Readiness::Brake => Some(Blocker::Brake(observed.brake.clone())),
             Readiness::DoppelgangerCheck if observed.is_restored => {
-                Some(Obstacle::RestoredShares(observed.unconfirming_peers.clone()))
+                Some(Blocker::RestoredShares(observed.unconfirming_peers.clone()))
             }
-            Readiness::LedgerUnwitnessed => observed.start_check.map(Obstacle::RollbackCheck),
+            Readiness::LedgerUnwitnessed => observed.start_check.map(Blocker::RollbackCheck),
             Readiness::KeysMissing | Readiness::ValidatorClientSilent => {
                 let unsigned = observed.unsigned(self.now, self.spec);
-                if unsigned.is_empty() { None } else { Some(Obstacle::Unsigned(unsigned)) }
+                if unsigned.is_empty() { None } else { Some(Blocker::Unsigned(unsigned)) }
             }
             _ => None,
         }

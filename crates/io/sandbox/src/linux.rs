@@ -32,7 +32,7 @@ const LANDLOCK: ABI = ABI::V1;
 /// # Errors
 /// The test failed for any other reason, such as a lack of memory. An intruder could cause such a failure, so the caller must not turn
 /// confinement off after an error.
-pub fn obstacle() -> io::Result<Option<String>> {
+pub fn blocker() -> io::Result<Option<String>> {
     let trial = std::thread::Builder::new().spawn(try_confining_thread)?;
     trial.join().map_err(|_| io::Error::other("the sandbox self-test panicked"))?
 }
@@ -116,7 +116,7 @@ pub fn detach(name: &CStr) -> io::Result<()> {
 /// Confines this process irreversibly. The process can still read the files beneath `readable`, and asks the broker for all other files.
 ///
 /// # Errors
-/// Fails if the system has an [`obstacle`] to confinement. Also fails if the process has a second thread, because Landlock restricts only
+/// Fails if the system has an [`blocker`] to confinement. Also fails if the process has a second thread, because Landlock restricts only
 /// the calling thread.
 pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
@@ -142,7 +142,7 @@ pub fn enter(broker: OwnedFd, readable: &[PathBuf]) -> io::Result<()> {
 /// # Errors
 /// The system lacks a resource, or the child is killed or cannot be confined.
 pub fn confine_if_supported(access_to: impl Fn(&Path) -> Option<Right> + Sync) -> io::Result<()> {
-    if obstacle()?.is_some() {
+    if blocker()?.is_some() {
         return Ok(());
     }
     let (broker_end, child_end) = broker_pair()?;

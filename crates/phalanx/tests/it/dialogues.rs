@@ -8,7 +8,7 @@ use std::fs;
 use std::net::TcpListener;
 
 use diagnosis::banner::Banner;
-use diagnosis::facts::{Facts, Obstacle, Wait};
+use diagnosis::facts::{Blocker, Facts, Wait};
 use diagnosis::risk::Risk;
 use diagnosis::validator_status::Stage;
 use diagnosis::{NodeStatus, Readiness, diagnose, samples};
@@ -139,7 +139,7 @@ fn banners() -> Vec<Banner> {
         |facts| facts.free_bytes = Some(1_000_000),
         |facts| facts.slashed = 1,
         |facts| {
-            (facts.readiness, facts.obstacle) = (Readiness::KeysMissing, Some(Obstacle::KeystoresLocked));
+            (facts.readiness, facts.blocker) = (Readiness::KeysMissing, Some(Blocker::KeystoresLocked));
         },
     ];
     let waits = [Wait::RestoredShares, Wait::OtherClient, Wait::NewShares].map(|wait| {

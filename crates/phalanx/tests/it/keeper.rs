@@ -14,7 +14,7 @@ use crate::program::{Running, finish, node_directory, phalanx, run_in};
 use crate::run_ends::{free_address, get};
 
 fn require_confinement() {
-    if let Some(why) = sandbox::obstacle().expect("the system has threads") {
+    if let Some(why) = sandbox::blocker().expect("the system has threads") {
         panic!("this machine cannot confine a node: {why}");
     }
 }

@@ -140,7 +140,7 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
         threshold: usize::try_from(lock.definition.threshold).unwrap_or(operators),
         validators: lock.validators.len(),
         on_chain,
-        obstacles: store::damage::find_obstacles(data),
+        blockers: store::damage::find_blockers(data),
         damaged_files: store::damage::find_damaged_files(data, &config.overrides_file),
         exposed_secrets: secrets.exposed(),
         ledger: try_ledger(config, lock, spec),

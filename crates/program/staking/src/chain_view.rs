@@ -80,7 +80,7 @@ impl ChainView {
 
 /// Returns why a validator's exit cannot be signed in `epoch`, if so. An exit in a file `can_wait` until the chain accepts it. Nodes of
 /// Charon and of earlier releases give up when a beacon node refuses an exit.
-pub fn exit_obstacle(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait: bool) -> Option<String> {
+pub fn exit_blocker(validator: &Validator, spec: &Spec, epoch: Epoch, can_wait: bool) -> Option<String> {
     use ValidatorStatus::{
         ActiveExiting, ActiveOngoing, ActiveSlashed, ExitedSlashed, ExitedUnslashed, PendingInitialized,
         PendingQueued, WithdrawalDone, WithdrawalPossible,

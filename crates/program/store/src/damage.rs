@@ -38,7 +38,7 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
 }
 
 /// Returns a message for each damaged file with which the node does not start.
-pub fn find_obstacles(data: &DataDirectory) -> Vec<String> {
+pub fn find_blockers(data: &DataDirectory) -> Vec<String> {
     let errors = [prohibitions::left_lock(data).err(), ends::checked_json(data).err()];
     errors.iter().flatten().map(Error::to_string).collect()
 }

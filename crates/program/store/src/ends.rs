@@ -134,7 +134,7 @@ mod tests {
             let error = read(&data, &cluster.lock, &cluster.nodes[0].key).expect_err("it is refused");
             let said = error.to_string();
             assert!(said.contains(names::ENDS) && said.contains("line 1"), "{said}");
-            assert_eq!(crate::damage::find_obstacles(&data), [said]);
+            assert_eq!(crate::damage::find_blockers(&data), [said]);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::funding::{Advice, NodeState, Observation, Obstacle, Registered, TopUp, advise};
+use cluster::funding::{Advice, Blocker, NodeState, Observation, Registered, TopUp, advise};
 use cluster::{Balance, Lock, Options, Secrets, create, withdrawal_credentials};
 use eth::{Address, DepositData, DepositMessage, Hash32, SignatureBytes, Slot};
 
@@ -67,12 +67,12 @@ fn seen(validator: Option<Registered>, queue: &[DepositData]) -> Observation {
     }
 }
 
-fn advice(validator: Option<Registered>, queue: &[DepositData]) -> Result<Advice, Obstacle> {
+fn advice(validator: Option<Registered>, queue: &[DepositData]) -> Result<Advice, Blocker> {
     advise(&lock(), &ABLE, &[seen(validator, queue)])
 }
 
-fn foreign(credentials: Hash32) -> Result<Advice, Obstacle> {
-    Err(Obstacle::ForeignCredentials(BTreeMap::from([(lock().validators[0].group_key, credentials)])))
+fn foreign(credentials: Hash32) -> Result<Advice, Blocker> {
+    Err(Blocker::ForeignCredentials(BTreeMap::from([(lock().validators[0].group_key, credentials)])))
 }
 
 #[test]
@@ -225,9 +225,9 @@ fn only_a_verified_head_that_is_fresh_by_the_clock_gives_advice() {
         (1_000, false, false),
     ] {
         let told = advise(&lock, &ABLE, &[Observation { head: Slot(head), is_verified, ..seen(None, &[]) }]);
-        assert_eq!(told.err(), (!is_fresh).then_some(Obstacle::NoFreshHead), "{head}");
+        assert_eq!(told.err(), (!is_fresh).then_some(Blocker::NoFreshHead), "{head}");
     }
-    assert_eq!(advise(&lock, &ABLE, &[]), Err(Obstacle::NoFreshHead));
+    assert_eq!(advise(&lock, &ABLE, &[]), Err(Blocker::NoFreshHead));
 }
 
 #[test]
@@ -236,8 +236,8 @@ fn no_beacon_node_alone_gets_a_payment_asked_for() {
     let (empty, paid) = (seen(None, &[]), seen(None, &[deposit(OWNER, 32)]));
     let without_queue = |observed: Observation| Observation { queue: None, ..observed };
     let cases = [
-        (paid.clone(), Err(Obstacle::Disagreement)),
-        (without_queue(seen(waiting(OWNER, 1, 1), &[])), Err(Obstacle::Disagreement)),
+        (paid.clone(), Err(Blocker::Disagreement)),
+        (without_queue(seen(waiting(OWNER, 1, 1), &[])), Err(Blocker::Disagreement)),
         (without_queue(seen(waiting(STRANGER, 1, 1), &[])), foreign(withdrawal_credentials(STRANGER, false))),
         (without_queue(empty.clone()), advice(None, &[])),
     ];
@@ -247,7 +247,7 @@ fn no_beacon_node_alone_gets_a_payment_asked_for() {
     }
     let behind = Observation { head: Slot(980), ..empty.clone() };
     assert_eq!(advise(&lock, &ABLE, &[behind, paid]).map(|told| told.queued), Ok(1));
-    assert_eq!(advise(&lock, &ABLE, &[without_queue(empty)]), Err(Obstacle::UnknownQueue));
+    assert_eq!(advise(&lock, &ABLE, &[without_queue(empty)]), Err(Blocker::UnknownQueue));
     assert_eq!(
         advise(&lock, &ABLE, &[without_queue(seen(waiting(OWNER, 32, 32), &[]))]),
         Ok(Advice::default())
@@ -262,14 +262,14 @@ fn a_payment_needs_enough_nodes_that_run_the_lock_and_are_able() {
             ([ABLE[0], ABLE[0], NodeState::Untold, missing], [ABLE[0], ABLE[0], missing, missing]);
         for needs_money in [seen(None, &[]), seen(waiting(OWNER, 1, 1), &[])] {
             assert!(advise(&lock, &three, std::slice::from_ref(&needs_money)).is_ok());
-            assert_eq!(advise(&lock, &two, &[needs_money]), Err(Obstacle::TooFewNodes));
+            assert_eq!(advise(&lock, &two, &[needs_money]), Err(Blocker::TooFewNodes));
         }
         assert_eq!(advise(&lock, &two, &[seen(waiting(OWNER, 32, 32), &[])]), Ok(Advice::default()));
     }
     let able = |count: usize| [vec![NodeState::Able; count], vec![NodeState::Absent; 4 - count]].concat();
     for (threshold, count) in [(4, 3), (2, 2)] {
         lock.definition.threshold = threshold;
-        assert_eq!(advise(&lock, &able(count), &[seen(None, &[])]), Err(Obstacle::TooFewNodes));
+        assert_eq!(advise(&lock, &able(count), &[seen(None, &[])]), Err(Blocker::TooFewNodes));
     }
 }
 
@@ -283,8 +283,8 @@ fn a_deposit_of_the_lock_is_verified_before_it_is_asked_for() {
             amounts: vec![32 * ETH],
             ..Advice::default()
         };
-        assert_eq!(advise(&lock, &ABLE, &[seen(None, &[])]), Err(Obstacle::NoDeposit(Box::new(needed))));
-        assert_eq!(advise(&lock, &[NodeState::Absent; 4], &[seen(None, &[])]), Err(Obstacle::TooFewNodes));
+        assert_eq!(advise(&lock, &ABLE, &[seen(None, &[])]), Err(Blocker::NoDeposit(Box::new(needed))));
+        assert_eq!(advise(&lock, &[NodeState::Absent; 4], &[seen(None, &[])]), Err(Blocker::TooFewNodes));
     }
 }
 
@@ -300,12 +300,12 @@ fn other_credentials_of_a_funded_split_key_are_named_and_hold_up_no_other_valida
             [Observation { validators: BTreeMap::from([(split, validator)]), ..seen(None, &[]) }]
         };
         let named = BTreeMap::from([(split, credentials)]);
-        let obstacle = Err(Obstacle::ForeignCredentials(named.clone()));
+        let blocker = Err(Blocker::ForeignCredentials(named.clone()));
         lock.validators[1].deposits.clear();
         let told = advise(&lock, &ABLE, &chain(None)).expect("the split key needs no payment");
         assert_eq!((told.unpaid, told.other_credentials), (vec![new], named));
-        assert_eq!(advise(&lock, &ABLE, &chain(Some(Balance::of_first_deposit(ETH)))), obstacle);
+        assert_eq!(advise(&lock, &ABLE, &chain(Some(Balance::of_first_deposit(ETH)))), blocker);
         lock.validators[1].deposits.push(deposit(OWNER, 32));
-        assert_eq!(advise(&lock, &ABLE, &chain(None)), obstacle);
+        assert_eq!(advise(&lock, &ABLE, &chain(None)), blocker);
     }
 }

@@ -28,7 +28,7 @@ pub struct Member {
     /// What is wrong with each of its other files that is damaged.
     pub damaged_files: Vec<String>,
     /// The same for the files with which it does not start.
-    pub obstacles: Vec<String>,
+    pub blockers: Vec<String>,
     /// The files and directories with secrets that other users can read.
     pub exposed_secrets: Vec<String>,
     /// Its slashing ledger.
@@ -86,7 +86,7 @@ impl Member {
         );
 
         let mut findings = vec![Finding::probed("cluster files", Level::Good, &cluster).in_brief(cluster)];
-        findings.extend(self.obstacles.iter().map(|why| Finding::probed("other files", Level::Wrong, why)));
+        findings.extend(self.blockers.iter().map(|why| Finding::probed("other files", Level::Wrong, why)));
         findings
             .extend(self.damaged_files.iter().map(|why| Finding::probed("other files", Level::Poor, why)));
         findings.iter_mut().for_each(|finding| finding.topic = Topic::Cluster);

@@ -16,11 +16,11 @@ pub struct Port {
     /// The addresses to listen on.
     pub addresses: Vec<SocketAddr>,
     /// Why they cannot be listened on. A running node's are not tried.
-    pub obstacle: Option<PortObstacle>,
+    pub blocker: Option<PortBlocker>,
 }
 
 /// Why a port cannot be opened.
-pub enum PortObstacle {
+pub enum PortBlocker {
     /// Another program listens at this address.
     InUse(String),
     /// The system refuses it, with this message.
@@ -73,7 +73,7 @@ impl Port {
 
         let addresses = self.addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         let unreached = format!("no peer has connected to {addresses} from outside");
-        let (seen, step) = match (node, &self.obstacle) {
+        let (seen, step) = match (node, &self.blocker) {
             (Some(node), _) if node.has_a_peer() => {
                 (unreached, format!("first check whether the missing peers are running. If they are, {OPEN_PORT}"))
             }
@@ -82,12 +82,12 @@ impl Port {
                 format!("{addresses} is available, but only a peer connection can show whether it is reachable from outside"),
                 "check again while the nodes are running".to_owned(),
             ),
-            (None, Some(PortObstacle::InUse(address))) => (
+            (None, Some(PortBlocker::InUse(address))) => (
                 format!("{address} is already in use"),
                 "if this node is using it, pass its --monitoring-address. Otherwise choose a different --p2p-tcp-address"
                     .to_owned(),
             ),
-            (None, Some(PortObstacle::Refused(why))) => return Finding::probed(TITLE, Level::Wrong, why),
+            (None, Some(PortBlocker::Refused(why))) => return Finding::probed(TITLE, Level::Wrong, why),
         };
         Finding::probed(TITLE, Level::Poor, seen).with_step(step)
     }

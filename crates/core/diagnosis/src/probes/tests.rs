@@ -52,7 +52,7 @@ fn healthy() -> Probes {
         validators: 2,
         on_chain: validators::Validators::default(),
         damaged_files: Vec::new(),
-        obstacles: Vec::new(),
+        blockers: Vec::new(),
         exposed_secrets: Vec::new(),
         ledger: Ledger::Intact("ledger".to_owned()),
         confinement: Confinement::Confined { is_as_root: false },
@@ -75,7 +75,7 @@ fn healthy() -> Probes {
             ..BeaconNodes::default()
         },
         builders: Builders::default(),
-        port: Port { addresses: vec![([127, 0, 0, 1], 3610).into()], obstacle: None },
+        port: Port { addresses: vec![([127, 0, 0, 1], 3610).into()], blocker: None },
         cluster: Cluster::Joined(Box::new(member)),
     }
 }

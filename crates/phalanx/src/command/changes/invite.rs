@@ -151,7 +151,7 @@ fn opened(pending_changes: &mut PendingChanges<'_>) -> anyhow::Result<PendingInv
     loop {
         let pending =
             PendingInvitation::load(&pending_changes.stored)?.context("the invitation was retracted")?;
-        let why = match &pending.obstacle {
+        let why = match &pending.blocker {
             _ if pending.line.is_some() => return Ok(pending),
             Some(why) => why,
             None if Instant::now() < until => {

@@ -64,7 +64,7 @@ fn member(status: NodeStatus) -> Member {
         validators: 1,
         on_chain: Default::default(),
         damaged_files: Vec::new(),
-        obstacles: Vec::new(),
+        blockers: Vec::new(),
         exposed_secrets: Vec::new(),
         ledger: Ledger::Intact("slashing-ledger.sqlite".to_owned()),
         confinement: Confinement::Confined { is_as_root: false },
@@ -84,7 +84,7 @@ fn probes(status: NodeStatus) -> Probes {
         machine: Machine { is_clock_synchronised: Some(true), disk, proxy: None },
         beacon_nodes: beacon_nodes(&status),
         builders: Default::default(),
-        port: Port { addresses: vec![([0, 0, 0, 0], 3610).into()], obstacle: None },
+        port: Port { addresses: vec![([0, 0, 0, 0], 3610).into()], blocker: None },
         cluster: Cluster::Joined(Box::new(member(status))),
     }
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use cluster::funding::{Advice, NodeState, Obstacle};
+use cluster::funding::{Advice, Blocker, NodeState};
 use cluster::{Definition, GroupKey, Lock, Network, OperatorName};
 use diagnosis::lido;
 use eth::{DepositData, Hash32};
@@ -165,13 +165,13 @@ fn no_file_for_lido(split: &Split) -> String {
     )
 }
 
-fn allows_payment(advised: &Result<Advice, Obstacle>) -> bool {
-    advised.as_ref().is_ok_and(Advice::asks_for_payment) || matches!(advised, Err(Obstacle::NoDeposit(_)))
+fn allows_payment(advised: &Result<Advice, Blocker>) -> bool {
+    advised.as_ref().is_ok_and(Advice::asks_for_payment) || matches!(advised, Err(Blocker::NoDeposit(_)))
 }
 
 /// What stands in place of any text that allows a payment, while the nodes of these operators report that they have no backup.
 pub(in crate::command) fn backups_first(
-    advised: &Result<Advice, Obstacle>,
+    advised: &Result<Advice, Blocker>,
     nodes: &[NodeState],
     lacking: &[OperatorName],
 ) -> Option<String> {
@@ -190,7 +190,7 @@ pub(in crate::command) fn backups_first(
 
 /// What comes before any text that allows a payment, if the nodes of these operators tell nothing of backups, as other programs do.
 pub(in crate::command) fn untold_backups(
-    advised: &Result<Advice, Obstacle>,
+    advised: &Result<Advice, Blocker>,
     untold: &[OperatorName],
 ) -> String {
     if allows_payment(advised) && !untold.is_empty() {
@@ -415,15 +415,15 @@ pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
 }
 
 /// Why nobody should pay, and what to do. `problems` are those of the beacon nodes.
-pub(in crate::command) fn obstacle_text(
-    obstacle: &Obstacle,
+pub(in crate::command) fn blocker_text(
+    blocker: &Blocker,
     lock: &Lock,
     nodes: &[NodeState],
     problems: &[String],
 ) -> String {
     let listed = terminal::one_line(&problems.join("; "));
-    let text = match obstacle {
-        Obstacle::ForeignCredentials(validators) => {
+    let text = match blocker {
+        Blocker::ForeignCredentials(validators) => {
             let named = validators.iter().map(|(key, to)| format!("  validator {key}: {}\n", recipient(to)));
             format!(
                 "WARNING: do not deposit. These validators do not withdraw to the address in the cluster lock:\n{}A validator's first \
@@ -433,25 +433,25 @@ pub(in crate::command) fn obstacle_text(
                 problems_text(problems).map(|text| format!("\n{text}")).unwrap_or_default()
             )
         }
-        Obstacle::NoFreshHead => format!(
+        Blocker::NoFreshHead => format!(
             "Do not deposit yet: no beacon node is synced ({listed}). Wait for one to sync, and check this machine's clock."
         ),
-        Obstacle::Disagreement => {
+        Blocker::Disagreement => {
             "Do not deposit yet: the beacon nodes disagree about the validators or their deposits. If this persists, one of them is \
              wrong and should be removed."
                 .to_owned()
         }
-        Obstacle::UnknownQueue => format!(
+        Blocker::UnknownQueue => format!(
             "Do not deposit yet: no beacon node returned the deposit queue ({listed}). Add one that does, or use a block explorer to \
              check each validator for existing deposits and their withdrawal address."
         ),
-        Obstacle::TooFewNodes => {
+        Blocker::TooFewNodes => {
             format!("Do not deposit yet. {} That is not enough to perform duties.", nodes_text(nodes))
         }
-        Obstacle::Amounts(error) => {
+        Blocker::Amounts(error) => {
             format!("Do not use any deposit in the cluster lock: {error}. Create new ones with `phalanx deposit sign`.")
         }
-        Obstacle::NoDeposit(advice) => no_deposit_text(&Split::of(advice, lock), nodes, problems),
+        Blocker::NoDeposit(advice) => no_deposit_text(&Split::of(advice, lock), nodes, problems),
     };
     with_lido_notice(&lock.definition, text)
 }

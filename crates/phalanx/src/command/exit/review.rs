@@ -6,7 +6,7 @@ use cluster::{GroupKey, Lock};
 use error_help::Explanation;
 use eth::{Epoch, ValidatorIndex, VoluntaryExit};
 use setup::suggestion::warnings::{BLOCKED_EXITS_ARE_SIGNED, blocked_exits};
-use staking::chain_view::{ChainView, exit_obstacle};
+use staking::chain_view::{ChainView, exit_blocker};
 
 use super::forecast::forecast;
 
@@ -21,8 +21,8 @@ pub(in crate::command) fn able(
     let mut left_out = Vec::new();
     for key in lock.validators.iter().map(|validator| validator.group_key).filter(is_named) {
         let known = chain.validators.get(&key).ok_or_else(|| "is not on chain yet".to_owned());
-        let obstacle = |known| exit_obstacle(known, &chain.spec, chain.epoch(), can_wait);
-        match known.and_then(|known| obstacle(known).map_or(Ok(known.index), Err)) {
+        let blocker = |known| exit_blocker(known, &chain.spec, chain.epoch(), can_wait);
+        match known.and_then(|known| blocker(known).map_or(Ok(known.index), Err)) {
             Ok(index) => able.push((key, index)),
             Err(why) => left_out.push(format!("  {key} {why}")),
         }

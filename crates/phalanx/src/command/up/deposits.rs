@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cluster::funding::{self, Obstacle};
+use cluster::funding::{self, Blocker};
 use staking::chain_view::Endpoints;
 use staking::deposits::ClusterView;
 use store::{cluster_files, names};
@@ -74,7 +74,7 @@ fn wait_for_advice(
             continue;
         }
         // The chain is looked at once even without enough nodes, since mostly all is paid.
-        if told == Some(discriminant(&Obstacle::TooFewNodes)) && !funding::has_enough_nodes(&lock, &nodes) {
+        if told == Some(discriminant(&Blocker::TooFewNodes)) && !funding::has_enough_nodes(&lock, &nodes) {
             continue;
         }
         let lacking = view.with_backup(&lock, Some(false));
@@ -89,7 +89,7 @@ fn wait_for_advice(
             continue;
         }
         let caution = advice::untold_backups(&advised, &view.with_backup(&lock, None));
-        let obstacle = match advised {
+        let blocker = match advised {
             Ok(advice) => {
                 let reader =
                     if view.position() == Some(0) { Reader::FirstOperator } else { Reader::OtherOperator };
@@ -97,22 +97,22 @@ fn wait_for_advice(
                     caution + &advice::advice_text(&advice, &lock, &nodes, &chain.problems, reader, data)?
                 );
             }
-            Err(obstacle) => obstacle,
+            Err(blocker) => blocker,
         };
-        let text = caution + &advice::obstacle_text(&obstacle, &lock, &nodes, &chain.problems);
-        delay = match obstacle {
-            Obstacle::ForeignCredentials(_) | Obstacle::Amounts(_) | Obstacle::NoDeposit(_) => {
+        let text = caution + &advice::blocker_text(&blocker, &lock, &nodes, &chain.problems);
+        delay = match blocker {
+            Blocker::ForeignCredentials(_) | Blocker::Amounts(_) | Blocker::NoDeposit(_) => {
                 return Ok(text);
             }
-            Obstacle::Disagreement | Obstacle::UnknownQueue => QUEUE_POLL_INTERVAL,
-            Obstacle::NoFreshHead | Obstacle::TooFewNodes => CHAIN_POLL_INTERVAL,
+            Blocker::Disagreement | Blocker::UnknownQueue => QUEUE_POLL_INTERVAL,
+            Blocker::NoFreshHead | Blocker::TooFewNodes => CHAIN_POLL_INTERVAL,
         };
-        if told.replace(discriminant(&obstacle)) == told {
+        if told.replace(discriminant(&blocker)) == told {
             continue;
         }
-        match obstacle {
+        match blocker {
             // The operator has to act. Other obstacles mostly pass by themselves.
-            Obstacle::UnknownQueue => terminal::say(&text)?,
+            Blocker::UnknownQueue => terminal::say(&text)?,
             _ => tracing::info!(topic = "cmd", "{text}"),
         }
     }

@@ -54,7 +54,7 @@ fn rebuild(path: &Path) -> Result<(), FileError> {
 /// # Errors
 /// The process cannot be confined, or the history cannot be read.
 pub fn write_history_rows(path: &Path) -> Result<(), FileError> {
-    if let Some(why) = sandbox::obstacle()? {
+    if let Some(why) = sandbox::blocker()? {
         return Err(io::Error::other(why).into());
     }
     // SQLite writes to the file when it undoes an interrupted change.

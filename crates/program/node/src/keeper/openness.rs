@@ -46,15 +46,15 @@ impl UnconfinedReason {
     /// # Errors
     /// Confinement is required but impossible. Also fails if the system lacks the resources to test whether confinement works.
     pub fn of(config: &Config) -> Result<Option<UnconfinedReason>, Error> {
-        UnconfinedReason::decide(config, sandbox::obstacle)
+        UnconfinedReason::decide(config, sandbox::blocker)
     }
 
     /// Returns the reason why the node has to run unconfined, or `None` if it runs confined.
     ///
-    /// `obstacle` tests whether the system supports confinement, and returns an explanation if the system does not.
+    /// `blocker` tests whether the system supports confinement, and returns an explanation if the system does not.
     fn decide(
         config: &Config,
-        obstacle: impl FnOnce() -> io::Result<Option<String>>,
+        blocker: impl FnOnce() -> io::Result<Option<String>>,
     ) -> Result<Option<UnconfinedReason>, Error> {
         if let Some(reason) = UnconfinedReason::by_settings(config) {
             if config.requires_confinement {
@@ -64,9 +64,9 @@ impl UnconfinedReason {
         }
         // A confined node has no access to the key shares. A ceremony or a recovery needs them, so the node runs unconfined for that time.
         let temporary_reason = UnconfinedReason::temporary_reason_in(&config.data);
-        let system_obstacle = obstacle().map_err(Error::Confinement)?;
+        let system_blocker = blocker().map_err(Error::Confinement)?;
         // If the system supports confinement, only the temporary reason can keep the node unconfined.
-        let Some(why) = system_obstacle else { return Ok(temporary_reason) };
+        let Some(why) = system_blocker else { return Ok(temporary_reason) };
         // The system cannot confine the node. An intruder might have caused that on purpose. So once a node has run confined, it must never
         // fall back to running unconfined.
         let must_be_confined = config.requires_confinement || has_run_confined(&config.data);

@@ -53,7 +53,7 @@ fn run_harness(words: &[&str]) {
         println!("test intruder ... ignored, needs Landlock and seccomp");
         return;
     }
-    if let Some(why) = sandbox::obstacle().expect("the system has threads") {
+    if let Some(why) = sandbox::blocker().expect("the system has threads") {
         panic!("this machine cannot confine a node: {why}");
     }
     test();

@@ -161,7 +161,7 @@ pub async fn collect(sources: &Sources) -> Result<Collected, Error> {
     let backup = Backup { manifest, files: files.0 };
     let validators = lock.validators.len();
     let chain = store::chain_file::ChainFile::of(data).known(lock.definition.fork_version);
-    let mut unusable = store::damage::find_obstacles(data);
+    let mut unusable = store::damage::find_blockers(data);
     unusable.extend(store::damage::find_damaged_files(data, &sources.overrides_file));
     unusable.extend(chain.err().map(|error| error.to_string()));
     Ok(Collected { backup, operator, validators, without_keystore, lacks_passphrase, with_shares, unusable })

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use cluster::OperatorName;
-use diagnosis::probes::network::{Peer, Peers, Port, PortObstacle, Reach};
+use diagnosis::probes::network::{Peer, Peers, Port, PortBlocker, Reach};
 use diagnosis::probes::running_node::RunningNode;
 use futures::future::join_all;
 use net::peers::{self, ListenError};
@@ -24,17 +24,17 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 pub(super) fn port(config: &Config, node_runs: bool) -> Port {
     let addresses = config.p2p_tcp_addresses.iter().chain(&config.p2p_udp_addresses).copied().collect();
     if node_runs {
-        return Port { addresses, obstacle: None };
+        return Port { addresses, blocker: None };
     }
 
-    let obstacle = match peers::require_free(&config.p2p_tcp_addresses) {
+    let blocker = match peers::require_free(&config.p2p_tcp_addresses) {
         Ok(()) => None,
         Err(ListenError { address, cause, .. }) if cause.kind() == ErrorKind::AddrInUse => {
-            Some(PortObstacle::InUse(address.to_string()))
+            Some(PortBlocker::InUse(address.to_string()))
         }
-        Err(error) => Some(PortObstacle::Refused(error.to_string())),
+        Err(error) => Some(PortBlocker::Refused(error.to_string())),
     };
-    Port { addresses, obstacle }
+    Port { addresses, blocker }
 }
 
 pub(super) async fn peers(config: &Config, membership: &Membership, node: Option<&RunningNode>) -> Peers {

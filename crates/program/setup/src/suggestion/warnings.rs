@@ -11,7 +11,7 @@ use eth::{Address, Epoch, SignedVoluntaryExit, Spec, ValidatorRegistration, Volu
 use qbft::PeerIndex;
 use reconfiguration::exit_record::{ExitRecord, Holder};
 use reconfiguration::{Board, Content, Entry, State};
-use staking::chain_view::{Validator, exit_obstacle};
+use staking::chain_view::{Validator, exit_blocker};
 use store::fees::{self, LastPaid};
 
 /// The registration that is in effect for each validator.
@@ -117,8 +117,8 @@ pub fn blocked_exits<'a>(
     epoch: Epoch,
 ) -> Vec<String> {
     let warning = |(key, exit): &(GroupKey, VoluntaryExit)| {
-        let obstacle = exit_obstacle(on_chain(key)?, spec, epoch, false)?;
-        Some(format!("validator {} {obstacle}", exit.validator_index))
+        let blocker = exit_blocker(on_chain(key)?, spec, epoch, false)?;
+        Some(format!("validator {} {blocker}", exit.validator_index))
     };
     exits.iter().filter_map(warning).collect()
 }

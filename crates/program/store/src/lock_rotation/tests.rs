@@ -152,8 +152,8 @@ fn a_switch_that_is_interrupted_at_any_step_keeps_the_old_lock_and_goes_on() {
     ];
     for (name, is_directory) in steps {
         let changing = Changing::new();
-        let obstacle = changing.file(&name.replace("ID", &Id(changing.cluster.lock.lock_hash).to_string()));
-        if is_directory { fs::create_dir_all(obstacle.join("x")) } else { fs::write(&obstacle, "") }
+        let blocker = changing.file(&name.replace("ID", &Id(changing.cluster.lock.lock_hash).to_string()));
+        if is_directory { fs::create_dir_all(blocker.join("x")) } else { fs::write(&blocker, "") }
             .expect("made");
         assert!(changing.switch().is_err() && changing.lock_rotation().is_switching(), "{name}");
         let deletable = FormerShares::all(&changing.data(), changing.cluster.lock.lock_hash);
@@ -162,8 +162,7 @@ fn a_switch_that_is_interrupted_at_any_step_keeps_the_old_lock_and_goes_on() {
             cluster_files::load_lock(&changing.file(names::LOCK)).expect("a lock"),
             changing.cluster.lock
         );
-        if is_directory { fs::remove_dir_all(&obstacle) } else { fs::remove_file(&obstacle) }
-            .expect("removed");
+        if is_directory { fs::remove_dir_all(&blocker) } else { fs::remove_file(&blocker) }.expect("removed");
         changing.switch().expect("it goes on");
         changing.require_switched();
     }

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::*;
 use crate::probes::machine::Proxy;
-use crate::probes::network::PortObstacle;
+use crate::probes::network::PortBlocker;
 use crate::probes::running_node::Pings;
 use crate::probes::signers::Passwords;
 use crate::readiness::Readiness;
@@ -95,7 +95,7 @@ fn only_peers_prove_that_the_port_is_open() {
         GOOD,
         "has connected",
     );
-    after(|probes| probes.port.obstacle = Some(PortObstacle::Refused("denied".to_owned())))
+    after(|probes| probes.port.blocker = Some(PortBlocker::Refused("denied".to_owned())))
         .assert("port", WRONG, "denied");
 }
 

@@ -81,7 +81,7 @@ fn a_failed_node_is_something_to_do_also_when_all_is_paid() {
 fn missing_backups_come_before_every_payment_and_before_nothing_else() {
     let unpaid = Advice { unpaid: vec![GroupKey(eth::PublicKeyBytes([1; 48]))], ..Advice::default() };
     let lacking = [1_u8, 3].map(OperatorName::at);
-    for advised in [Ok(unpaid.clone()), Err(Obstacle::NoDeposit(Box::new(unpaid)))] {
+    for advised in [Ok(unpaid.clone()), Err(Blocker::NoDeposit(Box::new(unpaid)))] {
         let text = backups_first(&advised, &READY, &lacking).expect("a payment is withheld");
         assert!(
             text.contains("BACKUPS FIRST: do not deposit") && text.contains("by operators 1 and 3."),
@@ -90,7 +90,7 @@ fn missing_backups_come_before_every_payment_and_before_nothing_else() {
         assert_eq!(backups_first(&advised, &READY, &[]), None);
         assert!(untold_backups(&advised, &lacking).contains("ask operators 1 and 3 to confirm"));
     }
-    for advised in [Ok(Advice::default()), Err(Obstacle::TooFewNodes)] {
+    for advised in [Ok(Advice::default()), Err(Blocker::TooFewNodes)] {
         assert_eq!(backups_first(&advised, &READY, &lacking), None);
         assert_eq!(untold_backups(&advised, &lacking), "");
     }
@@ -168,13 +168,13 @@ fn problems_and_other_credentials_are_named_with_each_payment() {
     };
     let problems = ["the first is down".to_owned()];
     let asked = advice_text(&advice, &lock, &READY, &problems, Reader::Asker, data.path()).expect("a text");
-    let foreign = obstacle_text(
-        &Obstacle::ForeignCredentials(advice.other_credentials.clone()),
+    let foreign = blocker_text(
+        &Blocker::ForeignCredentials(advice.other_credentials.clone()),
         &lock,
         &READY,
         &problems,
     );
-    let unsigned = obstacle_text(&Obstacle::NoDeposit(Box::new(advice)), &lock, &READY, &problems);
+    let unsigned = blocker_text(&Blocker::NoDeposit(Box::new(advice)), &lock, &READY, &problems);
     for text in [&asked, &foreign, &unsigned] {
         assert!(text.contains("the first is down") && text.contains("0x0303030303"), "{text}");
     }
@@ -231,8 +231,8 @@ fn nobody_is_asked_to_pay_for_a_lido_validator() {
 
         let unsigned = Advice { unpaid: vec![key], amounts: vec![32 * GWEI], ..Advice::default() };
         assert_eq!(Split::of(&unsigned, &lock).has_next_step(), network == "hoodi");
-        assert_asks_for_no_payment(&obstacle_text(
-            &Obstacle::NoDeposit(Box::new(unsigned)),
+        assert_asks_for_no_payment(&blocker_text(
+            &Blocker::NoDeposit(Box::new(unsigned)),
             &lock,
             &nodes,
             &[],

@@ -94,7 +94,7 @@ impl Inviter {
     async fn serve_one(&self, stored: &mut StoredBoard, rendezvous: &Rendezvous) -> Result<(), Error> {
         let Some(found) = block_in_place(|| PendingInvitation::load(stored))? else { return Ok(()) };
         let guest = found.key(&self.key.public_key()).public_key();
-        let is_new = found.line.is_none() && found.obstacle.is_none();
+        let is_new = found.line.is_none() && found.blocker.is_none();
         let places = if is_new { self.places(&found, rendezvous).await } else { Default::default() };
         let Some(pending) = block_in_place(|| self.complete(stored, &found, places))? else { return Ok(()) };
         let invitation = pending.line.as_ref().and_then(|line| line.parse::<Invitation>().ok());
@@ -202,7 +202,7 @@ impl Inviter {
         if !is_of_use(&pending, stored) {
             return PendingInvitation::remove(stored).map(|()| None);
         }
-        if pending.line.is_none() && pending.obstacle.is_none() {
+        if pending.line.is_none() && pending.blocker.is_none() {
             let invitation = Invitation {
                 first: self.key.public_key(),
                 operator: OF_RUNNING_CLUSTER,
@@ -213,7 +213,7 @@ impl Inviter {
                 secret: pending.secret,
             };
             if invitation.addresses.is_empty() && invitation.relays.is_empty() {
-                pending.obstacle = Some(UNREACHABLE.to_owned())
+                pending.blocker = Some(UNREACHABLE.to_owned())
             } else {
                 pending.line = Some(invitation.to_string())
             }

@@ -31,7 +31,8 @@ pub struct PendingInvitation {
     /// The text for the newcomer, once the node has put its addresses into it.
     pub line: Option<String>,
     /// Why the node cannot serve it.
-    pub obstacle: Option<String>,
+    #[serde(rename = "obstacle")]
+    pub blocker: Option<String>,
     /// The suggestion that the node has made for the newcomer that used it.
     pub suggestion: Option<Id>,
 }
@@ -48,7 +49,7 @@ impl PendingInvitation {
             lifetime_s: lifetime.as_secs(),
             public_ip: None,
             line: None,
-            obstacle: None,
+            blocker: None,
             suggestion: None,
         }
     }
