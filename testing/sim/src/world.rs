@@ -24,7 +24,6 @@ pub mod fake;
 mod fees;
 pub mod gloas;
 mod headers;
-mod lapses;
 mod leaving;
 pub mod lies;
 mod links;
@@ -41,6 +40,7 @@ mod shorthand;
 mod stage;
 mod stepping;
 mod traces;
+mod transient_faults;
 mod uplink;
 mod wall_time;
 

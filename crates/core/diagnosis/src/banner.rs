@@ -156,7 +156,9 @@ impl Problem {
 fn is_part_of_outage(trouble: &Finding, verdict: &Verdict) -> bool {
     verdict.has(Subject::Standstill)
         && match trouble.key {
-            Subject::BeaconNode(_) | Subject::Risk(_) | Subject::Lapse(_) => !verdict.has(Subject::NotReady),
+            Subject::BeaconNode(_) | Subject::Risk(_) | Subject::Degradation(_) => {
+                !verdict.has(Subject::NotReady)
+            }
             Subject::Peer(_) | Subject::PeerSigning(_) | Subject::NotReady | Subject::TwoClientRule => true,
             _ => false,
         }

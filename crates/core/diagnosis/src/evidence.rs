@@ -10,7 +10,7 @@ use crate::facts::{Age, Facts};
 use crate::findings::remembered;
 use crate::losses::is_missed;
 use crate::readiness::Readiness;
-use crate::risk::{Lapse, Risk};
+use crate::risk::{Degradation, Risk};
 use crate::status::{NodeState, Subject, Verdict};
 
 /// Whether the node at this position can sign, and has run long enough to know that.
@@ -67,10 +67,10 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::Stall => sees_chain && verdict.margin.able >= facts.needed,
         // The count is zero unless a healthy beacon node has reported one.
         Subject::Finality => facts.epochs_without_finality > 0,
-        Subject::Lapse(Lapse::Liveness) => {
-            facts.ruled_out.contains(&subject) && !facts.lapses.contains_key(&Lapse::Liveness)
+        Subject::Degradation(Degradation::Liveness) => {
+            facts.ruled_out.contains(&subject) && !facts.degradations.contains_key(&Degradation::Liveness)
         }
-        Subject::Lapse(Lapse::Events(position)) => {
+        Subject::Degradation(Degradation::Events(position)) => {
             facts.beacon_nodes.get(position).is_none_or(|(_, condition)| *condition != Condition::Down)
         }
 
@@ -83,7 +83,7 @@ pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> boo
         Subject::SharesEnd => facts.readiness != Readiness::SharesExpired,
         Subject::Risk(Risk::OtherClient) => facts.readiness.is_ready(),
         // A settled node has tried everything that it is configured to do.
-        Subject::Risk(_) | Subject::Lapse(_) => {
+        Subject::Risk(_) | Subject::Degradation(_) => {
             facts.ruled_out.contains(&subject) || facts.nodes[facts.me].age == Age::Settled
         }
         _ => true,
@@ -145,7 +145,7 @@ mod tests {
             (Subject::Stall, &[CUT_OFF]),
             (Subject::Stall, &[BEACON_NODE_DOWN]),
             (Subject::Finality, &[|facts| facts.epochs_without_finality = 0]),
-            (Subject::Lapse(Lapse::Events(0)), &[BEACON_NODE_DOWN]),
+            (Subject::Degradation(Degradation::Events(0)), &[BEACON_NODE_DOWN]),
             (Subject::Disk, &[|facts| facts.free_bytes = None]),
             (Subject::Gloas, &[|facts| facts.is_gloas_test_pending = true]),
             (Subject::SharesEnd, &[|facts| facts.readiness = Readiness::SharesExpired]),

@@ -12,7 +12,7 @@ use reconfiguration::lifecycle::PeerLock;
 use crate::beacon_nodes;
 use crate::facts::{Blocker, Facts};
 use crate::readiness::Readiness;
-use crate::risk::Lapse;
+use crate::risk::Degradation;
 use crate::step::Step;
 use crate::words::{Advice, listed};
 
@@ -47,7 +47,8 @@ pub fn in_general(readiness: Readiness) -> Advice {
 
 /// `None` while a beacon node's outage is the present problem.
 pub(crate) fn liveness_rejected(facts: &Facts) -> Option<Advice> {
-    let response = facts.lapses.get(&Lapse::Liveness).filter(|_| !facts.readiness.blames_beacon_node())?;
+    let response =
+        facts.degradations.get(&Degradation::Liveness).filter(|_| !facts.readiness.blames_beacon_node())?;
     let cause = format!(
         "the doppelganger check needs liveness requests, and every synced beacon node rejects them ({response})"
     );

@@ -28,7 +28,7 @@ use crate::gloas::{Gap, GapKinds};
 use crate::history::Stall;
 use crate::readiness::Readiness;
 use crate::rewards::Earning;
-use crate::risk::{Lapse, Risk};
+use crate::risk::{Degradation, Risk};
 use crate::shares::{SharesFacts, SharesNotice};
 use crate::status::{Change, Subject};
 
@@ -97,7 +97,7 @@ pub struct Facts {
     /// Which of them are stuck without peers.
     pub isolation: Isolation,
     /// What they fail to do, with their answers.
-    pub lapses: BTreeMap<Lapse, String>,
+    pub degradations: BTreeMap<Degradation, String>,
     /// Whether blocks keep reaching them after the attestations are due.
     pub are_heads_late: bool,
     /// Whether the cluster's beacon nodes disagree about source and target.

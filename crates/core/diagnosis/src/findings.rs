@@ -56,7 +56,7 @@ pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     troubles.extend(income::poor_rewards(facts, nodes));
     troubles.extend(facts.lido.wrong_fees.as_ref().map(of_lido_fees));
     troubles.extend(income::broken_trust(facts));
-    troubles.extend(beacon_nodes::lapses(facts));
+    troubles.extend(beacon_nodes::degradations(facts));
     troubles.extend(income::builders_off(facts));
     troubles.extend(income::builder_setting(facts));
     troubles.extend(bottleneck::finding(facts, nodes));

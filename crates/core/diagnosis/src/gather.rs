@@ -106,7 +106,7 @@ impl Facts {
             changes,
             beacon_nodes: observed.beacon_endpoints.iter().cloned().zip(conditions).collect(),
             isolation: Isolation::of(&overview, &observed.peerless_beacon_nodes, me),
-            lapses: observed.lapses.clone(),
+            degradations: observed.degradations.clone(),
             are_heads_late: observed.heads.are_late(),
             is_split: !overview.split.is_empty(),
             fork_dissent: observed.fork_dissent.clone(),

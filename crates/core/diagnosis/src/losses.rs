@@ -7,7 +7,7 @@ use eth::Slot;
 use crate::attempts::Miss;
 use crate::facts::{Facts, Tally};
 use crate::history::Stall;
-use crate::risk::Lapse;
+use crate::risk::Degradation;
 use crate::status::Subject;
 use crate::step::Step;
 use crate::words::{Advice, seconds};
@@ -100,8 +100,11 @@ pub struct Loss {
 
 /// The names of the subjects that are losses, for the metric `phalanx_losing`.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    let of_fees =
-        [Subject::Fees, Subject::Lapse(Lapse::FeeRecipients(0)), Subject::Lapse(Lapse::Registrations)];
+    let of_fees = [
+        Subject::Fees,
+        Subject::Degradation(Degradation::FeeRecipients(0)),
+        Subject::Degradation(Degradation::Registrations),
+    ];
     RULES.iter().map(|rule| Subject::Loss(rule.kind)).chain(of_fees).map(Subject::name)
 }
 

@@ -39,7 +39,7 @@ use crate::gloas::Gap;
 use crate::history::History;
 use crate::onsets::Onsets;
 use crate::rewards::Earning;
-use crate::risk::{Lapse, Risk};
+use crate::risk::{Degradation, Risk};
 use crate::shares::SharesFacts;
 use crate::status::{Change, Subject};
 use crate::validator_status::ValidatorSummary;
@@ -111,7 +111,7 @@ pub struct Observations {
     /// The engine's latest review of the cluster's beacon nodes.
     pub beacon_overview: Option<Arc<Overview>>,
     /// The present lapses, each with what the beacon node has answered.
-    pub(crate) lapses: BTreeMap<Lapse, String>,
+    pub(crate) degradations: BTreeMap<Degradation, String>,
     /// Which of this node's beacon nodes schedule other forks than it follows.
     pub fork_dissent: Option<ForkDissent>,
     /// The epoch in which the beacon nodes have last told their finalized epoch, and that finalized epoch.
@@ -243,12 +243,12 @@ impl Observations {
     }
 
     /// Begins or renews a lapse with the beacon node's answer, or ends it with `None`.
-    pub fn note_lapse(&mut self, lapse: Lapse, answer: Option<String>) {
+    pub fn note_degradation(&mut self, degradation: Degradation, answer: Option<String>) {
         match answer {
-            Some(answer) => _ = self.lapses.insert(lapse, answer),
+            Some(answer) => _ = self.degradations.insert(degradation, answer),
             None => {
-                self.lapses.remove(&lapse);
-                self.rule_out(Subject::Lapse(lapse));
+                self.degradations.remove(&degradation);
+                self.rule_out(Subject::Degradation(degradation));
             }
         }
     }

@@ -7,7 +7,7 @@ pub const TOO_LITTLE_SPACE: u64 = 200 << 20;
 
 /// Something that a beacon node fails to do, although it is healthy otherwise. Beacon nodes go by their positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lapse {
+pub enum Degradation {
     /// It has not acknowledged the fee recipients, or the proposer preferences.
     FeeRecipients(usize),
     /// None of them has accepted the builder registrations.

@@ -34,7 +34,7 @@ struct Inner {
     /// The latest slot in which each route has refused its first request.
     refused: Mutex<BTreeMap<String, Slot>>,
     /// The routes that have had their lapse.
-    lapsed: Mutex<BTreeSet<String>>,
+    faulted_routes: Mutex<BTreeSet<String>>,
     /// The latest slot whose block was requested too early.
     spoiled: Mutex<Option<Slot>>,
     /// Until when it answers nothing, in nanoseconds since genesis.
@@ -52,7 +52,7 @@ impl Endpoint {
             faults,
             requests,
             refused: Mutex::default(),
-            lapsed: Mutex::default(),
+            faulted_routes: Mutex::default(),
             spoiled: Mutex::default(),
             busy_until_ns: i64::MIN.into(),
         }))
@@ -104,8 +104,12 @@ impl Endpoint {
     }
 
     /// Notes that the route has its lapse now. Returns false if it has had one before.
-    pub(crate) fn take_lapse(&self, route: &str) -> bool {
-        self.0.lapsed.lock().expect("nothing panics while it holds the routes").insert(route.to_owned())
+    pub(crate) fn take_transient_fault(&self, route: &str) -> bool {
+        self.0
+            .faulted_routes
+            .lock()
+            .expect("nothing panics while it holds the routes")
+            .insert(route.to_owned())
     }
 
     /// Whether this request for the slot's block comes too early, or an earlier one did.

@@ -18,7 +18,7 @@ pub enum Fault {
     /// It answers the first request of each route in each slot with 503.
     RefusesOnce,
     /// The first request of each route goes wrong in this way, and all later ones succeed.
-    Lapse(Lapse),
+    TransientFault(TransientFault),
     /// It accepts connections and answers nothing, and its event streams are silent.
     Hung,
     /// It sees no more blocks. It calls itself synced, with its execution client online, and serves duties on its old head.
@@ -56,7 +56,7 @@ pub enum Fault {
 
 /// What goes wrong with a single request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lapse {
+pub enum TransientFault {
     /// It has no effect, and is never answered.
     Lost,
     /// Its answer takes a quarter of a slot.
@@ -94,11 +94,11 @@ const WITHOUT_NUMBER: [(&str, Fault); 22] = [
     ("v1-only", Fault::V1Only),
     ("keeps-blocks", Fault::KeepsBlocks),
     ("refuses-once", Fault::RefusesOnce),
-    ("first-lost", Fault::Lapse(Lapse::Lost)),
-    ("first-late", Fault::Lapse(Lapse::Late)),
-    ("first-refused", Fault::Lapse(Lapse::Refused)),
-    ("first-cut", Fault::Lapse(Lapse::CutOff)),
-    ("first-empty", Fault::Lapse(Lapse::Empty)),
+    ("first-lost", Fault::TransientFault(TransientFault::Lost)),
+    ("first-late", Fault::TransientFault(TransientFault::Late)),
+    ("first-refused", Fault::TransientFault(TransientFault::Refused)),
+    ("first-cut", Fault::TransientFault(TransientFault::CutOff)),
+    ("first-empty", Fault::TransientFault(TransientFault::Empty)),
     ("habits", Fault::Habits),
     ("silent", Fault::Build(BuildFault::Silent)),
     ("fee-recipient", Fault::Build(BuildFault::WrongFeeRecipient)),
@@ -124,7 +124,7 @@ pub struct Behaviour {
     pub(crate) later_ms: u32,
     pub(crate) slow_ms: u32,
     pub(crate) refuses_once: bool,
-    pub(crate) lapse: Option<Lapse>,
+    pub(crate) transient_fault: Option<TransientFault>,
     pub(crate) is_hung: bool,
     pub(crate) is_optimistic: bool,
     pub(crate) is_syncing: bool,
@@ -148,7 +148,7 @@ impl Behaviour {
             Fault::Later(ms) => self.later_ms = ms,
             Fault::Slow(ms) => self.slow_ms = ms,
             Fault::RefusesOnce => self.refuses_once = true,
-            Fault::Lapse(lapse) => self.lapse = Some(lapse),
+            Fault::TransientFault(transient_fault) => self.transient_fault = Some(transient_fault),
             Fault::Hung => self.is_hung = true,
             Fault::Stale | Fault::Syncing => {
                 // Every beacon node has the genesis block.

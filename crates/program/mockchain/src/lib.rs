@@ -68,7 +68,7 @@ pub use config::ChainConfig;
 pub use endpoint::Endpoint;
 pub use error::Error;
 pub use event::{Event, Reorganization};
-pub use fault::{Behaviour, BuildFault, Fault, Lapse};
+pub use fault::{Behaviour, BuildFault, Fault, TransientFault};
 pub use keys::interop_key;
 pub use message_log::*;
 pub use rejection::Rejection;

@@ -15,7 +15,7 @@ use diagnosis::attempts::{Component, Fault, Work};
 use diagnosis::gloas::{Gap, Grade};
 use diagnosis::history::ChainValidator;
 use diagnosis::observations::{GloasTest, OwnSigners};
-use diagnosis::risk::{Lapse, Risk};
+use diagnosis::risk::{Degradation, Risk};
 use duty::Time;
 use earnings::{Fee, Journal, Latest, Summary};
 use eth::Slot;
@@ -52,8 +52,8 @@ impl Status {
         read(&self.observations.lock())
     }
 
-    pub(crate) fn note_lapse(&self, lapse: Lapse, answer: Option<String>) {
-        self.update(|state| state.note_lapse(lapse, answer));
+    pub(crate) fn note_degradation(&self, degradation: Degradation, answer: Option<String>) {
+        self.update(|state| state.note_degradation(degradation, answer));
     }
 
     pub(crate) fn note_risk(&self, risk: Risk, is_present: bool) {

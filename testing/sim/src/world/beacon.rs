@@ -1,7 +1,7 @@
 //! The values that beacon nodes give, and their answers about blocks.
 
-mod lapse;
 mod state;
+mod transient_fault;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use qbft::Hash;
 use super::chain::Chain;
 use super::fake::hash;
 
-pub use self::lapse::{BeaconRequest, Lapse};
 pub use self::state::{Beacon, Builds, FEE_RECIPIENT, InvalidData, PAYLOAD_GWEI, SeenBlock};
+pub use self::transient_fault::{BeaconRequest, TransientFault};
 
 impl Chain {
     /// The value that the beacon node proposes for a duty. None if it has none.

@@ -19,8 +19,8 @@ use crate::cost::Moment;
 
 impl World {
     pub(super) fn carry_out(&mut self, node: usize, output: Output) {
-        if let Some(lapse) = self.take_lapse(node, &output) {
-            return self.carry_out_with_lapse(node, output, lapse);
+        if let Some(fault) = self.take_transient_fault(node, &output) {
+            return self.carry_out_with_fault(node, output, fault);
         }
         self.reaches_stage(node, &output);
         match output {

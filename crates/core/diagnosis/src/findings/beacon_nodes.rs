@@ -9,7 +9,7 @@ use crate::beacon_nodes as words;
 use crate::explanation::{beacon_node_problem, liveness_rejected};
 use crate::facts::{Facts, ForkDissent, Isolation};
 use crate::nodes::Nodes;
-use crate::risk::Lapse;
+use crate::risk::Degradation;
 use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 
@@ -66,7 +66,8 @@ pub(super) fn stall(facts: &Facts) -> Option<Finding> {
 
 /// Without events the node only polls for blocks, and that lapse has its own finding.
 pub(super) fn late_heads(facts: &Facts) -> Option<Finding> {
-    let lacks_events = facts.lapses.keys().any(|lapse| matches!(lapse, Lapse::Events(_)));
+    let lacks_events =
+        facts.degradations.keys().any(|degradation| matches!(degradation, Degradation::Events(_)));
     if !facts.are_heads_late || lacks_events || !facts.readiness.is_ready() || facts.active == 0 {
         return None;
     }
@@ -135,31 +136,32 @@ pub(super) fn liveness(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     };
 
     let title = "The doppelganger check is stuck: liveness requests are being rejected";
-    let finding = Finding::new(Subject::Lapse(Lapse::Liveness), level, title, consequence, advice.step);
+    let finding =
+        Finding::new(Subject::Degradation(Degradation::Liveness), level, title, consequence, advice.step);
     Some(finding.because(&advice.cause))
 }
 
 /// The condition of a beacon node that is not healthy explains its lapses.
-pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
+pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
     let healthy = |position: usize| match facts.beacon_nodes.get(position) {
         Some((name, Condition::Healthy)) => Some(name),
         _ => None,
     };
-    facts.lapses.iter().filter_map(move |(lapse, answer)| {
-        let (title, consequence, step) = match *lapse {
-            Lapse::Events(position) => (
+    facts.degradations.iter().filter_map(move |(degradation, answer)| {
+        let (title, consequence, step) = match *degradation {
+            Degradation::Events(position) => (
                 format!("Not receiving events from beacon node {}", healthy(position)?),
                 "This node will be slower to notice new blocks, reorgs and slashings.",
                 "Disable buffering for /eth/v1/events in any proxy in front of the beacon node.".to_owned(),
             ),
-            Lapse::FeeRecipients(position) => (
+            Degradation::FeeRecipients(position) => (
                 format!("Beacon node {} is rejecting the fee recipients", healthy(position)?),
                 "If it builds a block, the fees would be lost.",
                 format!("Check the beacon node's log ({answer:.ANSWER_CHARS$})."),
             ),
             // It can stop the node, so `liveness` ranks higher.
-            Lapse::Liveness => return None,
-            Lapse::Registrations => {
+            Degradation::Liveness => return None,
+            Degradation::Registrations => {
                 (0..facts.beacon_nodes.len()).find_map(healthy)?;
                 (
                     "No beacon node is accepting builder registrations".to_owned(),
@@ -168,7 +170,7 @@ pub(super) fn lapses(facts: &Facts) -> impl Iterator<Item = Finding> {
                 )
             }
         };
-        Some(Finding::new(Subject::Lapse(*lapse), Level::Poor, &title, consequence, step))
+        Some(Finding::new(Subject::Degradation(*degradation), Level::Poor, &title, consequence, step))
     })
 }
 

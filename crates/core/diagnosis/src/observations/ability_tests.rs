@@ -219,11 +219,14 @@ fn only_a_success_rules_a_problem_out_and_only_a_result_ends_a_pending_test() {
 
     for _ in 0..2 {
         observed.note_risk(Risk::Keymanager, false);
-        observed.note_lapse(Lapse::Registrations, None);
+        observed.note_degradation(Degradation::Registrations, None);
     }
     observed.gloas.replace(GloasTest::BuilderKeys, &[]);
     let facts = facts(&observed, 5);
-    assert_eq!(facts.ruled_out, [Subject::Risk(Risk::Keymanager), Subject::Lapse(Lapse::Registrations)]);
+    assert_eq!(
+        facts.ruled_out,
+        [Subject::Risk(Risk::Keymanager), Subject::Degradation(Degradation::Registrations)]
+    );
     assert!(!facts.is_gloas_test_pending);
 }
 

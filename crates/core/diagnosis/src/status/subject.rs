@@ -3,7 +3,7 @@
 use duty::DutyKind;
 use serde::{Deserialize, Serialize};
 
-use crate::risk::{Lapse, Risk, StoredFile};
+use crate::risk::{Degradation, Risk, StoredFile};
 
 /// What a finding is about. Peers and beacon nodes go by their positions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +86,8 @@ pub enum Subject {
     /// The chain's blocks keep arriving after the attestations are due.
     LateHeads,
     /// A healthy beacon node fails to do something.
-    Lapse(Lapse),
+    #[serde(rename = "Lapse")]
+    Degradation(Degradation),
     /// Duties of this kind are being missed.
     Loss(DutyKind),
     /// A lasting risk.
@@ -145,10 +146,10 @@ fn names(position: usize) -> [(Subject, &'static str); 67] {
         (Subject::Publishing(position), "publishing"),
         (Subject::Unsigned(position), "unsigned"),
         (Subject::LateHeads, "late_heads"),
-        (Subject::Lapse(Lapse::Events(position)), "events"),
-        (Subject::Lapse(Lapse::FeeRecipients(position)), "fee_recipients"),
-        (Subject::Lapse(Lapse::Registrations), "registrations"),
-        (Subject::Lapse(Lapse::Liveness), "liveness"),
+        (Subject::Degradation(Degradation::Events(position)), "events"),
+        (Subject::Degradation(Degradation::FeeRecipients(position)), "fee_recipients"),
+        (Subject::Degradation(Degradation::Registrations), "registrations"),
+        (Subject::Degradation(Degradation::Liveness), "liveness"),
         (Subject::Loss(DutyKind::Proposer), "blocks"),
         (Subject::Loss(DutyKind::Payload), "payloads"),
         (Subject::Loss(DutyKind::SyncMessage), "sync_messages"),
@@ -192,7 +193,7 @@ impl Subject {
             | Subject::Building(position)
             | Subject::Publishing(position)
             | Subject::Unsigned(position)
-            | Subject::Lapse(Lapse::Events(position) | Lapse::FeeRecipients(position))
+            | Subject::Degradation(Degradation::Events(position) | Degradation::FeeRecipients(position))
             | Subject::Risk(Risk::PeerRunsTwice(position) | Risk::WrongSignatures(position))
             | Subject::Risk(Risk::RemoteSigner(position) | Risk::AlertUndelivered(position)) => {
                 Some(position)

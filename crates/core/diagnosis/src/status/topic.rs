@@ -50,8 +50,8 @@ impl Topic {
         match subject {
             Backup => Topic::Backup,
             Permissions | SharesEnd | Risk(RemoteSigner(_) | Keymanager) => Topic::Keys,
-            BeaconNode(_) | Building(_) | Publishing(_) | Lapse(_) | LateHeads | Split | Stall | Finality
-            | ForkSchedule => Topic::BeaconNodes,
+            BeaconNode(_) | Building(_) | Publishing(_) | Degradation(_) | LateHeads | Split | Stall
+            | Finality | ForkSchedule => Topic::BeaconNodes,
             TwoClientRule => Topic::Diversity,
             Peer(_) | PeerSigning(_) | Relayed | Relaying => Topic::Peers,
             Bids | BuilderSetting => Topic::Builders,

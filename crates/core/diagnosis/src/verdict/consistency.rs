@@ -5,7 +5,7 @@ use duty::beacon_nodes::Condition;
 
 use super::{ClusterState, Facts, Level, Readiness, diagnose};
 use crate::attempts::{Fault, FeeLoss, Miss};
-use crate::risk::Lapse;
+use crate::risk::Degradation;
 use crate::samples::{fail, healthy, restart, tally};
 use crate::status::Restart;
 use crate::validator_status::Stage;
@@ -57,7 +57,7 @@ const CHOICES: [&[fn(&mut Facts)]; 7] = [
     &[
         |_| {},
         |facts| facts.is_split = true,
-        |facts| _ = facts.lapses.insert(Lapse::FeeRecipients(0), String::new()),
+        |facts| _ = facts.degradations.insert(Degradation::FeeRecipients(0), String::new()),
         |facts| fail(facts, Fault::Fees(FeeLoss::Missing)),
     ],
 ];

@@ -8,7 +8,7 @@ use crate::attempts::{Fault, FeeLoss, LostBids};
 use crate::facts::BackupNeed;
 use crate::gloas::{Gap, GapKinds};
 use crate::rewards::Shortfall;
-use crate::risk::{Lapse, Risk, StoredFile};
+use crate::risk::{Degradation, Risk, StoredFile};
 use crate::samples::{fail, healthy, restart};
 use crate::status::{Change, ChangeKind};
 
@@ -206,13 +206,13 @@ fn a_peer_that_is_away_during_a_ceremony_gets_time_for_its_restart() {
 
 #[test]
 fn rejected_liveness_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_only_on_evidence() {
-    const KEY: Subject = Subject::Lapse(Lapse::Liveness);
+    const KEY: Subject = Subject::Degradation(Degradation::Liveness);
     let waiting = |nodes: &[usize], wait| {
         let mut facts = healthy(4);
         restart(&mut facts, nodes);
         facts.readiness = Readiness::DoppelgangerCheck;
         facts.wait = Some(wait);
-        facts.lapses.insert(Lapse::Liveness, "HTTP 400".to_owned());
+        facts.degradations.insert(Degradation::Liveness, "HTTP 400".to_owned());
         facts
     };
 

@@ -7,7 +7,7 @@ use reconfiguration::lifecycle::SharesState;
 use super::*;
 use crate::attempts::{Fault, Miss};
 use crate::facts::{Age, ForkDissent, Move, NodeFacts, Way};
-use crate::risk::Lapse;
+use crate::risk::Degradation;
 use crate::samples::{fail, healthy, restart, tally};
 use crate::status::Restart;
 use crate::validator_status::NextStage;
@@ -309,10 +309,15 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
 #[test]
 fn a_silent_stream_of_events_is_named_unless_the_beacon_node_has_a_worse_trouble() {
     let mut facts = healthy(4);
-    facts.lapses.insert(Lapse::Events(0), String::new());
+    facts.degradations.insert(Degradation::Events(0), String::new());
     assert_eq!(diagnose(&facts).title, "Not receiving events from beacon node http://one");
     facts.beacon_nodes[0].1 = Condition::Down;
-    assert!(diagnose(&facts).troubles.iter().all(|trouble| trouble.key != Subject::Lapse(Lapse::Events(0))));
+    assert!(
+        diagnose(&facts)
+            .troubles
+            .iter()
+            .all(|trouble| trouble.key != Subject::Degradation(Degradation::Events(0)))
+    );
 }
 
 #[test]

@@ -4,7 +4,6 @@
 
 mod assignment;
 mod key_table;
-mod lapses;
 mod remote;
 mod remote_requests;
 mod remote_server;
@@ -12,3 +11,4 @@ mod remote_tls;
 mod second_signer;
 mod setting;
 mod share_signer;
+mod transient_faults;

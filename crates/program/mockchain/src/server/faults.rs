@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::reply::{Refusal, optimistic, text};
 use super::{Api, Served};
 use crate::constants::BODY_BYTES;
-use crate::fault::{Lapse, View};
+use crate::fault::{TransientFault, View};
 
 /// Parts of the routes under `validator` whose answers a validator signs.
 const SIGNED: [&str; 4] =
@@ -32,10 +32,10 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     if behaviour.is_hung {
         return never_answer(&chain, request).await;
     }
-    if let Some(lapse) = behaviour.lapse
-        && chain.endpoint.take_lapse(&route)
+    if let Some(fault) = behaviour.transient_fault
+        && chain.endpoint.take_transient_fault(&route)
     {
-        return answer_with_lapse(lapse, &chain, request, next).await;
+        return respond_with_fault(fault, &chain, request, next).await;
     }
     if let View::Forked(from) = behaviour.view {
         chain.state().grow_other_fork(from, chain.endpoint.slot());
@@ -74,21 +74,21 @@ async fn never_answer(chain: &Served, request: Request) -> Response {
     Refusal::unavailable("the chain has ended").into_response()
 }
 
-async fn answer_with_lapse(lapse: Lapse, chain: &Served, request: Request, next: Next) -> Response {
-    match lapse {
-        Lapse::Lost => never_answer(chain, request).await,
-        Lapse::Late => {
+async fn respond_with_fault(fault: TransientFault, chain: &Served, request: Request, next: Next) -> Response {
+    match fault {
+        TransientFault::Lost => never_answer(chain, request).await,
+        TransientFault::Late => {
             let due_ns = chain.now_ns() + chain.state().spec().slot_duration_ns() / 4;
             let response = next.run(request).await;
             chain.ended.run_until_cancelled(chain.clock.until(due_ns)).await;
             response
         }
-        Lapse::Refused => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
-        Lapse::CutOff => {
+        TransientFault::Refused => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+        TransientFault::CutOff => {
             let chunks = [Ok("{\"data\":"), Err(std::io::Error::from(std::io::ErrorKind::ConnectionReset))];
             Body::from_stream(futures::stream::iter(chunks)).into_response()
         }
-        Lapse::Empty => answer_without_content(request, next).await,
+        TransientFault::Empty => answer_without_content(request, next).await,
     }
 }
 

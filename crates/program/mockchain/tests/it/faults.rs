@@ -5,7 +5,7 @@ use std::pin::pin;
 
 use eth::{BeaconBlockHeader, Container, Epoch, Preset, Root, Slot};
 use futures::FutureExt;
-use mockchain::{BeaconNode, Endpoint, Fault, Lapse, Scenario, WrongVotes};
+use mockchain::{BeaconNode, Endpoint, Fault, Scenario, TransientFault, WrongVotes};
 use serde_json::{Value, json};
 
 use crate::driver::{Driver, SLOT_NS};
@@ -353,19 +353,25 @@ async fn a_beacon_node_names_its_clients_in_both_forms_and_counts_its_requests()
 #[tokio::test]
 async fn a_lapse_spoils_only_the_first_request_of_a_route() {
     const PROPOSERS: &str = "eth/v1/validator/duties/proposer/0";
-    for lapse in [Lapse::Lost, Lapse::Late, Lapse::Refused, Lapse::CutOff, Lapse::Empty] {
+    for fault in [
+        TransientFault::Lost,
+        TransientFault::Late,
+        TransientFault::Refused,
+        TransientFault::CutOff,
+        TransientFault::Empty,
+    ] {
         let (driver, endpoint) = after_two_slots().await;
         let healthy = driver.get(PROPOSERS).await;
         endpoint.take_requests();
-        endpoint.add(Fault::Lapse(lapse));
+        endpoint.add(Fault::TransientFault(fault));
         let first =
             async { driver.http.get(driver.url(PROPOSERS)).send().await?.error_for_status()?.text().await };
-        match lapse {
-            Lapse::Lost | Lapse::Late => unanswered(&driver, &endpoint, first).await,
-            Lapse::Refused => assert!(first.await.is_err_and(|error| error.is_status())),
-            Lapse::CutOff => assert!(first.await.is_err_and(|error| !error.is_status())),
-            Lapse::Empty => assert!(first.await.is_ok_and(|answer| answer.contains(r#""data":[]"#))),
+        match fault {
+            TransientFault::Lost | TransientFault::Late => unanswered(&driver, &endpoint, first).await,
+            TransientFault::Refused => assert!(first.await.is_err_and(|error| error.is_status())),
+            TransientFault::CutOff => assert!(first.await.is_err_and(|error| !error.is_status())),
+            TransientFault::Empty => assert!(first.await.is_ok_and(|answer| answer.contains(r#""data":[]"#))),
         }
-        assert_eq!(driver.get(PROPOSERS).await, healthy, "{lapse:?}");
+        assert_eq!(driver.get(PROPOSERS).await, healthy, "{fault:?}");
     }
 }

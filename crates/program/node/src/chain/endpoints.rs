@@ -15,7 +15,7 @@ use std::time::Duration;
 use beacon::api::Syncing;
 use beacon::client::{ClientName, ClientNames};
 use diagnosis::observations::BeaconNode;
-use diagnosis::risk::Lapse;
+use diagnosis::risk::Degradation;
 use duty::beacon_nodes::{ClientCode, Clients, Condition, Layer, Overview, Ranking, SyncStatus};
 use duty::{BeaconNodeId, Input};
 use eth::Slot;
@@ -218,7 +218,7 @@ impl ChainClient {
 
     /// Drops what was polled of a spare that is no longer needed.
     pub(super) fn forget_endpoint(&self, position: usize) {
-        self.config.status.note_lapse(Lapse::Events(position), None);
+        self.config.status.note_degradation(Degradation::Events(position), None);
         self.update_findings(|findings| {
             findings.statuses.remove(&position);
             findings.synced_since.remove(&position);

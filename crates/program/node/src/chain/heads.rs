@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use beacon::api::{BlockSummary, HeadEvent};
 use beacon::client::{EventItem, Limits};
-use diagnosis::risk::Lapse;
+use diagnosis::risk::Degradation;
 use duty::{BeaconNodeId, Head, Input};
 use eth::Root;
 use futures::{Stream, StreamExt};
@@ -193,7 +193,7 @@ impl ChainClient {
 
     fn report_missing_events(&self, position: usize, endpoint: &str, is_silent: bool) {
         if is_silent {
-            self.config.status.note_lapse(Lapse::Events(position), Some(String::new()));
+            self.config.status.note_degradation(Degradation::Events(position), Some(String::new()));
             tracing::warn!(
                 topic = "sse",
                 endpoint,
@@ -201,7 +201,7 @@ impl ChainClient {
                 "No events from beacon node, polling its head instead"
             );
         } else {
-            self.config.status.note_lapse(Lapse::Events(position), None);
+            self.config.status.note_degradation(Degradation::Events(position), None);
             tracing::info!(topic = "sse", endpoint, "Beacon node event stream recovered");
         }
     }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use beacon::client::Client;
 use cluster::GroupKey;
-use diagnosis::risk::Lapse;
+use diagnosis::risk::Degradation;
 use duty::Input;
 use eth::{Epoch, ValidatorIndex};
 
@@ -48,7 +48,7 @@ impl ChainClient {
             self.probe_liveness().await;
         }
 
-        status.note_lapse(Lapse::Liveness, None);
+        status.note_degradation(Degradation::Liveness, None);
         std::future::pending().await
     }
 
@@ -62,7 +62,7 @@ impl ChainClient {
         let mut rejections = Vec::new();
         for position in self.synced_since(slot) {
             match self.config.client.at(position).liveness(epoch, &[index]).await {
-                Ok(_) => return self.config.status.note_lapse(Lapse::Liveness, None),
+                Ok(_) => return self.config.status.note_degradation(Degradation::Liveness, None),
                 Err(error) => rejections.push(error.liveness_rejection()),
             }
         }
@@ -70,7 +70,7 @@ impl ChainClient {
         if let Some(Some(code)) = rejections.first()
             && rejections.iter().all(Option::is_some)
         {
-            self.config.status.note_lapse(Lapse::Liveness, Some(format!("HTTP {code}")));
+            self.config.status.note_degradation(Degradation::Liveness, Some(format!("HTTP {code}")));
         }
     }
 

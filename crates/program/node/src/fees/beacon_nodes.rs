@@ -6,7 +6,7 @@ use std::time::Duration;
 use beacon::Problem;
 use beacon::api::ProposerPreparation;
 use cluster::GroupKey;
-use diagnosis::risk::Lapse;
+use diagnosis::risk::Degradation;
 use eth::{Address, Epoch, Fork, SignedProposerPreferences, Slot, ValidatorIndex};
 use futures::future::join_all;
 use qbft::Time;
@@ -71,12 +71,12 @@ impl EndpointClaim {
         }
         chain.config.metrics.unacknowledged_fees(lacking.len());
         let status = &chain.config.status;
-        status.note_lapse(
-            Lapse::FeeRecipients(position),
+        status.note_degradation(
+            Degradation::FeeRecipients(position),
             failure.as_ref().map(|(_, problem)| format!("it {problem}")),
         );
         if chain.is_gloas() {
-            status.note_lapse(Lapse::Registrations, None);
+            status.note_degradation(Degradation::Registrations, None);
         }
         let should_warn = client.should_warn(position, "fees", failure.is_some());
         if should_warn && let Some((endpoint, problem)) = &failure {
@@ -193,10 +193,12 @@ impl ChainClient {
             registrations.retain(|registration| wanted.contains(&GroupKey(registration.message.pubkey)));
         }
         if registrations.is_empty() {
-            return self.config.status.note_lapse(Lapse::Registrations, None);
+            return self.config.status.note_degradation(Degradation::Registrations, None);
         }
         let answer = self.config.client.register_validators(&registrations).await;
-        self.config.status.note_lapse(Lapse::Registrations, answer.as_ref().err().map(ToString::to_string));
+        self.config
+            .status
+            .note_degradation(Degradation::Registrations, answer.as_ref().err().map(ToString::to_string));
         match answer {
             Ok(()) => self.config.metrics.registered(true),
             Err(error) => {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use cluster::GroupKey;
 use diagnosis::losses::{RULES, Rule};
-use diagnosis::risk::Lapse;
+use diagnosis::risk::Degradation;
 use diagnosis::samples::healthy;
 use diagnosis::status::Level;
 use diagnosis::{Facts, Identity, Observations};
@@ -110,7 +110,7 @@ impl Node {
         let mut facts = Facts {
             blocks: seen.blocks,
             other_duties: seen.other_duties,
-            lapses: seen.lapses,
+            degradations: seen.degradations,
             failures: seen.failures,
             ..healthy(4)
         };
@@ -198,11 +198,11 @@ fn single_sync_committee_messages_may_be_lost_but_not_every_second_one() {
 
 #[test]
 fn each_message_about_fees_that_is_refused_is_shown_until_it_is_taken() {
-    for (lapse, key) in
-        [(Lapse::FeeRecipients(0), "fee_recipients/0"), (Lapse::Registrations, "registrations")]
+    for (degradation, key) in
+        [(Degradation::FeeRecipients(0), "fee_recipients/0"), (Degradation::Registrations, "registrations")]
     {
         let mut node = Node::new();
-        node.status.note_lapse(lapse, Some("it answers 500".to_owned()));
+        node.status.note_degradation(degradation, Some("it answers 500".to_owned()));
         assert!(node.shown(key, key).is_some_and(|remedy| remedy.contains("it answers 500")), "{key}");
         let mut facts = node.facts();
         facts.beacon_nodes[0].1 = Condition::Down;
@@ -210,7 +210,7 @@ fn each_message_about_fees_that_is_refused_is_shown_until_it_is_taken() {
             diagnosis::diagnose(&facts).troubles.iter().all(|trouble| String::from(trouble.key) != key),
             "one cause is one trouble"
         );
-        node.status.note_lapse(lapse, None);
+        node.status.note_degradation(degradation, None);
         assert_eq!(node.shown(key, key), None);
     }
 }

@@ -8,7 +8,7 @@ use diagnosis::explanation::{explain, in_general};
 use diagnosis::facts::Tally;
 use diagnosis::findings::{gap_names, of_loss, remembered};
 use diagnosis::losses::{Loss, TOO_FEW_NODES, cause, losses};
-use diagnosis::risk::{Lapse, Risk};
+use diagnosis::risk::{Degradation, Risk};
 use diagnosis::status::{Change, ClusterState, Finding, Level, NodeState, Subject, Verdict};
 use diagnosis::validator_status::{Stage, ValidatorSummary};
 use diagnosis::words::{capitalized, sentence};
@@ -182,7 +182,7 @@ fn make_inert(facts: &mut Facts) {
         .changes
         .iter_mut()
         .flat_map(|change| [&mut change.title, &mut change.author].into_iter().chain(&mut change.missing));
-    for text in operators.chain(facts.lapses.values_mut()).chain(of_changes) {
+    for text in operators.chain(facts.degradations.values_mut()).chain(of_changes) {
         *text = inert(text);
     }
 }
@@ -227,7 +227,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         // The standstill's own remedy says whom to call.
         Subject::Peer(_) | Subject::PeerSigning(_) if verdict.has(Subject::Standstill) => String::new(),
         // The titles of these say too little about their cost.
-        Subject::Lapse(_)
+        Subject::Degradation(_)
         | Subject::Risk(_)
         | Subject::Disk
         | Subject::Finality
@@ -310,16 +310,16 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             }
             concern
         }
-        (Subject::Lapse(Lapse::Events(_)), _) => with(&key, "Receiving beacon node events again"),
-        (Subject::Lapse(Lapse::FeeRecipients(_)), _) => {
+        (Subject::Degradation(Degradation::Events(_)), _) => with(&key, "Receiving beacon node events again"),
+        (Subject::Degradation(Degradation::FeeRecipients(_)), _) => {
             with(&key, "The beacon node is accepting the fee recipients again")
         }
-        (Subject::Lapse(Lapse::Liveness), _) => {
+        (Subject::Degradation(Degradation::Liveness), _) => {
             // Peers that attest end the check within an epoch.
             let debounce_s = if trouble.level == Level::Wrong { DEBOUNCE_S } else { 2 * epoch_s };
             with(&key, "The doppelganger check is no longer stuck").after(debounce_s)
         }
-        (Subject::Lapse(Lapse::Registrations), _) => {
+        (Subject::Degradation(Degradation::Registrations), _) => {
             with(&key, "Builder registrations are being accepted again")
         }
         (Subject::BuilderSetting, _) => with(&key, "This node's builder setting is OK again").after(epoch_s),

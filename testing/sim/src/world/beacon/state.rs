@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use duty::Duty;
 use eth::{Address, AttestationData, Slot};
 
-use super::lapse::{BeaconRequest, Lapse};
+use super::transient_fault::{BeaconRequest, TransientFault};
 
 /// The cluster's fee recipient.
 pub const FEE_RECIPIENT: Address = Address([0xfe; 20]);
@@ -23,7 +23,7 @@ pub struct Beacon {
     /// The requests that it has refused for that reason.
     pub refused: BTreeSet<(&'static str, Duty)>,
     /// What happens to its next request of this kind, and to no other.
-    pub next_lapse: Option<(BeaconRequest, Lapse)>,
+    pub next_transient_fault: Option<(BeaconRequest, TransientFault)>,
     /// Whether it is down in every other slot.
     pub flaps: bool,
     /// Whether it calls itself syncing, and gives no attestation data and no blocks.
@@ -184,7 +184,7 @@ impl Default for Beacon {
             is_hung: false,
             refuses_once: false,
             refused: BTreeSet::new(),
-            next_lapse: None,
+            next_transient_fault: None,
             flaps: false,
             is_syncing: false,
             stalled_at: None,

@@ -150,7 +150,7 @@ async fn liveness_counts_as_rejected_only_while_every_synced_beacon_node_rejects
             diagnosis::Facts::gather(&identity, 0, state, duty::Time(0), &chain.config.spec)
         });
         assert_eq!(
-            facts.lapses.contains_key(&diagnosis::risk::Lapse::Liveness),
+            facts.degradations.contains_key(&diagnosis::risk::Degradation::Liveness),
             is_rejected,
             "{responses:?}"
         );

@@ -2,7 +2,7 @@
 
 use duty::ConsensusRules;
 use eth::Slot;
-use sim::world::beacon::{Beacon, BeaconRequest, Lapse};
+use sim::world::beacon::{Beacon, BeaconRequest, TransientFault};
 use sim::world::chain::block_root;
 use sim::world::{Settings, World, leader, proposing};
 
@@ -29,7 +29,7 @@ fn left_out(request: BeaconRequest) -> Option<&'static str> {
 /// lost, or `None` if that node has not made the request.
 fn losses(
     request: BeaconRequest,
-    lapse: Lapse,
+    fault: TransientFault,
     is_gloas: bool,
     [dead, lapsing]: [u64; 2],
 ) -> Option<Vec<String>> {
@@ -48,7 +48,7 @@ fn losses(
     let is_ahead = matches!(request, BeaconRequest::Checkpoints | BeaconRequest::PublishPreferences);
     world.run_until(world.at(if is_ahead { 2 } else { SLOT - 1 }, 11_900));
     let beacon = &mut world.nodes[lapsing].beacon;
-    beacon.next_lapse = Some((request, lapse));
+    beacon.next_transient_fault = Some((request, fault));
     if request == BeaconRequest::Header {
         beacon.build_ms = 600;
     }
@@ -70,16 +70,16 @@ fn losses(
             lost.push(format!("the head of slot {slot}"));
         }
     }
-    if world.nodes[lapsing].beacon.next_lapse.is_some() { None } else { Some(lost) }
+    if world.nodes[lapsing].beacon.next_transient_fault.is_some() { None } else { Some(lost) }
 }
 
-fn assert_costs_nothing(lapse: Lapse) {
+fn assert_costs_nothing(fault: TransientFault) {
     let mut failures = Vec::new();
     for &request in BeaconRequest::ALL.iter().filter(|request| left_out(**request).is_none()) {
         let mut runs = 0;
         for is_gloas in [false, true] {
             for rounds in [[2, 1], [1, 2], [1, 3]] {
-                let Some(lost) = losses(request, lapse, is_gloas, rounds) else { continue };
+                let Some(lost) = losses(request, fault, is_gloas, rounds) else { continue };
                 runs += 1;
                 if !lost.is_empty() {
                     failures.push(format!("{request:?}, Gloas {is_gloas}, {rounds:?}: {lost:?}"));
@@ -94,35 +94,35 @@ fn assert_costs_nothing(lapse: Lapse) {
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_lost_request_costs_no_duty() {
-    assert_costs_nothing(Lapse::NoAnswer);
+    assert_costs_nothing(TransientFault::NoAnswer);
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_late_answer_costs_no_duty() {
-    assert_costs_nothing(Lapse::Late);
+    assert_costs_nothing(TransientFault::Late);
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_refusal_costs_no_duty() {
-    assert_costs_nothing(Lapse::Refused);
+    assert_costs_nothing(TransientFault::Refused);
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_broken_connection_costs_no_duty() {
-    assert_costs_nothing(Lapse::CutOff);
+    assert_costs_nothing(TransientFault::CutOff);
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
 fn an_empty_answer_costs_no_duty() {
-    assert_costs_nothing(Lapse::Empty);
+    assert_costs_nothing(TransientFault::Empty);
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
 fn an_answer_that_is_one_slot_old_costs_no_duty() {
-    assert_costs_nothing(Lapse::OneSlotOld);
+    assert_costs_nothing(TransientFault::OneSlotOld);
 }

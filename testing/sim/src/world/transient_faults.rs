@@ -2,28 +2,35 @@
 
 use duty::Output;
 
-use super::beacon::{BeaconRequest, Lapse};
+use super::beacon::{BeaconRequest, TransientFault};
 use super::{Event, World};
 
 impl World {
     /// Takes the node's planned lapse, if it is for this output.
-    pub(super) fn take_lapse(&mut self, node: usize, output: &Output) -> Option<(BeaconRequest, Lapse)> {
-        self.nodes[node].beacon.next_lapse.take_if(|(request, _)| BeaconRequest::of(output) == Some(*request))
+    pub(super) fn take_transient_fault(
+        &mut self,
+        node: usize,
+        output: &Output,
+    ) -> Option<(BeaconRequest, TransientFault)> {
+        self.nodes[node]
+            .beacon
+            .next_transient_fault
+            .take_if(|(request, _)| BeaconRequest::of(output) == Some(*request))
     }
 
     /// Carries out a request that meets a lapse.
-    pub(super) fn carry_out_with_lapse(
+    pub(super) fn carry_out_with_fault(
         &mut self,
         node: usize,
         output: Output,
-        (request, lapse): (BeaconRequest, Lapse),
+        (request, fault): (BeaconRequest, TransientFault),
     ) {
-        let delay_ms = lapse.delay_ms(request);
+        let delay_ms = fault.delay_ms(request);
         if let Output::Publish { duty, seats, what } = output {
-            if lapse == Lapse::Empty {
+            if fault == TransientFault::Empty {
                 return self.input_from_beacon(node, duty::Input::Published { duty, seats, accepted: true });
             }
-            let is_refused = !matches!(lapse, Lapse::NoAnswer | Lapse::Late);
+            let is_refused = !matches!(fault, TransientFault::NoAnswer | TransientFault::Late);
             let backoff_ms = if is_refused { 250 } else { 0 };
             let restarts = self.nodes[node].restarts;
             let again = Event::PublishAgain { node, restarts, duty, seats, what: Box::new(what) };
@@ -33,10 +40,10 @@ impl World {
         let healthy = self.nodes[node].beacon.clone();
         let beacon = &mut self.nodes[node].beacon;
         beacon.delay_ms += delay_ms;
-        match lapse {
-            Lapse::NoAnswer | Lapse::Late => {}
-            Lapse::Refused | Lapse::CutOff | Lapse::Empty => beacon.is_up = false,
-            Lapse::OneSlotOld => {
+        match fault {
+            TransientFault::NoAnswer | TransientFault::Late => {}
+            TransientFault::Refused | TransientFault::CutOff | TransientFault::Empty => beacon.is_up = false,
+            TransientFault::OneSlotOld => {
                 beacon.lacks_block = Some(slot);
                 beacon.skips = 1;
                 beacon.aggregates = false;

@@ -80,7 +80,7 @@ requests! {
 
 /// What goes wrong with one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lapse {
+pub enum TransientFault {
     /// The request is lost, and its repetition is answered.
     NoAnswer,
     /// The answer is late.
@@ -95,14 +95,14 @@ pub enum Lapse {
     OneSlotOld,
 }
 
-impl Lapse {
+impl TransientFault {
     pub(in crate::world) fn delay_ms(self, request: BeaconRequest) -> i64 {
         match self {
-            Lapse::NoAnswer if request == BeaconRequest::Block => 2 * OVERDUE_MS,
-            Lapse::NoAnswer => OVERDUE_MS,
-            Lapse::Late => LATE_MS,
-            Lapse::CutOff => LATE_MS / 3,
-            Lapse::Refused | Lapse::Empty | Lapse::OneSlotOld => 0,
+            TransientFault::NoAnswer if request == BeaconRequest::Block => 2 * OVERDUE_MS,
+            TransientFault::NoAnswer => OVERDUE_MS,
+            TransientFault::Late => LATE_MS,
+            TransientFault::CutOff => LATE_MS / 3,
+            TransientFault::Refused | TransientFault::Empty | TransientFault::OneSlotOld => 0,
         }
     }
 }

@@ -24,7 +24,7 @@ const SIGNATURE: SignatureBytes = SignatureBytes([9; 96]);
 
 /// The table's columns. No answer can be a slot old, because a signature does not depend on the head.
 #[derive(Clone, Copy, Debug)]
-enum Lapse {
+enum TransientFault {
     NoAnswer,
     /// The answer begins, and its end does not come before the deadline.
     Late,
@@ -34,18 +34,26 @@ enum Lapse {
     Empty,
 }
 
-impl Lapse {
-    const ALL: [Lapse; 6] =
-        [Lapse::UnknownKey, Lapse::NoAnswer, Lapse::Late, Lapse::Refused, Lapse::CutOff, Lapse::Empty];
+impl TransientFault {
+    const ALL: [TransientFault; 6] = [
+        TransientFault::UnknownKey,
+        TransientFault::NoAnswer,
+        TransientFault::Late,
+        TransientFault::Refused,
+        TransientFault::CutOff,
+        TransientFault::Empty,
+    ];
 
     fn reply(self) -> Reply {
         match self {
-            Lapse::NoAnswer => Reply::Silence,
-            Lapse::Late => Reply::Answer("HTTP/1.1 200 OK\r\ncontent-length: 194\r\n\r\n0x".to_owned()),
-            Lapse::Refused => answer(503, "busy"),
-            Lapse::UnknownKey => answer(404, "no such key"),
-            Lapse::CutOff => Reply::Close,
-            Lapse::Empty => answer(200, ""),
+            TransientFault::NoAnswer => Reply::Silence,
+            TransientFault::Late => {
+                Reply::Answer("HTTP/1.1 200 OK\r\ncontent-length: 194\r\n\r\n0x".to_owned())
+            }
+            TransientFault::Refused => answer(503, "busy"),
+            TransientFault::UnknownKey => answer(404, "no such key"),
+            TransientFault::CutOff => Reply::Close,
+            TransientFault::Empty => answer(200, ""),
         }
     }
 }
@@ -128,16 +136,16 @@ async fn only_signer(sign: impl Fn(&Received) -> Reply + Send + Sync + 'static) 
 }
 
 /// Whether the message is signed although its first request meets the lapse.
-async fn is_signed_despite(message: Message, lapse: Lapse) -> bool {
-    let has_lapsed = AtomicBool::new(false);
-    let lapses_once = move |_: &Received| {
-        if has_lapsed.swap(true, Ordering::Relaxed) {
+async fn is_signed_despite(message: Message, fault: TransientFault) -> bool {
+    let has_failed = AtomicBool::new(false);
+    let fails_once = move |_: &Received| {
+        if has_failed.swap(true, Ordering::Relaxed) {
             answer(200, &SIGNATURE.to_string())
         } else {
-            lapse.reply()
+            fault.reply()
         }
     };
-    let (server, signers) = only_signer(lapses_once).await;
+    let (server, signers) = only_signer(fails_once).await;
     let results = signers.sign(order(message)).await;
     let bodies: BTreeSet<String> =
         server.received().into_iter().skip(1).map(|request| request.body).collect();
@@ -148,9 +156,10 @@ async fn is_signed_despite(message: Message, lapse: Lapse) -> bool {
 #[tokio::test]
 async fn no_single_lapse_costs_a_signature() {
     assert!(messages().iter().map(row).eq(0..ROWS));
-    let cells = messages().into_iter().flat_map(|message| Lapse::ALL.map(|lapse| (message.clone(), lapse)));
+    let cells =
+        messages().into_iter().flat_map(|message| TransientFault::ALL.map(|fault| (message.clone(), fault)));
     let outcomes =
-        cells.map(async |(message, lapse)| (row(&message), lapse, is_signed_despite(message, lapse).await));
+        cells.map(async |(message, fault)| (row(&message), fault, is_signed_despite(message, fault).await));
     let mut failed = join_all(outcomes).await;
     failed.retain(|(_, _, is_signed)| !is_signed);
     assert!(failed.is_empty(), "{} cells fail: {failed:?}", failed.len());
