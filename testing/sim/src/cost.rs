@@ -17,7 +17,7 @@ pub enum Conditions {
     /// All nodes run, and nothing is wrong.
     Healthy,
     /// All nodes run, and one of them has an everyday problem.
-    Troubled,
+    WithRoutineFault,
     /// Up to f nodes are dead, and one of the others has a slow beacon node.
     Weakened,
 }
@@ -26,7 +26,7 @@ impl Conditions {
     const fn name(self) -> &'static str {
         match self {
             Conditions::Healthy => "healthy",
-            Conditions::Troubled => "troubled",
+            Conditions::WithRoutineFault => "troubled",
             Conditions::Weakened => "weakened",
         }
     }

@@ -8,7 +8,7 @@ use eth::{Address, Epoch, Preset};
 
 use crate::byzantine::Liar;
 use crate::faults::Fault;
-use crate::trouble::Trouble;
+use crate::routine_fault::RoutineFault;
 use crate::world::beacon::{Builds, FEE_RECIPIENT, InvalidData, SeenBlock};
 use crate::world::client::Client;
 use crate::world::fake::Random;
@@ -50,7 +50,7 @@ pub struct Plan {
     /// How these nodes lie instead, in some worlds.
     pub still_lying: Option<Liar>,
     /// An everyday problem of one of the other nodes after the faults have ended.
-    pub trouble: Option<(Trouble, usize)>,
+    pub routine_fault: Option<(RoutineFault, usize)>,
 }
 
 /// A fault at its time.
@@ -160,9 +160,19 @@ impl Plan {
         dead.sort_unstable();
         dead.dedup();
         let living: Vec<usize> = (0..settings.nodes).filter(|node| !dead.contains(node)).collect();
-        let trouble = Trouble::draw(&mut random, !dead.is_empty());
-        let trouble = trouble.map(|trouble| (trouble, living[random.below(living.len())]));
-        Plan { settings, faults, faults_end, recovery, end, dead, still_lying: still_lying(base), trouble }
+        let routine_fault = RoutineFault::draw(&mut random, !dead.is_empty());
+        let routine_fault =
+            routine_fault.map(|routine_fault| (routine_fault, living[random.below(living.len())]));
+        Plan {
+            settings,
+            faults,
+            faults_end,
+            recovery,
+            end,
+            dead,
+            still_lying: still_lying(base),
+            routine_fault,
+        }
     }
 
     /// The same with only these of its faults.

@@ -10,8 +10,8 @@ use crate::checker::{Invariant, Violation};
 use crate::cost::{Conditions, Costs, Meter};
 use crate::coverage::WorldCoverage;
 use crate::plan::{Plan, QUIET_SLOTS};
+use crate::routine_fault::RoutineFault;
 use crate::trace::Trace;
-use crate::trouble::Trouble;
 use crate::world::{Stage, World};
 
 /// Slots after the end of the faults in which duties may still be missed: nodes connect again, and without head events it takes some
@@ -106,24 +106,24 @@ fn run_to_end(world: &mut World, plan: &Plan, outcome: &mut Outcome) -> Result<(
     }
     let mut votes = plan.recovery + RECOVERY_SLOTS..plan.end - LAST_SLOTS;
     world.try_run_until(world.at(votes.start, 0))?;
-    let trouble_from = votes.start;
+    let fault_from = votes.start;
     if world.has_waiting_node() {
         // Without finality it would wait for two epochs. In the other worlds that lost it, no duty may be missed without it.
         world.chain.last_justified = None;
         votes.start = votes.start.next_multiple_of(world.spec.slots_per_epoch);
     }
     world.meter = Meter::of(votes.clone());
-    if let Some((trouble, node)) = plan.trouble
-        && world.tolerates(trouble, &dead)
+    if let Some((routine_fault, node)) = plan.routine_fault
+        && world.tolerates(routine_fault, &dead)
     {
-        world.run_trouble(trouble, node, trouble_from..votes.end)?;
+        world.run_routine_fault(routine_fault, node, fault_from..votes.end)?;
     }
     world.try_run_until(world.at(plan.end, 0))?;
     // With too many liars two values may have been decided, and duties are missed for that reason. A last lie may also arrive after
     // the faults have ended.
     let is_comparable = !world.checks.has_too_many_liars() && !world.lacks_too_many(&dead);
     // Nodes that a liar excluded are problem enough.
-    if !is_comparable || world.trouble.is_some() && !world.checks.excluded.is_empty() {
+    if !is_comparable || world.routine_fault.is_some() && !world.checks.excluded.is_empty() {
         return Ok(());
     }
     check_recovery(world, votes)?;
@@ -135,17 +135,20 @@ fn run_to_end(world: &mut World, plan: &Plan, outcome: &mut Outcome) -> Result<(
 
 /// The conditions after the faults, if costs can be compared there.
 fn conditions(world: &World, dead: &[usize]) -> Option<Conditions> {
-    match world.trouble.map(|(trouble, _)| trouble) {
+    match world.routine_fault.map(|(routine_fault, _)| routine_fault) {
         _ if world.has_liar() || !world.checks.excluded.is_empty() => None,
         // Since Gloas duties are due earlier, and there are more of them.
         _ if world.settings.gloas_from.is_some() => None,
         // Several beacon nodes cost requests, and spare their node a slow one.
         _ if world.nodes.iter().any(|node| node.endpoints.setup.rules.roles.len() > 1) => None,
         None if dead.is_empty() => Some(Conditions::Healthy),
-        Some(Trouble::SlowBeacon) if !dead.is_empty() => Some(Conditions::Weakened),
+        Some(RoutineFault::SlowBeacon) if !dead.is_empty() => Some(Conditions::Weakened),
         Some(
-            Trouble::SlowBeacon | Trouble::Restart { .. } | Trouble::Flapping { .. } | Trouble::SlowNetwork,
-        ) => Some(Conditions::Troubled),
+            RoutineFault::SlowBeacon
+            | RoutineFault::Restart { .. }
+            | RoutineFault::Flapping { .. }
+            | RoutineFault::SlowNetwork,
+        ) => Some(Conditions::WithRoutineFault),
         _ => None,
     }
 }
@@ -159,7 +162,7 @@ fn check_recovery(world: &World, votes: Range<u64>) -> Result<(), Violation> {
     world.check_votes(votes.clone())?;
     world.check_completions(votes.clone())?;
     world.check_decisions(votes.clone())?;
-    if world.trouble.is_some() {
+    if world.routine_fault.is_some() {
         return world.check_nobody_waits();
     }
     // Clients ask for selection proofs as an epoch begins. Lost ones are missing until the next.

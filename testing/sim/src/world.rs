@@ -72,7 +72,7 @@ use crate::checker::{Checker, Violation};
 use crate::cost::Meter;
 use crate::coverage::WorldCoverage;
 use crate::log::Log;
-use crate::trouble::Trouble;
+use crate::routine_fault::RoutineFault;
 
 pub use self::brake::BrakeState;
 pub use self::disk::Disk;
@@ -106,7 +106,7 @@ pub struct World {
     /// Measures what duties cost.
     pub(crate) meter: Meter,
     /// The everyday problem of a node while no duty may be missed.
-    pub(crate) trouble: Option<(Trouble, usize)>,
+    pub(crate) routine_fault: Option<(RoutineFault, usize)>,
     /// The cases that honest nodes reached.
     pub(crate) reached: WorldCoverage,
     /// How signatures are made.
@@ -277,7 +277,7 @@ impl World {
             traces: None,
             observer,
             meter: Meter::default(),
-            trouble: None,
+            routine_fault: None,
             earlier_watermarks: VecDeque::new(),
             fee_changes: Vec::new(),
             reached: WorldCoverage::default(),

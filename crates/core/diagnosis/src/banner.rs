@@ -78,10 +78,10 @@ impl Banner {
         let headline = headline(status);
 
         let mut problems = Vec::new();
-        for trouble in &verdict.troubles {
-            let mut problem = Problem::of(trouble);
-            if trouble.is_symptom {
-                if !is_part_of_outage(trouble, verdict) {
+        for finding in &verdict.problems {
+            let mut problem = Problem::of(finding);
+            if finding.is_symptom {
+                if !is_part_of_outage(finding, verdict) {
                     continue;
                 }
                 problem.consequence.clear();
@@ -89,11 +89,11 @@ impl Banner {
             }
 
             // The cause of an outage lists the failed nodes, which get entries of their own.
-            if trouble.key == Subject::Standstill || trouble.cause == sentence(&headline) {
+            if finding.key == Subject::Standstill || finding.cause == sentence(&headline) {
                 problem.cause.clear();
             }
             // The headline says what it means that this node is not ready.
-            if trouble.key == Subject::NotReady {
+            if finding.key == Subject::NotReady {
                 problem.consequence.clear();
             }
             problems.push(problem);
@@ -114,9 +114,9 @@ impl Banner {
         let entry = |severity, text: &str| Problem { severity, cause: text.to_owned(), ..Problem::default() };
 
         let mut problems = Vec::new();
-        for trouble in &verdict.troubles {
-            let (cause, help) = (sentence(&trouble.title), trouble.remedy.clone());
-            problems.push(Problem { cause, help, ..Problem::of(trouble) });
+        for finding in &verdict.problems {
+            let (cause, help) = (sentence(&finding.title), finding.remedy.clone());
+            problems.push(Problem { cause, help, ..Problem::of(finding) });
         }
         if problems.is_empty() && !ready.is_ready && !ready.text.is_empty() {
             let severity =
@@ -153,9 +153,9 @@ impl Problem {
 }
 
 /// Whether the finding names one of the failures that have brought the cluster down.
-fn is_part_of_outage(trouble: &Finding, verdict: &Verdict) -> bool {
+fn is_part_of_outage(finding: &Finding, verdict: &Verdict) -> bool {
     verdict.has(Subject::Standstill)
-        && match trouble.key {
+        && match finding.key {
             Subject::BeaconNode(_) | Subject::Risk(_) | Subject::Degradation(_) => {
                 !verdict.has(Subject::NotReady)
             }
@@ -169,7 +169,7 @@ fn headline(status: &NodeStatus) -> String {
     let margin = &verdict.margin;
     let earning = if verdict.is_earning == Some(true) { " The validators are still earning." } else { "" };
 
-    match verdict.troubles.first() {
+    match verdict.problems.first() {
         Some(worst) if worst.key == Subject::NotReady => own_failure(status),
         Some(worst) if worst.level == Level::Wrong => worst.title.clone(),
         _ if verdict.state == ClusterState::Starting => verdict.title.clone(),

@@ -55,8 +55,8 @@ pub const fn remedy(condition: Condition) -> Option<Step> {
 /// A beacon node of some operator: its clients, and its role and condition unless it is a healthy main one.
 pub fn endpoint(endpoint: &EndpointReport) -> String {
     let role = (endpoint.role != Role::Main).then(|| endpoint.role.name());
-    let trouble = remedy(endpoint.condition).map(|_| condition(endpoint.condition));
-    let notes: Vec<&str> = role.into_iter().chain(trouble).collect();
+    let problem = remedy(endpoint.condition).map(|_| condition(endpoint.condition));
+    let notes: Vec<&str> = role.into_iter().chain(problem).collect();
     let clients = clients(endpoint.clients);
     if notes.is_empty() { clients } else { format!("{clients} ({})", notes.join(", ")) }
 }

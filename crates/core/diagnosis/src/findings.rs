@@ -31,60 +31,60 @@ use crate::status::{Finding, Level, NodeState, Subject};
 
 /// What is wrong, the costliest first: a slashing, a stop, a lost margin, lost rewards, lost fees, and then what may cost something later.
 /// A cause comes before the duties that it loses. Remembered failures come last, because they may be months old.
-pub(crate) fn troubles(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
-    let mut troubles = Vec::new();
-    troubles.extend(own_node::brake(facts));
-    troubles.extend(own_node::slashed(facts));
-    troubles.extend(risks::of_slashing(facts));
-    troubles.extend(own_node::shares_end(facts));
-    troubles.extend(own_node::outdated_lock(facts));
-    troubles.extend(peers::standstill(facts, nodes));
-    troubles.extend(own_node::not_ready(facts, nodes));
-    troubles.extend(beacon_nodes::liveness(facts, nodes));
-    troubles.extend(beacon_nodes::split(facts));
-    troubles.extend(beacon_nodes::two_client_rule(facts));
-    troubles.extend(risks::disk(facts));
-    troubles.extend(peers::failed(facts, nodes));
-    troubles.extend(beacon_nodes::unhealthy(facts));
+pub(crate) fn problems(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
+    let mut problems = Vec::new();
+    problems.extend(own_node::brake(facts));
+    problems.extend(own_node::slashed(facts));
+    problems.extend(risks::of_slashing(facts));
+    problems.extend(own_node::shares_end(facts));
+    problems.extend(own_node::outdated_lock(facts));
+    problems.extend(peers::standstill(facts, nodes));
+    problems.extend(own_node::not_ready(facts, nodes));
+    problems.extend(beacon_nodes::liveness(facts, nodes));
+    problems.extend(beacon_nodes::split(facts));
+    problems.extend(beacon_nodes::two_client_rule(facts));
+    problems.extend(risks::disk(facts));
+    problems.extend(peers::failed(facts, nodes));
+    problems.extend(beacon_nodes::unhealthy(facts));
     // On a small test chain, a cluster that stands still is itself why blocks are missing.
     if nodes.able >= facts.needed {
-        troubles.extend(beacon_nodes::stall(facts));
+        problems.extend(beacon_nodes::stall(facts));
     }
-    troubles.extend(beacon_nodes::no_finality(facts));
-    troubles.extend(income::missed_duties(facts, nodes));
-    troubles.extend(beacon_nodes::late_heads(facts));
-    troubles.extend(income::poor_rewards(facts, nodes));
-    troubles.extend(facts.lido.wrong_fees.as_ref().map(of_lido_fees));
-    troubles.extend(income::broken_trust(facts));
-    troubles.extend(beacon_nodes::degradations(facts));
-    troubles.extend(income::builders_off(facts));
-    troubles.extend(income::builder_setting(facts));
-    troubles.extend(bottleneck::finding(facts, nodes));
-    troubles.extend(own_node::fork_ahead(facts));
-    troubles.extend(beacon_nodes::fork_schedule(facts));
-    troubles.extend(proposer_config::problem(facts));
-    troubles.extend(gloas::findings(facts));
-    troubles.extend(risks::others(facts));
-    troubles.extend(risks::exits(facts));
-    troubles.extend(failures::shown(facts, nodes));
-    troubles.sort_by_key(|trouble| trouble.level != Level::Wrong);
+    problems.extend(beacon_nodes::no_finality(facts));
+    problems.extend(income::missed_duties(facts, nodes));
+    problems.extend(beacon_nodes::late_heads(facts));
+    problems.extend(income::poor_rewards(facts, nodes));
+    problems.extend(facts.lido.wrong_fees.as_ref().map(of_lido_fees));
+    problems.extend(income::broken_trust(facts));
+    problems.extend(beacon_nodes::degradations(facts));
+    problems.extend(income::builders_off(facts));
+    problems.extend(income::builder_setting(facts));
+    problems.extend(bottleneck::finding(facts, nodes));
+    problems.extend(own_node::fork_ahead(facts));
+    problems.extend(beacon_nodes::fork_schedule(facts));
+    problems.extend(proposer_config::problem(facts));
+    problems.extend(gloas::findings(facts));
+    problems.extend(risks::others(facts));
+    problems.extend(risks::exits(facts));
+    problems.extend(failures::shown(facts, nodes));
+    problems.sort_by_key(|finding| finding.level != Level::Wrong);
 
-    drop_what_a_stop_explains(&mut troubles, facts, nodes);
-    for trouble in &mut troubles {
-        tasks::defer_to_open_suggestion(trouble, facts);
+    drop_what_a_stop_explains(&mut problems, facts, nodes);
+    for finding in &mut problems {
+        tasks::defer_to_open_suggestion(finding, facts);
     }
-    troubles
+    problems
 }
 
-fn drop_what_a_stop_explains(troubles: &mut Vec<Finding>, facts: &Facts, nodes: &Nodes) {
+fn drop_what_a_stop_explains(problems: &mut Vec<Finding>, facts: &Facts, nodes: &Nodes) {
     // The cluster has gone on without these key shares, so what this node sees of its peers says nothing.
     if facts.readiness == Readiness::SharesExpired || facts.shares.is_fetching() {
-        troubles
-            .retain(|trouble| matches!(trouble.key, Subject::Slashed | Subject::NotReady | Subject::Disk));
+        problems
+            .retain(|finding| matches!(finding.key, Subject::Slashed | Subject::NotReady | Subject::Disk));
     }
     // The peers have stopped for the same reason, and that needs no repair. Whatever else is wrong still does.
     if facts.readiness == Readiness::Brake {
-        troubles.retain(|trouble| match trouble.key {
+        problems.retain(|finding| match finding.key {
             Subject::Standstill
             | Subject::NotReady
             | Subject::Duties

@@ -19,13 +19,13 @@ fn problem(finding: &Finding) -> Problem {
 
 impl Onsets {
     /// Records the current problems, and forgets those that have ended.
-    pub fn update(&mut self, troubles: &[Finding], now: u64) {
-        self.0 = troubles.iter().map(|trouble| (problem(trouble), self.of(trouble, now))).collect();
+    pub fn update(&mut self, problems: &[Finding], now: u64) {
+        self.0 = problems.iter().map(|finding| (problem(finding), self.of(finding, now))).collect();
     }
 
     /// When this problem was first seen, or `now` if it is newer than the last update.
-    pub(crate) fn of(&self, trouble: &Finding, now: u64) -> u64 {
-        let wanted = problem(trouble);
+    pub(crate) fn of(&self, finding: &Finding, now: u64) -> u64 {
+        let wanted = problem(finding);
         self.0.iter().find(|(known, _)| *known == wanted).map_or(now, |(_, since)| *since)
     }
 }
@@ -42,9 +42,9 @@ mod tests {
         let mut since = |now: u64, is_connected: bool, says_unable: bool| {
             let mut facts = healthy(4);
             (facts.nodes[3].is_connected, facts.nodes[3].says_unable) = (is_connected, says_unable);
-            let troubles = diagnose(&facts).troubles;
-            onsets.update(&troubles, now);
-            troubles.first().map(|trouble| onsets.of(trouble, now + 1))
+            let problems = diagnose(&facts).problems;
+            onsets.update(&problems, now);
+            problems.first().map(|finding| onsets.of(finding, now + 1))
         };
 
         assert_eq!(since(10, false, false), Some(10));

@@ -101,7 +101,7 @@ pub fn cluster(nodes: &[&str], two_clients: bool) -> Overview {
 }
 
 /// Three nodes with Lighthouse against one with Teku, as the first one sees it. Its beacon node is behind.
-pub fn in_trouble() -> Overview {
+pub fn degraded() -> Overview {
     let mut overview = cluster(&["LHGE", "LHNM", "LHBU", "TKRH"], false);
     let side = |root: u8, nodes: &[u8]| {
         let at = |epoch| Checkpoint { epoch: Epoch(epoch), root: Root([root; 32]) };

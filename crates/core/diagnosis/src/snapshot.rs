@@ -33,8 +33,8 @@ impl NodeStatus {
         let facts = Facts::gather(identity, me, observed, now, spec);
         let mut verdict = diagnose(&facts);
         // A remembered failure names its own time.
-        for trouble in verdict.troubles.iter_mut().filter(|trouble| trouble.failed_slot.is_none()) {
-            trouble.since_s = Some(observed.onsets.of(trouble, facts.now));
+        for finding in verdict.problems.iter_mut().filter(|finding| finding.failed_slot.is_none()) {
+            finding.since_s = Some(observed.onsets.of(finding, facts.now));
         }
 
         let operators = operators(identity, me, observed);
@@ -160,7 +160,7 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
             .get(&index)
             .filter(|_| peer.is_connected && observed.liveness.is_responding(index));
         peer.ping_ms = ping.map(|ping| (ping.as_secs_f64() * 1_000.0).round() as u64);
-        peer.trouble = trouble(&peer).map(str::to_owned);
+        peer.problem = problem(&peer).map(str::to_owned);
         if let Some(report) = observed.peers.get(index) {
             let awaits_our_lock =
                 report.lock_hash != identity.lock_hash && report.next_lock_hash == Some(identity.lock_hash);
@@ -175,7 +175,7 @@ fn peers(identity: &Identity, me: usize, observed: &Observations, slot: Slot, sl
     peers
 }
 
-fn trouble(peer: &Peer) -> Option<&'static str> {
+fn problem(peer: &Peer) -> Option<&'static str> {
     if !peer.is_me && !peer.is_connected {
         Some("not connected")
     } else if 4 * peer.signed < 3 * peer.expected {
@@ -249,8 +249,8 @@ mod tests {
         observed.history.duties.insert(Duty::new(Slot(7), DutyKind::Attester), steps);
         observed.connected = [1, 2, 3].map(PeerIndex).into();
         let peers = peers(&identity, 0, &observed, Slot(8), 12_000);
-        let troubles: Vec<_> = peers.iter().map(|peer| peer.trouble.as_deref()).collect();
-        assert_eq!(troubles, [None, None, Some("late"), Some("misses duties"), Some("not connected")]);
+        let problems: Vec<_> = peers.iter().map(|peer| peer.problem.as_deref()).collect();
+        assert_eq!(problems, [None, None, Some("late"), Some("misses duties"), Some("not connected")]);
     }
 
     #[test]

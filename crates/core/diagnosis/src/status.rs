@@ -212,7 +212,8 @@ pub struct Peer {
     pub late: usize,
     /// Set if it is disconnected, or has missed or signed late more than a quarter of the duties.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    pub problem: Option<String>,
     /// The recent round trip to it, while it is connected. `None` up to release 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ping_ms: Option<u64>,

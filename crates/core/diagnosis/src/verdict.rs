@@ -25,9 +25,9 @@ use crate::validator_status::Stage;
 /// Makes the diagnosis. The dashboard, the alerts and all commands show its result.
 pub fn diagnose(facts: &Facts) -> Verdict {
     let nodes = Nodes::judge(facts);
-    let mut troubles = findings::troubles(facts, &nodes);
+    let mut problems = findings::problems(facts, &nodes);
     let mut tasks = findings::tasks(facts);
-    mark_repeated_steps(troubles.iter_mut().chain(&mut tasks));
+    mark_repeated_steps(problems.iter_mut().chain(&mut tasks));
     let margin = Margin {
         nodes: nodes.all.len(),
         able: nodes.able,
@@ -38,7 +38,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     let is_working = facts.readiness.is_ready() && !nodes.stands_still;
     let is_starting = own_wait(facts, &nodes).is_some() || nodes.is_connecting || nodes.able < facts.needed;
     let is_idle = facts.attestations.is_empty() || facts.active == 0;
-    let (level, title) = match troubles.first() {
+    let (level, title) = match problems.first() {
         Some(worst) if worst.level == Level::Wrong => (Level::Wrong, worst.title.clone()),
         _ if is_starting => (Level::Poor, starting_title(facts, &nodes)),
         _ if nodes.able < nodes.all.len() => (Level::Poor, margin.text.clone()),
@@ -55,7 +55,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     } else {
         ClusterState::Working
     };
-    let mut lines = lines(facts, &margin, &nodes, &troubles);
+    let mut lines = lines(facts, &margin, &nodes, &problems);
     lines.retain(|line| *line != title);
 
     let is_earning = is_earning(facts, &nodes);
@@ -69,7 +69,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     lines.push(format!("Gloas fork: {gloas_text}"));
 
     // Commands of earlier releases add the approvals and the backup themselves.
-    let advised = troubles
+    let advised = problems
         .iter()
         .chain(tasks.iter().filter(|task| !matches!(task.key, Subject::Approval | Subject::Backup)));
     Verdict {
@@ -85,7 +85,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         margin,
         wait: own_wait(facts, &nodes).map(|wait| wait_text(wait, facts.now)),
         nodes: nodes.all,
-        troubles,
+        problems,
         tasks: Some(tasks),
         gloas,
         gloas_text: Some(gloas_text),
@@ -200,7 +200,7 @@ fn wait_text(wait: Wait, now: u64) -> String {
 }
 
 /// The facts of the screens: the nodes, the other troubles, the validators, and their attestations.
-fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, troubles: &[Finding]) -> Vec<String> {
+fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, problems: &[Finding]) -> Vec<String> {
     let mut lines = vec![margin.text.clone()];
     lines.extend(own_wait(facts, nodes).map(|wait| wait_text(wait, facts.now)));
     for (position, node) in nodes.all.iter().enumerate() {
@@ -209,8 +209,8 @@ fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, troubles: &[Finding]) ->
         }
     }
     // The stages and the attestations tell of slashings and of missed duties.
-    let others = troubles.iter().filter(|trouble| !matches!(trouble.key, Subject::Slashed | Subject::Duties));
-    lines.extend(others.map(|trouble| trouble.title.clone()));
+    let others = problems.iter().filter(|finding| !matches!(finding.key, Subject::Slashed | Subject::Duties));
+    lines.extend(others.map(|finding| finding.title.clone()));
     lines.dedup();
     lines.extend(facts.stages.lines(facts.now));
     for (tallies, noun) in [(&facts.attestations, "attestation"), (&facts.blocks, "block")] {

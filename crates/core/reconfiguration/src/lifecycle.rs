@@ -222,8 +222,8 @@ impl Lifecycle {
                 is_our_next_lock: next_hash.is_some() && operator.lock == next_hash,
                 peer_will_switch_to_ours: operator.next_lock.map(|hash| hash == self.present.summary.hash),
             };
-            let is_trouble = comparison.is_trouble(facts.operators.len(), self.spec.slots_per_epoch);
-            if is_trouble {
+            let is_overdue = comparison.is_overdue(facts.operators.len(), self.spec.slots_per_epoch);
+            if is_overdue {
                 step.findings.other_locks.extend([peer]);
             }
             step.findings.locks.insert(peer, peer_lock);

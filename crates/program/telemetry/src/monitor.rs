@@ -183,11 +183,11 @@ async fn metrics(State(monitor): State<Monitor>) -> impl IntoResponse {
 /// Sets the gauge of each loss. It is called before each scrape, so all of them exist from the first one on. A remembered failure from
 /// before `recent` does not count, or Prometheus would repeat its alert for months.
 pub(crate) fn show_losses(verdict: &Verdict, recent: Slot, metrics: &Metrics) {
-    let is_present = |trouble: &&Finding| trouble.failed_slot.is_none_or(|slot| slot >= recent);
+    let is_present = |finding: &&Finding| finding.failed_slot.is_none_or(|slot| slot >= recent);
     for what in diagnosis::losses::names() {
         metrics.losing(
             what,
-            verdict.troubles.iter().filter(is_present).any(|trouble| trouble.key.name() == what),
+            verdict.problems.iter().filter(is_present).any(|finding| finding.key.name() == what),
         );
     }
 }

@@ -18,7 +18,7 @@ use qbft::{PeerIndex, Round};
 use slashing::Refusal;
 pub use start::{at_switch, since_start};
 
-pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_trouble};
+pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_problem};
 
 /// In place of the advice for validator clients, if the node signs itself.
 const OWN_SELECTION_MISSING: &str = "This selection proof was not signed. The node may still have been decrypting its keystores, or a \

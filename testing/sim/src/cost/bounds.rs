@@ -82,7 +82,7 @@ mod tests {
     fn the_usual_averages_have_the_form_of_the_table() {
         let table = costs(1).table();
         assert_eq!(USUAL.lines().next(), table.lines().next());
-        for conditions in [Conditions::Healthy, Conditions::Troubled, Conditions::Weakened] {
+        for conditions in [Conditions::Healthy, Conditions::WithRoutineFault, Conditions::Weakened] {
             for kind in [DutyKind::Proposer, DutyKind::Attester] {
                 assert!(
                     usual((false, conditions), kind, Measure::Agreement).is_some_and(|usual| usual > 100.0)

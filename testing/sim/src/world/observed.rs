@@ -11,7 +11,7 @@ use qbft::PeerIndex;
 use super::beacon::Beacon;
 use super::{Node, World, attesting};
 use crate::checker::{Invariant, Verdict, ensure};
-use crate::trouble::Trouble;
+use crate::routine_fault::RoutineFault;
 
 impl World {
     /// Asserts that every duty of these slots was published.
@@ -91,10 +91,11 @@ impl World {
         // A leader blinds its block while an old node is disconnected, and that node never learns of it.
         let leaves_old_nodes_out = duty.kind == DutyKind::Proposer
             && self.is_payload_held(duty.slot)
-            && self.trouble.is_some_and(|(trouble, _)| trouble.breaks_connections());
+            && self.routine_fault.is_some_and(|(routine_fault, _)| routine_fault.breaks_connections());
         let is_away = |node: &usize| {
-            self.trouble
-                .is_some_and(|(trouble, of)| trouble.takes_node_away() && of == self.nodes[*node].peer)
+            self.routine_fault.is_some_and(|(routine_fault, of)| {
+                routine_fault.takes_node_away() && of == self.nodes[*node].peer
+            })
         };
         (0..self.nodes.len())
             .filter(move |node| self.nodes[*node].engine.is_some() && !is_away(node))
@@ -171,7 +172,7 @@ impl World {
         };
         let plain_ms = 1_000 * round as i64 + extra_ms;
         let length_ms =
-            if self.trouble.is_some() { 2 * plain_ms + 5 * self.settings.delay_ms.1 } else { plain_ms };
+            if self.routine_fault.is_some() { 2 * plain_ms + 5 * self.settings.delay_ms.1 } else { plain_ms };
         let end = Time(self.at(duty.slot.0, length_ms).0 + due_ns);
         let decided =
             self.when(node, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));
@@ -182,8 +183,8 @@ impl World {
     fn may_skip_rounds(&self) -> bool {
         let is_old = |node: &usize| self.nodes[*node].engine.is_some() && !self.speaks_fast(*node);
         let old: Vec<usize> = (0..self.nodes.len()).filter(is_old).collect();
-        match (&old[..], self.trouble) {
-            ([old], Some((Trouble::Flapping { .. }, node))) => {
+        match (&old[..], self.routine_fault) {
+            ([old], Some((RoutineFault::Flapping { .. }, node))) => {
                 [node, (node + 1) % self.settings.nodes].contains(old)
             }
             _ => old.is_empty(),
@@ -193,12 +194,14 @@ impl World {
     /// The latest round that may decide the duty. None if that depends on more than the leaders.
     fn latest_round(&self, duty: Duty) -> Option<u64> {
         let is_a_node_dead = self.nodes[..self.settings.nodes].iter().any(|node| node.engine.is_none());
-        let late = match self.trouble {
+        let late = match self.routine_fault {
             // Nodes learn duties late, and values later.
-            Some((Trouble::Reorganisation { .. }, _)) => return None,
+            Some((RoutineFault::Reorganisation { .. }, _)) => return None,
             // There is no quorum without the slow node, and a vote may begin a second before its first round ends.
             Some(_) if is_a_node_dead && duty.kind != DutyKind::Proposer => return None,
-            trouble => trouble.filter(|(trouble, _)| trouble.delays_leader()).map(|(_, node)| node),
+            routine_fault => {
+                routine_fault.filter(|(routine_fault, _)| routine_fault.delays_leader()).map(|(_, node)| node)
+            }
         };
         // A leader that only some nodes accept costs two rounds: these nodes wait longer in its round, and the others have then left
         // the next.

@@ -2,8 +2,8 @@
 
 use sim::cost::Costs;
 use sim::plan::{Plan, QUIET_SLOTS};
+use sim::routine_fault::RoutineFault;
 use sim::run::run;
-use sim::trouble::Trouble;
 
 /// An average is judged from thirty worlds on.
 const WORLDS: usize = 32;
@@ -27,13 +27,13 @@ fn require_usual_costs(row: &str, is_chosen: fn(&Plan) -> bool) {
 #[test]
 #[ignore = "takes over five seconds"]
 fn duties_of_healthy_clusters_cost_no_more_than_usual() {
-    require_usual_costs("fast_healthy", |plan| plan.dead.is_empty() && plan.trouble.is_none());
+    require_usual_costs("fast_healthy", |plan| plan.dead.is_empty() && plan.routine_fault.is_none());
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
 fn duties_with_a_dead_node_and_a_slow_beacon_node_cost_no_more_than_usual() {
     require_usual_costs("fast_weakened", |plan| {
-        !plan.dead.is_empty() && matches!(plan.trouble, Some((Trouble::SlowBeacon, _)))
+        !plan.dead.is_empty() && matches!(plan.routine_fault, Some((RoutineFault::SlowBeacon, _)))
     });
 }

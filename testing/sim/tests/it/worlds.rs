@@ -1,8 +1,8 @@
 //! A few random worlds. `cargo sim` runs many.
 
 use sim::plan::{Plan, QUIET_SLOTS};
+use sim::routine_fault::RoutineFault;
 use sim::run::run;
-use sim::trouble::Trouble;
 
 /// The plan of a seed for a cluster of four.
 pub(crate) fn planned(seed: u64, slots: u64) -> Plan {
@@ -35,7 +35,11 @@ fn nodes_that_liars_excluded_count_as_faulty() {
 #[test]
 fn a_mixed_cluster_may_skip_an_old_leader_whose_connection_flaps() {
     let plan = Plan::new(1, 40).only(&[1405, 1406, 1407, 1408, 1409]);
-    assert!(matches!(plan.trouble, Some((Trouble::Flapping { .. }, _))), "{:?}", plan.trouble);
+    assert!(
+        matches!(plan.routine_fault, Some((RoutineFault::Flapping { .. }, _))),
+        "{:?}",
+        plan.routine_fault
+    );
     assert_eq!(run(&plan, false).violation, None);
 }
 
@@ -61,20 +65,22 @@ fn faults_hit_nodes_in_many_stages() {
 
 #[test]
 fn everyday_trouble_costs_no_vote() {
-    let troubles = [
-        Trouble::SlowBeacon,
-        Trouble::Restart { at_ms: 6_000 },
-        Trouble::Flapping { at_ms: 1_000 },
-        Trouble::SlowNetwork,
-        Trouble::Reorganisation { at_ms: 5_000, delay_ms: 500 },
-        Trouble::Rollback { at_ms: 6_000, ahead_ms: -8_000 },
-        Trouble::Duplicate { at_ms: 3_000, is_older_cut_off: true },
+    let problems = [
+        RoutineFault::SlowBeacon,
+        RoutineFault::Restart { at_ms: 6_000 },
+        RoutineFault::Flapping { at_ms: 1_000 },
+        RoutineFault::SlowNetwork,
+        RoutineFault::Reorganisation { at_ms: 5_000, delay_ms: 500 },
+        RoutineFault::Rollback { at_ms: 6_000, ahead_ms: -8_000 },
+        RoutineFault::Duplicate { at_ms: 3_000, is_older_cut_off: true },
     ];
-    for (nodes, trouble) in [3, 4].into_iter().flat_map(|nodes| troubles.map(|trouble| (nodes, trouble))) {
+    for (nodes, routine_fault) in
+        [3, 4].into_iter().flat_map(|nodes| problems.map(|routine_fault| (nodes, routine_fault)))
+    {
         let mut plan = Plan::new(1, QUIET_SLOTS + 4).only(&[]);
         (plan.settings.nodes, plan.settings.propose_every) = (nodes, 1);
-        (plan.dead, plan.trouble) = (Vec::new(), Some((trouble, 2)));
+        (plan.dead, plan.routine_fault) = (Vec::new(), Some((routine_fault, 2)));
         let outcome = run(&plan, false);
-        assert_eq!(outcome.violation, None, "{trouble:?} among {nodes} nodes");
+        assert_eq!(outcome.violation, None, "{routine_fault:?} among {nodes} nodes");
     }
 }

@@ -1,7 +1,7 @@
 //! The sentences for clusters of all kinds.
 
 use super::*;
-use crate::samples::{cluster, in_trouble, name};
+use crate::samples::{cluster, degraded, name};
 
 fn said(nodes: &[&str], two_clients: bool) -> Vec<String> {
     exposure(&cluster(nodes, two_clients), name)
@@ -78,7 +78,7 @@ fn the_two_client_rule_asks_for_a_second_client_and_then_for_a_third() {
 
 #[test]
 fn a_split_names_who_is_on_which_side() {
-    let mut overview = in_trouble();
+    let mut overview = degraded();
     overview.split[1].nodes.clear();
     assert_eq!(
         split(&overview, name),
@@ -96,7 +96,7 @@ fn a_split_names_who_is_on_which_side() {
 
 #[test]
 fn a_side_without_a_beacon_node_that_is_abreast_may_only_lag() {
-    let mut overview = in_trouble();
+    let mut overview = degraded();
     overview.split[1].endpoints.clear();
     assert_eq!(
         split(&overview, name)[2],

@@ -52,12 +52,12 @@ mod tests {
     use qbft::PeerIndex;
 
     use super::*;
-    use crate::samples::in_trouble;
+    use crate::samples::degraded;
 
     #[test]
     fn a_split_is_explained_only_if_nothing_else_is_on_the_side_of_a_stuck_beacon_node_without_peers() {
         let explains = |peerless: &[usize], change: fn(&mut Overview)| {
-            let mut overview = in_trouble();
+            let mut overview = degraded();
             overview.split[0].nodes = vec![PeerIndex(0)];
             overview.split[0].endpoints.clear();
             change(&mut overview);

@@ -89,7 +89,7 @@ mod tests {
     fn a_wrong_fee_recipient_is_a_warning_until_it_is_fixed_or_the_validator_has_exited() {
         let (_, vaults) = hoodi();
         let (_, verdict) = diagnosed(&[(Stage::Active, vaults.withdrawal, vaults.withdrawal)]);
-        let [finding] = &verdict.troubles[..] else { panic!("{:?}", verdict.troubles) };
+        let [finding] = &verdict.problems[..] else { panic!("{:?}", verdict.problems) };
         assert_eq!((String::from(finding.key), verdict.is_working), ("lido_fees".to_owned(), Some(true)));
         assert!(finding.remedy.contains("`phalanx suggest fee-recipient 0x9b108015"), "{finding:?}");
 

@@ -9,7 +9,7 @@ use super::tests::{keystores_of, validator};
 use super::*;
 use crate::facts::NodeFacts;
 use crate::history::{ChainValidator, Steps};
-use crate::samples::{in_trouble, spec};
+use crate::samples::{degraded, spec};
 use crate::status::{NodeStatus, Outcome};
 use crate::{Facts, Identity, own_ability, review};
 
@@ -135,7 +135,7 @@ fn only_a_validator_with_duties_needs_a_key_share() {
 fn the_start_limits_count_before_the_engine_has_withheld_anything() {
     // Blocks pass from slot 18 on, attestations with a source of at least epoch 1 from epoch 3 on, and all others from epoch 4 on.
     for (slot, source, is_limited) in [(17, 1, true), (18, 1, false), (31, 0, true), (32, 0, false)] {
-        let mut overview = in_trouble();
+        let mut overview = degraded();
         let checkpoint = Checkpoint { epoch: Epoch(source), root: Root::ZERO };
         overview.local[0].report.checkpoints = Some(Checkpoints { source: checkpoint, target: checkpoint });
 
@@ -244,9 +244,9 @@ fn a_duty_is_unknown_if_the_node_could_not_watch_it_during_the_next_slots() {
     use Outcome::{Missed, Unknown};
 
     let down: Change = |observed| observed.beacon = Some(BeaconNode::Down);
-    let behind: Change = |observed| observed.beacon_overview = Some(in_trouble().into());
+    let behind: Change = |observed| observed.beacon_overview = Some(degraded().into());
     let healthy: Change = |observed| {
-        let mut overview = in_trouble();
+        let mut overview = degraded();
         overview.reports[0].as_mut().expect("a report").endpoints[0].condition = Condition::Healthy;
         observed.beacon_overview = Some(overview.into());
     };

@@ -13,8 +13,8 @@ pub(super) const SUMMARY: &str = "fork readiness";
 pub(super) fn findings(member: &Member, spec: Option<&Spec>) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Some(advice) = member.execution_gap.as_ref().map(Gap::advice) {
-        let mut troubles = member.running_node.iter().flat_map(|node| &node.status.verdict.troubles);
-        if !troubles.any(|trouble| trouble.cause == sentence(&advice.cause)) {
+        let mut problems = member.running_node.iter().flat_map(|node| &node.status.verdict.problems);
+        if !problems.any(|finding| finding.cause == sentence(&advice.cause)) {
             findings.push(Finding::of_gloas(&advice));
         }
     }

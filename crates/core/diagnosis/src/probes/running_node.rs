@@ -185,14 +185,14 @@ impl RunningNode {
             findings.push(Finding { is_symptom: true, ..finding.under(Topic::Cluster) });
         }
 
-        for trouble in &verdict.troubles {
-            let finding = Finding::probed("trouble", trouble.level.min(worst), in_one_line(trouble));
+        for problem in &verdict.problems {
+            let finding = Finding::probed("trouble", problem.level.min(worst), in_one_line(problem));
             // The command checks these subjects itself unless the node has reported them.
-            let is_also_checked = matches!(trouble.key, Subject::ProposerConfig | Subject::LidoFees);
-            let key = if is_also_checked { trouble.key } else { Subject::Probe };
-            let is_symptom = self.is_shown_elsewhere(trouble, failing);
-            let cause = trouble.cause.clone();
-            findings.push(Finding { key, is_symptom, cause, ..finding.under(Topic::of(trouble.key)) });
+            let is_also_checked = matches!(problem.key, Subject::ProposerConfig | Subject::LidoFees);
+            let key = if is_also_checked { problem.key } else { Subject::Probe };
+            let is_symptom = self.is_shown_elsewhere(problem, failing);
+            let cause = problem.cause.clone();
+            findings.push(Finding { key, is_symptom, cause, ..finding.under(Topic::of(problem.key)) });
         }
         // The command looks at the permissions itself, and the node may not have seen a fix yet.
         for task in verdict.tasks.iter().flatten().filter(|task| task.key != Subject::Permissions) {
@@ -206,9 +206,9 @@ impl RunningNode {
         findings
     }
 
-    fn is_shown_elsewhere(&self, trouble: &Finding, failing: &[&str]) -> bool {
+    fn is_shown_elsewhere(&self, finding: &Finding, failing: &[&str]) -> bool {
         let is_probed = |own: &OwnBeaconNode| failing.contains(&own.name.as_str());
-        match trouble.key {
+        match finding.key {
             Subject::BeaconNode(position) => self.own_beacon_nodes().nth(position).is_some_and(is_probed),
             Subject::NotReady => {
                 !failing.is_empty()
@@ -216,7 +216,7 @@ impl RunningNode {
             }
             // Each failed peer is listed, although one step covers them all.
             Subject::Peer(_) | Subject::PeerSigning(_) => false,
-            _ => trouble.is_symptom,
+            _ => finding.is_symptom,
         }
     }
 }

@@ -110,11 +110,11 @@ mod tests {
 
     use super::*;
     use crate::attempts::{BuildFault, Fault};
-    use crate::samples::{in_trouble, name};
+    use crate::samples::{degraded, name};
 
     #[test]
     fn a_beacon_node_that_has_built_no_block_is_not_called_healthy() {
-        let mut detail = in_trouble().local[0];
+        let mut detail = degraded().local[0];
         detail.report.condition = Condition::Healthy;
         let mut attempts = Attempts::default();
         let (component, work) = (Component::BeaconNode("one".to_owned()), Work::Duty(DutyKind::Proposer));
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn figures_expire_when_their_source_goes_quiet() {
-        let mut overview = in_trouble();
+        let mut overview = degraded();
         for (condition, expected) in [(Condition::Down, (None, None)), (Condition::Syncing, (Some(10), None))]
         {
             overview.local[0].report.condition = condition;
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn the_state_has_the_beacon_nodes_once_they_were_reviewed() {
-        let (mut status, overview) = (Observations::new(0, duty::Time(0)), in_trouble());
+        let (mut status, overview) = (Observations::new(0, duty::Time(0)), degraded());
         let peers = ["a", "b", "c", "d"].map(String::from);
         status.beacon_endpoints = vec!["one".to_owned()];
         assert!(BeaconNodes::of(&status, &peers, 0).is_none());

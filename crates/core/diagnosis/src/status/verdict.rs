@@ -36,7 +36,8 @@ pub struct Verdict {
     /// All nodes, in the operators' order.
     pub nodes: Vec<NodeVerdict>,
     /// What is wrong, the costliest first.
-    pub troubles: Vec<Finding>,
+    #[serde(rename = "troubles")]
+    pub problems: Vec<Finding>,
     /// What waits for the operator although nothing is wrong, such as an approval or a backup. `None` up to release 0.5.0.
     pub tasks: Option<Vec<Finding>>,
     /// The readiness for Gloas, which the last fact has in words. A node up to release 0.6.0 does not tell, and counts as untested.
@@ -51,7 +52,7 @@ pub struct Verdict {
 impl Verdict {
     /// The findings whose steps the operator should take, in that order.
     pub fn to_do(&self) -> impl Iterator<Item = &Finding> {
-        self.troubles.iter().chain(self.tasks.iter().flatten()).filter(|finding| !finding.is_symptom)
+        self.problems.iter().chain(self.tasks.iter().flatten()).filter(|finding| !finding.is_symptom)
     }
 
     /// As in `3 of 4 nodes online`.
@@ -61,7 +62,7 @@ impl Verdict {
 
     /// Whether one of the troubles has this subject.
     pub fn has(&self, subject: Subject) -> bool {
-        self.troubles.iter().any(|trouble| trouble.key == subject)
+        self.problems.iter().any(|finding| finding.key == subject)
     }
 
     /// Whether enough other nodes can sign, and reach each other, while the reporting node at position `me` is offline.
@@ -72,7 +73,7 @@ impl Verdict {
 
     /// Whether the node's key shares are going to end unless the operator acts.
     pub fn has_stop_ahead(&self) -> bool {
-        self.troubles.iter().any(|trouble| trouble.key == Subject::SharesEnd && trouble.level == Level::Wrong)
+        self.problems.iter().any(|finding| finding.key == Subject::SharesEnd && finding.level == Level::Wrong)
     }
 }
 

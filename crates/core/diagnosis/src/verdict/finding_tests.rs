@@ -64,7 +64,7 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
         let mut facts = healthy(4);
         plant(&mut facts);
         let verdict = diagnose(&facts);
-        let [finding] = &verdict.troubles[..] else { panic!("{key}: {:?}", verdict.troubles) };
+        let [finding] = &verdict.problems[..] else { panic!("{key}: {:?}", verdict.problems) };
         assert!(String::from(finding.key) == key && finding.cause.contains(cause), "{finding:?}");
         assert_ne!(verdict.level, Level::Good, "{key}");
     }
@@ -73,14 +73,14 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
 #[test]
 fn each_cause_of_a_loss_under_gloas_is_told_from_the_day_on_which_the_fork_is_scheduled() {
     let mut with_all = Facts { gloas_begins: Some(FORK_S), ..healthy(4) };
-    assert_eq!(diagnose(&with_all).troubles, [], "a cluster that is ready");
+    assert_eq!(diagnose(&with_all).problems, [], "a cluster that is ready");
     for (plant, words) in GLOAS_CAUSES {
         let mut facts = healthy(4);
         plant(&mut facts);
-        assert_eq!(diagnose(&facts).troubles, [], "the fork is not scheduled");
+        assert_eq!(diagnose(&facts).problems, [], "the fork is not scheduled");
         facts.gloas_begins = Some(FORK_S);
         assert!(
-            matches!(&diagnose(&facts).troubles[..], [finding] if finding.cause.contains(words)),
+            matches!(&diagnose(&facts).problems[..], [finding] if finding.cause.contains(words)),
             "{words}"
         );
         plant(&mut with_all);
@@ -146,7 +146,7 @@ fn no_step_asks_for_a_second_suggestion_while_one_of_its_kind_is_open() {
     for (plant, kind) in cases {
         let mut facts = Facts { gloas_begins: Some(FORK_S), ..healthy(4) };
         plant(&mut facts);
-        assert!(diagnose(&facts).troubles[0].step.contains("phalanx suggest"));
+        assert!(diagnose(&facts).problems[0].step.contains("phalanx suggest"));
         let deadline_s = if kind == ChangeKind::Builders { FORK_S } else { 7 * FORK_S };
         for (waits_for_me, words) in [(true, "`phalanx approve 7f3a`"), (false, "Ask operator 3 to respond")]
         {
@@ -201,7 +201,7 @@ fn a_peer_that_is_away_during_a_ceremony_gets_time_for_its_restart() {
     let mut facts =
         Facts { changes: vec![Change { restarts_nodes: true, ..Change::default() }], ..healthy(4) };
     facts.nodes[3].is_connected = false;
-    assert!(diagnose(&facts).troubles[0].step.starts_with("Wait a minute"));
+    assert!(diagnose(&facts).problems[0].step.starts_with("Wait a minute"));
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn rejected_liveness_is_an_alarm_unless_peers_end_the_wait_and_its_alert_ends_on
     for wait in [Wait::OtherClient, Wait::RestoredShares] {
         for (nodes, level) in [(&[0][..], Level::Poor), (&[0, 1, 2, 3], Level::Wrong)] {
             let facts = waiting(nodes, wait);
-            let [finding] = &diagnose(&facts).troubles[..] else { panic!("{wait:?} {nodes:?}") };
+            let [finding] = &diagnose(&facts).problems[..] else { panic!("{wait:?} {nodes:?}") };
             assert_eq!((String::from(finding.key).as_str(), finding.level), ("liveness", level));
             assert!(finding.step.contains("--beacon-liveness-tracking-enabled"));
             assert_eq!(crate::explanation::explain(&facts).step, finding.action);
@@ -247,7 +247,7 @@ fn a_main_beacon_node_without_peers_replaces_only_the_split_that_it_explains() {
         crate::facts::Isolation { positions: [0].into(), covers_all_main: true, explains_split: true };
 
     let verdict = diagnose(&facts);
-    let [finding] = &verdict.troubles[..] else { panic!("{:?}", verdict.troubles) };
+    let [finding] = &verdict.problems[..] else { panic!("{:?}", verdict.problems) };
     assert_eq!((finding.key, finding.level), (Subject::BeaconNode(0), Level::Wrong));
     assert!(
         verdict.title.contains("main has no peers") && finding.step.contains("add a second main beacon node")
@@ -256,11 +256,11 @@ fn a_main_beacon_node_without_peers_replaces_only_the_split_that_it_explains() {
 
     facts.isolation.covers_all_main = false;
     let verdict = diagnose(&facts);
-    assert!(verdict.level == Level::Poor && !verdict.troubles[0].step.contains("second main"));
+    assert!(verdict.level == Level::Poor && !verdict.problems[0].step.contains("second main"));
 
     facts.isolation.explains_split = false;
     let verdict = diagnose(&facts);
-    assert!(verdict.troubles[0].key == Subject::Split && verdict.troubles[1].title.contains("no peers"));
+    assert!(verdict.problems[0].key == Subject::Split && verdict.problems[1].title.contains("no peers"));
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn a_failed_publication_is_remembered_until_the_same_kind_succeeds_or_it_is_dism
 
         let gathered =
             Facts::gather(&crate::Identity::default(), 0, &observed, Time(0), &crate::samples::spec());
-        diagnose(&Facts { failures: gathered.failures, ..healthy(4) }).troubles
+        diagnose(&Facts { failures: gathered.failures, ..healthy(4) }).problems
     };
 
     let [finding] = &after(8, DutyKind::Payload, true, false)[..] else { panic!("one finding") };
@@ -295,7 +295,7 @@ fn a_failed_publication_is_remembered_until_the_same_kind_succeeds_or_it_is_dism
 #[test]
 fn a_missing_builder_setting_is_reported_once_and_is_not_over_while_peers_are_unknown() {
     let is_over = |facts: &Facts| crate::is_proven_over(Subject::BuilderSetting, facts, &diagnose(facts));
-    let keys = |facts: &Facts| Vec::from_iter(diagnose(facts).troubles.iter().map(|it| String::from(it.key)));
+    let keys = |facts: &Facts| Vec::from_iter(diagnose(facts).problems.iter().map(|it| String::from(it.key)));
 
     let mut facts = Facts { lacks_builder_setting: Some(true), ..healthy(4) };
     assert_eq!(keys(&facts), ["builder_setting"]);

@@ -54,7 +54,7 @@ fn earning_and_signing_are_separate_questions() {
 #[test]
 fn duties_with_an_unknown_outcome_are_neither_counted_nor_lost() {
     let verdict = diagnose(&after(&[UNKNOWN]));
-    assert_eq!(verdict.troubles, []);
+    assert_eq!(verdict.problems, []);
     assert!(!verdict.facts.concat().contains("succeeded"), "{:?}", verdict.facts);
 }
 
@@ -123,6 +123,6 @@ fn a_remembered_failure_ranks_below_every_present_problem() {
     let mut facts = Facts { refused_exits: 1, ..healthy(4) };
     fail(&mut facts, Fault::Missed(Miss::LeftOut));
 
-    let subjects = Vec::from_iter(diagnose(&facts).troubles.iter().map(|trouble| trouble.key));
+    let subjects = Vec::from_iter(diagnose(&facts).problems.iter().map(|finding| finding.key));
     assert_eq!(subjects, [Subject::Exit, Subject::Loss(duty::DutyKind::Proposer)]);
 }

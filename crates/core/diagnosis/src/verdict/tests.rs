@@ -98,7 +98,7 @@ fn too_few_peers_stop_the_cluster_at_once_and_the_others_are_not_blamed() {
         let verdict = diagnose(&facts);
         assert_eq!(verdict.title, "Cluster down: 2 of 4 nodes online, 3 needed");
         assert_eq!((verdict.level, verdict.is_working), (Level::Wrong, Some(false)));
-        let subjects: Vec<Subject> = verdict.troubles.iter().map(|trouble| trouble.key).collect();
+        let subjects: Vec<Subject> = verdict.problems.iter().map(|finding| finding.key).collect();
         assert_eq!(subjects, [Subject::Standstill, Subject::Peer(2), Subject::Peer(3)]);
     }
 }
@@ -288,12 +288,12 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
             .iter_mut()
             .zip(epochs)
             .for_each(|(node, epoch)| node.last_fork_epoch = epoch.map(eth::Epoch));
-        let trouble = diagnose(&facts).troubles.pop()?;
+        let finding = diagnose(&facts).problems.pop()?;
         assert_eq!(
-            (&*String::from(trouble.key), &*trouble.title),
+            (&*String::from(finding.key), &*finding.title),
             ("fork_schedule", "The beacon nodes disagree about the fork schedule")
         );
-        Some(trouble.remedy)
+        Some(finding.remedy)
     };
     assert_eq!(remedy(None, [Some(9), Some(9), None, Some(9)]), None);
     assert!(remedy(Some("one"), [Some(9); 4]).is_some_and(|text| {
@@ -314,9 +314,9 @@ fn a_silent_stream_of_events_is_named_unless_the_beacon_node_has_a_worse_trouble
     facts.beacon_nodes[0].1 = Condition::Down;
     assert!(
         diagnose(&facts)
-            .troubles
+            .problems
             .iter()
-            .all(|trouble| trouble.key != Subject::Degradation(Degradation::Events(0)))
+            .all(|finding| finding.key != Subject::Degradation(Degradation::Events(0)))
     );
 }
 
@@ -327,7 +327,7 @@ fn one_peer_or_relay_that_carries_the_quorum_is_named() {
         let mut facts = healthy(nodes);
         facts.ways.sole = sole.iter().map(|position| (*position, way.clone())).collect();
         let verdict = diagnose(&facts);
-        assert_eq!(verdict.margin.text.contains("tolerates"), verdict.troubles.is_empty());
+        assert_eq!(verdict.margin.text.contains("tolerates"), verdict.problems.is_empty());
         verdict.title
     };
     assert_eq!(title(4, &[2], &peer), "This node can only reach a quorum through operator 1");
@@ -416,7 +416,7 @@ fn a_proposer_config_mismatch_is_a_trouble_and_an_update_is_only_a_task() {
         ProposerConfigState::Problem { cause: "it differs".into(), help: "delete it".into() };
     let verdict = diagnose(&facts);
     assert_eq!(verdict.level, Level::Poor);
-    assert_eq!(String::from(verdict.troubles[0].key), "proposer_config");
+    assert_eq!(String::from(verdict.problems[0].key), "proposer_config");
     assert_eq!(verdict.advice, ["It differs. Delete it."]);
 
     facts.proposer_config = ProposerConfigState::Rewritten;

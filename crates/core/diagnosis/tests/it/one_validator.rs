@@ -47,7 +47,7 @@ fn remembered_until_mended(plant: Plant, at: &[usize], subject: Subject) -> Resu
     }
 
     for node in at {
-        for finding in trial.cluster.verdict(*node).troubles {
+        for finding in trial.cluster.verdict(*node).problems {
             follow(&mut trial.cluster, *node, &finding);
         }
     }
@@ -85,7 +85,7 @@ fn the_word_of_the_operator_whose_client_has_failed_ends_the_finding_at_all_node
     for node in ALL {
         let verdict = trial.cluster.verdict(*node);
         assert!(verdict.has(Subject::Unsigned(3)) && verdict.is_working == Some(true), "{verdict:?}");
-        assert!(verdict.troubles[0].step.ends_with(&format!("run `phalanx status --dismiss {slot}`.")));
+        assert!(verdict.problems[0].step.ends_with(&format!("run `phalanx status --dismiss {slot}`.")));
     }
 
     trial
@@ -159,8 +159,8 @@ fn a_block_that_is_lost_in_an_outage_names_the_outage() -> Result<(), String> {
     [2, 3].into_iter().for_each(|node| trial.cluster.world.start(node));
     trial.run(5 * trial.epoch())?;
 
-    let troubles = trial.cluster.verdict(0).troubles;
-    let lost = troubles.iter().find(|finding| finding.key == LOST_BLOCK).ok_or("the block is forgotten")?;
+    let problems = trial.cluster.verdict(0).problems;
+    let lost = problems.iter().find(|finding| finding.key == LOST_BLOCK).ok_or("the block is forgotten")?;
     assert_eq!(lost.cause, "Too few nodes were online.");
     Ok(())
 }

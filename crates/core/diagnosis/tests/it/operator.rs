@@ -118,7 +118,7 @@ pub(crate) fn follow(cluster: &mut Cluster, node: usize, finding: &Finding) -> S
         Step::CallOperators | Step::AskForStatus(_) | Step::AskForStatusInSplit(_) | Step::AskToSign(_) => {
             for peer in named {
                 if cluster.running().contains(&peer) {
-                    let own = cluster.verdict(peer).troubles.first().cloned().unwrap_or_default();
+                    let own = cluster.verdict(peer).problems.first().cloned().unwrap_or_default();
                     causes.push_str(&format!(" {}", own.cause));
                     act(cluster, peer, &own);
                 } else if finding.action == Step::CallOperators {

@@ -81,14 +81,14 @@ impl Trial {
     ) -> Result<(), String> {
         let verdicts: Vec<Verdict> = readers.iter().map(|node| self.cluster.verdict(*node)).collect();
         for (node, verdict) in readers.iter().zip(&verdicts) {
-            let first = verdict.troubles.first().ok_or(format!("node {node} finds nothing"))?;
+            let first = verdict.problems.first().ok_or(format!("node {node} finds nothing"))?;
             let causes = follow(&mut self.cluster, *node, first);
             if !first.cause.contains(component) || !causes.contains(cause) || first.consequence.is_empty() {
                 return Err(format!("node {node} reads \"{causes}\" under \"{}\"", first.title));
             }
         }
         self.run(5 * self.epoch())?;
-        self.require_good().map_err(|why| format!("after \"{}\", {why}", verdicts[0].troubles[0].step))
+        self.require_good().map_err(|why| format!("after \"{}\", {why}", verdicts[0].problems[0].step))
     }
 
     /// Rule 4: a normal transition raises no alarm, and names no dangerous command.
@@ -126,7 +126,7 @@ impl Trial {
                 let verdict = self.cluster.verdict(node);
                 let words = format!("{verdict:?}");
                 if verdict.level == Level::Wrong || DANGEROUS.iter().any(|command| words.contains(command)) {
-                    return Err(format!("node {node} raises an alarm: {:?}", verdict.troubles.first()));
+                    return Err(format!("node {node} raises an alarm: {:?}", verdict.problems.first()));
                 }
             }
         }

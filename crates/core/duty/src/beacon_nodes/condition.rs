@@ -10,7 +10,7 @@ const LONGEST_PROBATION: u32 = 32;
 const FORGIVEN_AFTER: u32 = 64;
 
 /// Slots in a row in which another trouble must be seen before it replaces the present one.
-const OTHER_TROUBLE_AFTER: u32 = 3;
+const OTHER_PROBLEM_AFTER: u32 = 3;
 
 /// What has been seen of a beacon node, from the best to the worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,7 +71,7 @@ pub(super) struct Steady {
     /// In how many slots in a row it was made.
     streak: u32,
     /// One bit for each of the last four slots, set if trouble was seen.
-    troubles: u8,
+    unhealthy_slots: u8,
     probation: u32,
     has_recovered: bool,
 }
@@ -82,7 +82,7 @@ impl Steady {
             condition,
             seen: condition,
             streak: 0,
-            troubles: 0,
+            unhealthy_slots: 0,
             probation: FIRST_PROBATION,
             has_recovered: false,
         }
@@ -92,14 +92,14 @@ impl Steady {
     pub(super) fn observe(&mut self, seen: Condition) {
         self.streak = if seen == self.seen { self.streak.saturating_add(1) } else { 1 };
         self.seen = seen;
-        self.troubles = (self.troubles << 1 | u8::from(seen != Condition::Healthy)) & 0b1111;
+        self.unhealthy_slots = (self.unhealthy_slots << 1 | u8::from(seen != Condition::Healthy)) & 0b1111;
         match (self.condition, seen) {
             (Condition::Healthy, Condition::Healthy) if self.streak >= FORGIVEN_AFTER => {
                 self.probation = FIRST_PROBATION;
                 self.has_recovered = false;
             }
             (Condition::Healthy, Condition::Healthy) => {}
-            (Condition::Healthy, _) if self.troubles.count_ones() >= 2 => {
+            (Condition::Healthy, _) if self.unhealthy_slots.count_ones() >= 2 => {
                 if self.has_recovered {
                     self.probation = (2 * self.probation).min(LONGEST_PROBATION);
                 }
@@ -108,11 +108,11 @@ impl Steady {
             (Condition::Healthy, _) => {}
             (_, Condition::Healthy) if self.streak >= self.probation => {
                 self.condition = seen;
-                self.troubles = 0;
+                self.unhealthy_slots = 0;
                 self.has_recovered = true;
             }
             (_, Condition::Healthy) => {}
-            _ if self.streak >= OTHER_TROUBLE_AFTER => self.condition = seen,
+            _ if self.streak >= OTHER_PROBLEM_AFTER => self.condition = seen,
             _ => {}
         }
     }

@@ -470,13 +470,13 @@ impl LocalBeaconNodes {
 
     fn endpoint_report(&self, (id, endpoint): (BeaconNodeId, &Endpoint), now: Time) -> EndpointReport {
         let epoch = self.window.spec().epoch_of(self.window.slot_at(now));
-        let is_in_trouble = !matches!(endpoint.steady.seen, Condition::Healthy | Condition::OtherFork);
+        let is_degraded = !matches!(endpoint.steady.seen, Condition::Healthy | Condition::OtherFork);
         EndpointReport {
             role: endpoint.role,
             clients: endpoint.clients,
             condition: endpoint.steady.condition,
             checkpoints: endpoint.vote(epoch).map(Checkpoints::from),
-            is_trailing: self.is_trailing(id, now) || (is_in_trouble && !self.has_own_branch(id, now)),
+            is_trailing: self.is_trailing(id, now) || (is_degraded && !self.has_own_branch(id, now)),
         }
     }
 

@@ -50,7 +50,7 @@ pub(super) struct Comparison {
 impl Comparison {
     /// Whether this node and the peer have used different cluster locks for longer than restarts can explain. If so, one of the two nodes
     /// has missed a change. That node lacks the new key shares and receives no suggestions.
-    pub(super) fn is_trouble(&self, nodes: usize, slots_per_epoch: u64) -> bool {
+    pub(super) fn is_overdue(&self, nodes: usize, slots_per_epoch: u64) -> bool {
         if matches!(self.lock, PeerLock::Unknown | PeerLock::Same) {
             return false;
         }

@@ -189,20 +189,20 @@ async fn without_a_configured_network_the_first_answer_sets_it() {
 
 #[tokio::test]
 async fn a_synced_node_is_preferred_to_a_syncing_one() {
-    let status = |name: &'static str, trouble: &str| {
-        let text = format!(r#"{{"data":{{"head_slot":"5","sync_distance":"64",{trouble}}}}}"#);
+    let status = |name: &'static str, problem: &str| {
+        let text = format!(r#"{{"data":{{"head_slot":"5","sync_distance":"64",{problem}}}}}"#);
         Router::new()
             .route("/eth/v1/node/syncing", get(|| async { text }))
             .route(VERSION, get(move || async move { format!(r#"{{"data":{{"version":"{name}"}}}}"#) }))
     };
     let ready = Node::start(status("ready", r#""is_syncing":false"#)).await;
     // A beacon node without a synced execution client counts as synced, but validators must not sign for its head.
-    for (syncing, trouble) in [
+    for (syncing, problem) in [
         (true, r#""is_syncing":true"#),
         (false, r#""is_syncing":false,"el_offline":true"#),
         (false, r#""is_syncing":false,"is_optimistic":true"#),
     ] {
-        let behind = Node::start(status("behind", trouble)).await;
+        let behind = Node::start(status("behind", problem)).await;
         let client = client([behind.url(), ready.url()]);
         assert!(!client.syncing().await.expect("one is ready").is_syncing);
         assert_eq!(client.version().await.expect("an answer"), "ready", "questions go to the one in sync");

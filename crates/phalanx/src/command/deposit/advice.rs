@@ -393,7 +393,7 @@ fn payments_in(json: &[u8]) -> Option<Vec<[Value; 5]>> {
 
 /// Which nodes run the lock and can do their duties.
 pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
-    let trouble = |(operator, node): (usize, &NodeState)| {
+    let problem = |(operator, node): (usize, &NodeState)| {
         let what = match node {
             NodeState::Absent => "is offline",
             NodeState::OtherLock => "is running a different cluster lock",
@@ -402,15 +402,15 @@ pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
         };
         Some(format!("operator {operator} {what}"))
     };
-    let troubles: Vec<String> = nodes.iter().enumerate().filter_map(trouble).collect();
-    if troubles.is_empty() {
+    let problems: Vec<String> = nodes.iter().enumerate().filter_map(problem).collect();
+    if problems.is_empty() {
         return format!("All {} nodes are online and running the same cluster lock.", nodes.len());
     }
     format!(
         "Only {} of {} nodes can sign: {}.",
-        nodes.len() - troubles.len(),
+        nodes.len() - problems.len(),
         nodes.len(),
-        troubles.join("; ")
+        problems.join("; ")
     )
 }
 

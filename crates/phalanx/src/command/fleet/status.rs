@@ -184,7 +184,7 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
     let verdict = &status.verdict;
     let nicknames = Nicknames::of_status(status);
     let mut causes: Vec<Cause> =
-        verdict.troubles.iter().map(|trouble| of_trouble(trouble, &nicknames)).collect();
+        verdict.problems.iter().map(|finding| of_finding(finding, &nicknames)).collect();
     let open = status.changes.iter().filter(|change| !change.is_closed);
     causes.extend(open.map(|change| of_change(change, status, &nicknames)));
     if status.backup_due.is_some() {
@@ -200,14 +200,14 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
     Row { level, text: terminal::one_line(&title), causes, details }
 }
 
-fn of_trouble(trouble: &Finding, nicknames: &Nicknames) -> Cause {
-    let mut text = nicknames.apply(&format!("{}. {}", trouble.title, trouble.remedy));
-    if trouble.failed_slot.is_some() {
+fn of_finding(finding: &Finding, nicknames: &Nicknames) -> Cause {
+    let mut text = nicknames.apply(&format!("{}. {}", finding.title, finding.remedy));
+    if finding.failed_slot.is_some() {
         text.push_str(" Add --data-dir with the cluster's directory.");
     }
 
     // The position in a subject differs between clusters. The text names the same operator or beacon node.
-    let kind = trouble.key.name();
+    let kind = finding.key.name();
     Cause { meaning: format!("{kind}: {}", rows::without_counts(&text)), text }
 }
 

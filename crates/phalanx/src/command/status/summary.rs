@@ -262,7 +262,7 @@ fn state_text(peer: &Peer, state: Option<NodeState>) -> &'static str {
         Some(NodeState::Silent) => "NOT RESPONDING",
         Some(NodeState::Unable | NodeState::NotSigning) => "NOT SIGNING",
         Some(NodeState::BeaconNodeFailing) => "BEACON NODE FAILING",
-        _ if peer.trouble.is_some() && peer.late > peer.signed / 4 => "online, slow",
+        _ if peer.problem.is_some() && peer.late > peer.signed / 4 => "online, slow",
         _ => "online",
     }
 }

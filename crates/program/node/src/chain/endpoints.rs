@@ -312,7 +312,7 @@ impl ChainClient {
             outage.logged_at = Instant::now();
             let Outage { since, condition, .. } = *outage;
             drop(findings);
-            notices::log_lasting_trouble(
+            notices::log_lasting_problem(
                 &self.config.client.endpoints()[position],
                 condition,
                 since.elapsed(),

@@ -19,19 +19,19 @@ pub(super) struct Report {
     context: Arc<Context>,
     /// The last logged state of each suggestion, or `None` before the first call of `show`.
     logged: Option<BTreeMap<Id, String>>,
-    trouble: Option<String>,
+    problem: Option<String>,
     details: Details,
 }
 
 impl Report {
     pub(super) fn new(context: Arc<Context>) -> Report {
-        Report { context, logged: None, trouble: None, details: Details::default() }
+        Report { context, logged: None, problem: None, details: Details::default() }
     }
 
     /// Logs an error that keeps the node from tracking suggested changes. Logs nothing if the previous error was the same.
     pub(super) fn log_failure(&mut self, error: &str) {
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), true);
-        let previous = self.trouble.replace(error.to_owned());
+        let previous = self.problem.replace(error.to_owned());
         if previous.as_deref() != Some(error) {
             tracing::warn!(topic = "change", error, "Failed to process suggested changes, retrying");
         }

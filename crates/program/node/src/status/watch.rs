@@ -55,8 +55,8 @@ pub(crate) async fn peers(
         host.set_ability(diagnosis::own_ability(&facts));
 
         if look % ONSETS_AFTER == 0 {
-            let troubles = diagnosis::diagnose(&facts).troubles;
-            status.update(|state| state.onsets.update(&troubles, facts.now));
+            let problems = diagnosis::diagnose(&facts).problems;
+            status.update(|state| state.onsets.update(&problems, facts.now));
         }
     }
 }

@@ -121,15 +121,15 @@ impl Node {
     /// The remedy of the trouble with this key. All views must agree on it. `alert` is the beginning of its alert's key.
     fn shown(&self, key: &str, alert: &str) -> Option<String> {
         let verdict = diagnosis::diagnose(&self.facts());
-        let trouble = verdict.troubles.iter().find(|trouble| String::from(trouble.key) == key);
-        assert!(trouble.is_none() || verdict.level == Level::Poor, "{key}: {}", verdict.title);
+        let finding = verdict.problems.iter().find(|finding| String::from(finding.key) == key);
+        assert!(finding.is_none() || verdict.level == Level::Poor, "{key}: {}", verdict.title);
 
         crate::monitor::show_losses(&verdict, Slot(0), &self.metrics);
         let mut page = String::new();
         prometheus_client::encoding::text::encode(&mut page, &self.registry).expect("text");
         let what = key.trim_end_matches("/0");
         assert!(
-            page.contains(&format!("phalanx_losing{{what=\"{what}\"}} {}", u8::from(trouble.is_some()))),
+            page.contains(&format!("phalanx_losing{{what=\"{what}\"}} {}", u8::from(finding.is_some()))),
             "{key}"
         );
 
@@ -145,20 +145,20 @@ impl Node {
             own_exits: BTreeSet::new(),
         });
         let is_block = alert != key;
-        let news = situation.news.iter().map(|(_, alert)| alert).filter(|_| is_block && trouble.is_some());
+        let news = situation.news.iter().map(|(_, alert)| alert).filter(|_| is_block && finding.is_some());
         let told = situation
             .concerns
             .iter()
             .map(|concern| &concern.alert)
             .chain(news)
             .find(|it| it.key.starts_with(alert));
-        assert_eq!(told.is_some(), trouble.is_some(), "{key}");
+        assert_eq!(told.is_some(), finding.is_some(), "{key}");
         assert!(
-            told.zip(trouble).is_none_or(|(told, trouble)| told.remedy.contains(&trouble.cause)
-                || told.title == trouble.title && told.remedy.ends_with(&trouble.remedy)),
+            told.zip(finding).is_none_or(|(told, finding)| told.remedy.contains(&finding.cause)
+                || told.title == finding.title && told.remedy.ends_with(&finding.remedy)),
             "{key}"
         );
-        trouble.map(|trouble| trouble.remedy.clone())
+        finding.map(|finding| finding.remedy.clone())
     }
 }
 
@@ -207,7 +207,7 @@ fn each_message_about_fees_that_is_refused_is_shown_until_it_is_taken() {
         let mut facts = node.facts();
         facts.beacon_nodes[0].1 = Condition::Down;
         assert!(
-            diagnosis::diagnose(&facts).troubles.iter().all(|trouble| String::from(trouble.key) != key),
+            diagnosis::diagnose(&facts).problems.iter().all(|finding| String::from(finding.key) != key),
             "one cause is one trouble"
         );
         node.status.note_degradation(degradation, None);
@@ -220,7 +220,7 @@ fn the_gauge_of_a_lost_block_ends_although_the_finding_stays() {
     let node = Node::new();
     let mut verdict = diagnosis::diagnose(&node.facts());
     let key = diagnosis::status::Subject::Loss(DutyKind::Proposer);
-    verdict.troubles.push(diagnosis::status::Finding {
+    verdict.problems.push(diagnosis::status::Finding {
         key,
         failed_slot: Some(Slot(7)),
         ..Default::default()

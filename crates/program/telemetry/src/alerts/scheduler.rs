@@ -31,7 +31,7 @@ const STALE_S: u64 = 3_600;
 
 /// The messages that may be sent at once. News and lesser troubles may use only a part, so that they hold back nothing worse.
 const BURST: u64 = 20;
-const BURST_OF_LESSER_TROUBLES: u64 = 15;
+const MINOR_PROBLEM_BURST: u64 = 15;
 const BURST_OF_NEWS: u64 = 8;
 
 /// Another message is allowed after so many seconds. That makes 200 a day at most, and ntfy.sh allows 250.
@@ -44,7 +44,8 @@ pub(super) struct Memory {
     since: u64,
     /// The nodes to which the positions in the keys of troubles refer.
     nodes: Vec<String>,
-    troubles: BTreeMap<String, Told>,
+    #[serde(rename = "troubles")]
+    problems: BTreeMap<String, Told>,
     /// The keys of news, with the time at which each happened.
     news: BTreeMap<String, u64>,
     /// The last known stage of each validator, in the lock's order.
@@ -91,7 +92,7 @@ impl AlertScheduler {
     pub(super) fn new(memory: Option<Memory>, now: u64) -> AlertScheduler {
         let memory = memory.unwrap_or(Memory { since: now, ..Memory::default() });
         let course = || Course { last_seen: now, last_possible: now, ..Course::default() };
-        let courses = memory.troubles.keys().map(|key| (key.clone(), course())).collect();
+        let courses = memory.problems.keys().map(|key| (key.clone(), course())).collect();
         AlertScheduler { memory, courses, due_since: None, refilled_at: now }
     }
 
@@ -137,7 +138,7 @@ impl AlertScheduler {
         let former = std::mem::replace(&mut self.memory.nodes, nodes.to_vec());
         for position in (0..former.len()).filter(|at| nodes.get(*at) != former.get(*at)) {
             for subject in [Subject::Peer(position), Subject::PeerSigning(position)] {
-                self.memory.troubles.remove(&String::from(subject));
+                self.memory.problems.remove(&String::from(subject));
             }
         }
     }
@@ -152,12 +153,12 @@ impl AlertScheduler {
             course.last_seen = now;
             course.last_possible = now;
 
-            if let Some(told) = self.memory.troubles.get_mut(&concern.alert.key) {
+            if let Some(told) = self.memory.problems.get_mut(&concern.alert.key) {
                 told.is_of_running_peer |= concern.is_of_running_peer;
             }
         }
 
-        let told = &self.memory.troubles;
+        let told = &self.memory.problems;
         self.courses.retain(|key, course| {
             if told.get(key).is_some_and(|told| !situation.proves_end_of(key, told.is_of_running_peer)) {
                 course.last_possible = now;
@@ -171,7 +172,7 @@ impl AlertScheduler {
         self.courses.get(&alert.key).is_some_and(|course| course.steps > *debounce_s)
             && self
                 .memory
-                .troubles
+                .problems
                 .get(&alert.key)
                 .is_none_or(|told| told.level < alert.level || !causes.is_subset(&told.causes))
     }
@@ -197,7 +198,7 @@ impl AlertScheduler {
                 },
             })
         };
-        self.memory.troubles.iter().filter_map(ended).collect()
+        self.memory.problems.iter().filter_map(ended).collect()
     }
 
     fn unheard<'a>(&self, now: u64, news: &'a [(u64, Alert)]) -> Vec<&'a (u64, Alert)> {
@@ -227,7 +228,7 @@ impl AlertScheduler {
     fn spend(&mut self, now: u64, alerts: &[Alert]) -> bool {
         let burst = |alert: &Alert| match (alert.level, alert.state) {
             (Level::Wrong, _) => BURST,
-            (_, State::Begun | State::Ended) => BURST_OF_LESSER_TROUBLES,
+            (_, State::Begun | State::Ended) => MINOR_PROBLEM_BURST,
             (_, State::News) => BURST_OF_NEWS,
         };
         let allowed = alerts.iter().map(burst).max().unwrap_or(0);
@@ -259,15 +260,15 @@ impl AlertScheduler {
                 causes: causes.clone(),
                 is_of_running_peer: *is_of_running_peer,
             };
-            if let Some(earlier) = self.memory.troubles.remove(&alert.key) {
+            if let Some(earlier) = self.memory.problems.remove(&alert.key) {
                 told.began = earlier.began;
                 told.causes.extend(earlier.causes);
                 told.is_of_running_peer |= earlier.is_of_running_peer;
             }
-            self.memory.troubles.insert(alert.key.clone(), told);
+            self.memory.problems.insert(alert.key.clone(), told);
         }
         for alert in ended {
-            self.memory.troubles.remove(&alert.key);
+            self.memory.problems.remove(&alert.key);
             let course = self.courses.entry(alert.key.clone()).or_default();
             course.ended = Some(now);
             course.steps = 0;

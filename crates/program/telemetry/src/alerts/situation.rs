@@ -118,7 +118,7 @@ impl<'a> Situation<'a> {
         let blind_until = if is_able { sources.blind_until } else { sources.slot };
         let seen = |tallies: &[Tally]| tallies.partition_point(|tally| tally.slot > blind_until);
         let mut concerns: Vec<Concern> = verdict
-            .troubles
+            .problems
             .iter()
             .chain(verdict.tasks.iter().flatten())
             .filter_map(|finding| concern(finding, &verdict, &sources))
@@ -221,9 +221,9 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
     concerns
 }
 
-fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
+fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
     let epoch_s = epoch_s(spec);
-    let remedy = match trouble.key {
+    let remedy = match finding.key {
         // The standstill's own remedy says whom to call.
         Subject::Peer(_) | Subject::PeerSigning(_) if verdict.has(Subject::Standstill) => String::new(),
         // The titles of these say too little about their cost.
@@ -233,17 +233,17 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         | Subject::Finality
         | Subject::Fork
         | Subject::ForkSchedule
-        | Subject::TwoClientRule => format!("{} {}", trouble.consequence, trouble.remedy),
-        _ => trouble.remedy.clone(),
+        | Subject::TwoClientRule => format!("{} {}", finding.consequence, finding.remedy),
+        _ => finding.remedy.clone(),
     };
-    let with = |key: &str, ending: &str| Concern::new(key, trouble.level, &trouble.title, &remedy, ending);
+    let with = |key: &str, ending: &str| Concern::new(key, finding.level, &finding.title, &remedy, ending);
     let own_as = |key: String| {
-        let concern = own_node(&trouble.remedy);
+        let concern = own_node(&finding.remedy);
         Concern { alert: Alert { key, ..concern.alert }, ..concern }
     };
-    let key = String::from(trouble.key);
+    let key = String::from(finding.key);
     let operator = |position: usize| capitalized(&facts.nodes[position].operator);
-    Some(match (trouble.key, facts.readiness) {
+    Some(match (finding.key, facts.readiness) {
         (Subject::Brake, _) => {
             with(&key, "The slashing was acknowledged, so this node can sign again").after(0)
         }
@@ -258,7 +258,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::NotReady, Readiness::ValidatorClientSilent | Readiness::KeysMissing) => {
             own_as(Subject::PeerSigning(facts.me).into())
         }
-        (Subject::NotReady, _) => own_node(&trouble.remedy),
+        (Subject::NotReady, _) => own_node(&finding.remedy),
         (Subject::Split, _) => with(&key, "The beacon nodes agree again"),
         (Subject::Peer(position), _) => {
             let is_planned = facts.nodes[position].may_be_restarting && !verdict.has(Subject::Standstill);
@@ -282,10 +282,10 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             return None;
         }
         // `lasting_loss` tells a present loss as far as this node has seen it.
-        (Subject::Loss(_), _) if trouble.failed_slot.is_none() => return None,
+        (Subject::Loss(_), _) if finding.failed_slot.is_none() => return None,
         // The news of that block has this remedy too.
         (Subject::Building(_) | Subject::Publishing(_) | Subject::Unsigned(_), _)
-            if is_of_missed_block(trouble, facts) =>
+            if is_of_missed_block(finding, facts) =>
         {
             return None;
         }
@@ -296,7 +296,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
             | Subject::Unsigned(_)
             | Subject::Bids,
             _,
-        ) => with(&key, &format!("Resolved: {}", trouble.title)),
+        ) => with(&key, &format!("Resolved: {}", finding.title)),
         // The trouble of the only beacon node is the node's, and is told once.
         (Subject::BeaconNode(_), _) if facts.beacon_nodes.len() == 1 => {
             with(OWN_NODE, "This node is working again")
@@ -316,7 +316,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         }
         (Subject::Degradation(Degradation::Liveness), _) => {
             // Peers that attest end the check within an epoch.
-            let debounce_s = if trouble.level == Level::Wrong { DEBOUNCE_S } else { 2 * epoch_s };
+            let debounce_s = if finding.level == Level::Wrong { DEBOUNCE_S } else { 2 * epoch_s };
             with(&key, "The doppelganger check is no longer stuck").after(debounce_s)
         }
         (Subject::Degradation(Degradation::Registrations), _) => {
@@ -348,7 +348,7 @@ fn concern(trouble: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         ) => return None,
         // Nothing can show that this is over, so its expiry is no news.
         (Subject::Risk(Risk::ForeignBlock), _) => with(&key, ""),
-        (Subject::Risk(_), _) => with(&key, &format!("Resolved: {}", trouble.title)),
+        (Subject::Risk(_), _) => with(&key, &format!("Resolved: {}", finding.title)),
         // Only `phalanx check` has these.
         (Subject::Probe | Subject::Untested | Subject::Starting | Subject::Stopped, _) => return None,
         // `gloas` and `approval` make the alerts of these.
@@ -389,7 +389,7 @@ fn lasting_loss(loss: Loss) -> Concern {
 /// One alert names all causes, and is sent again for a new one.
 fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
     let findings: Vec<&Finding> =
-        verdict.troubles.iter().filter(|trouble| trouble.key == Subject::Gloas).collect();
+        verdict.problems.iter().filter(|problem| problem.key == Subject::Gloas).collect();
     let remedies: Vec<&str> = findings.iter().map(|finding| finding.remedy.as_str()).collect();
     let Finding { key, level, title, .. } = findings.first()?;
     let concern = Concern::new(

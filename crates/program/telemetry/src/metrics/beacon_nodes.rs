@@ -110,7 +110,7 @@ fn label_of(layer: Layer, client: Option<ClientCode>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use diagnosis::samples::{cluster, in_trouble};
+    use diagnosis::samples::{cluster, degraded};
 
     use super::*;
 
@@ -128,7 +128,7 @@ mod tests {
             page
         };
         has(
-            &in_trouble(),
+            &degraded(),
             &[
                 r#"phalanx_beacon_node_condition{position="0",role="main",condition="behind"} 1"#,
                 r#"phalanx_beacon_node_condition{position="0",role="main",condition="healthy"} 0"#,

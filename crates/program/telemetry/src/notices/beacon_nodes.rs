@@ -47,7 +47,7 @@ pub fn log_beacon_node(
 }
 
 /// Reminds of a beacon node that has not been healthy for so long.
-pub fn log_lasting_trouble(endpoint: &str, condition: Condition, lasted: Duration) {
+pub fn log_lasting_problem(endpoint: &str, condition: Condition, lasted: Duration) {
     let words = beacon_nodes::condition(condition);
     let text = beacon_nodes::remedy(condition).map(|step| step.to_string());
     let condition = condition.name();
@@ -83,7 +83,7 @@ fn latest(status: &Mutex<Observations>) -> Overview {
 
 #[cfg(test)]
 mod tests {
-    use diagnosis::samples::{cluster, in_trouble, name};
+    use diagnosis::samples::{cluster, degraded, name};
     use duty::Time;
 
     use super::*;
@@ -92,7 +92,7 @@ mod tests {
     fn each_change_is_one_line_whose_level_says_how_bad_it_is() {
         let (status, file) =
             (Mutex::new(Observations::new(0, Time(0))), tempfile::NamedTempFile::new().expect("a file"));
-        let (overview, stopped) = (in_trouble(), cluster(&["LHGE", "LHNM", "NBBU", "TKRH"], false));
+        let (overview, stopped) = (degraded(), cluster(&["LHGE", "LHNM", "NBBU", "TKRH"], false));
         status.lock().beacon_overview = Some(overview.clone().into());
         let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
         tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {

@@ -96,7 +96,7 @@ fn a_gap_is_named_only_where_it_applies_and_not_twice() {
     {
         let found = scheduled(|probes| {
             probes.member().execution_gap = Some(gap.clone());
-            probes.node().status.verdict.troubles.push(Finding { cause, ..Finding::default() });
+            probes.node().status.verdict.problems.push(Finding { cause, ..Finding::default() });
         });
         assert_eq!(found.level("Gloas"), level);
     }

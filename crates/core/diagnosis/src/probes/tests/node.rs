@@ -175,17 +175,17 @@ fn the_running_nodes_margin_troubles_and_tasks_are_passed_on() {
     };
     assert_eq!([with_margin("Title", 3), with_margin("Text", 3), with_margin("Text", 2)], [None, GOOD, POOR]);
 
-    let with_trouble = |key: &str, consequence: &str| {
-        let trouble = json!({ "key": key, "title": "Down", "consequence": consequence, "remedy": "Fix." });
-        let found = with_status(json!({ "verdict": { "is_working": true, "troubles": [trouble] } }));
+    let with_problem = |key: &str, consequence: &str| {
+        let problem = json!({ "key": key, "title": "Down", "consequence": consequence, "remedy": "Fix." });
+        let found = with_status(json!({ "verdict": { "is_working": true, "troubles": [problem] } }));
         found.get("trouble").map(|finding| (finding.key, finding.remedy.clone())).expect("it is passed on")
     };
     assert_eq!(
-        with_trouble("lido_fees", "It costs."),
+        with_problem("lido_fees", "It costs."),
         (Subject::LidoFees, "Down. It costs. Fix.".to_owned())
     );
     for consequence in ["", "Down, and it costs."] {
-        assert_eq!(with_trouble("building/0", consequence), (Subject::Probe, "Down. Fix.".to_owned()));
+        assert_eq!(with_problem("building/0", consequence), (Subject::Probe, "Down. Fix.".to_owned()));
     }
 
     let with_task = |key| {

@@ -73,15 +73,15 @@ fn another_lock_is_trouble_unless_a_switch_may_explain_it_and_no_switch_takes_fo
         (Other, false, Some(true), Some(22 * 32 + 1)),
         (Other, false, None, Some(22 * 32 + 1)),
     ] {
-        let is_trouble = |slots: &u64| {
+        let is_overdue = |slots: &u64| {
             Comparison {
                 lock,
                 differing_slots: *slots,
                 is_our_next_lock: follows_peer,
                 peer_will_switch_to_ours: peer_follows,
             }
-            .is_trouble(4, 32)
+            .is_overdue(4, 32)
         };
-        assert_eq!((0..1_000).find(is_trouble), first_slot, "{lock:?} {follows_peer} {peer_follows:?}");
+        assert_eq!((0..1_000).find(is_overdue), first_slot, "{lock:?} {follows_peer} {peer_follows:?}");
     }
 }

@@ -416,7 +416,7 @@ fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_a
     assert_eq!(node.run(4_000), ["Backup needed"]);
     node.facts.backup_need = None;
     assert_eq!(node.run(600), NOTHING);
-    assert!(node.scheduler.memory().troubles.is_empty());
+    assert!(node.scheduler.memory().problems.is_empty());
 }
 
 /// What is told within a minute after the validators have reached these stages.

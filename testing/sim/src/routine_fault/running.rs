@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use eth::Epoch;
 
-use super::Trouble;
+use super::RoutineFault;
 use crate::checker::Violation;
 use crate::faults::Fault;
 use crate::world::World;
@@ -17,41 +17,41 @@ const AWAY_MS: i64 = 300;
 
 impl World {
     /// Whether the cluster tolerates the problem in addition to these dead nodes.
-    pub(crate) fn tolerates(&self, trouble: Trouble, dead: &[usize]) -> bool {
+    pub(crate) fn tolerates(&self, routine_fault: RoutineFault, dead: &[usize]) -> bool {
         let is_free =
             self.checks.excluded.is_empty() && !self.checks.has_too_many_liars() && !self.has_liar();
-        is_free && (dead.is_empty() || trouble == Trouble::SlowBeacon)
+        is_free && (dead.is_empty() || routine_fault == RoutineFault::SlowBeacon)
     }
 
     /// Runs these slots with the problem of the node, up to the last event that the problem needs.
-    pub(crate) fn run_trouble(
+    pub(crate) fn run_routine_fault(
         &mut self,
-        trouble: Trouble,
+        routine_fault: RoutineFault,
         node: usize,
         slots: Range<u64>,
     ) -> Result<(), Violation> {
         self.try_run_until(self.at(slots.start, 0))?;
-        self.trouble = Some((trouble, node));
-        self.log.remark(self.now, &format!("trouble of node {node}: {trouble:?}"));
+        self.routine_fault = Some((routine_fault, node));
+        self.log.remark(self.now, &format!("trouble of node {node}: {routine_fault:?}"));
         let first_of_epoch = (slots.start + 1).next_multiple_of(self.spec.slots_per_epoch);
-        match trouble {
-            Trouble::SlowBeacon => self.nodes[node].beacon.delay_ms = 2_500,
-            Trouble::SlowNetwork => (self.settings.delay_ms, self.settings.duplicated) = ((1, 500), 300),
-            Trouble::Restart { at_ms } => {
+        match routine_fault {
+            RoutineFault::SlowBeacon => self.nodes[node].beacon.delay_ms = 2_500,
+            RoutineFault::SlowNetwork => (self.settings.delay_ms, self.settings.duplicated) = ((1, 500), 300),
+            RoutineFault::Restart { at_ms } => {
                 self.try_run_until(self.at(slots.start + 1, at_ms))?;
                 self.crash(node);
                 self.try_run_until(self.now.plus_ms(RESTART_MS))?;
                 self.start(node);
             }
-            Trouble::Flapping { at_ms } => self.flap(node, at_ms, slots)?,
-            Trouble::Reorganisation { at_ms, delay_ms } => {
+            RoutineFault::Flapping { at_ms } => self.flap(node, at_ms, slots)?,
+            RoutineFault::Reorganisation { at_ms, delay_ms } => {
                 self.nodes.iter_mut().for_each(|node| node.beacon.delay_ms = delay_ms);
                 self.try_run_until(self.at(first_of_epoch - 1, at_ms))?;
                 // An epoch's proposers depend on the same block as the attesters of the next epoch.
                 let epoch = Epoch(first_of_epoch / self.spec.slots_per_epoch + 1);
                 self.chain.reorganise(epoch, self.chain.shuffling() + 1);
             }
-            Trouble::Rollback { at_ms, ahead_ms } => {
+            RoutineFault::Rollback { at_ms, ahead_ms } => {
                 self.inject_fault(Fault::Backup, node);
                 self.try_run_until(self.at(first_of_epoch, at_ms))?;
                 self.crash(node);
@@ -60,7 +60,7 @@ impl World {
                 self.inject_fault(Fault::ClockJump(ahead_ms), node);
                 self.start(node);
             }
-            Trouble::Duplicate { at_ms, is_older_cut_off } => {
+            RoutineFault::Duplicate { at_ms, is_older_cut_off } => {
                 self.try_run_until(self.at(slots.start, at_ms))?;
                 let newer = self.start_duplicate(node);
                 let cut_off = if is_older_cut_off { node } else { newer };

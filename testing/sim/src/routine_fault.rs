@@ -6,7 +6,7 @@ use crate::world::fake::Random;
 
 /// An everyday problem of one node, in the time in which no duty may be missed. Times are within a slot, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum RoutineFault {
     /// Its beacon node takes two and a half seconds to answer.
     SlowBeacon,
     /// It restarts in the middle of a slot.
@@ -44,38 +44,38 @@ pub enum Trouble {
     },
 }
 
-impl Trouble {
+impl RoutineFault {
     /// Draws one, or none. If nodes are dead, the cluster tolerates no more than a slow beacon node.
-    pub fn draw(random: &mut Random, is_a_node_dead: bool) -> Option<Trouble> {
+    pub fn draw(random: &mut Random, is_a_node_dead: bool) -> Option<RoutineFault> {
         let at_ms = random.between(0, 11_900);
         let (kind, more_ms) = (random.below(8), random.between(0, 11_000));
         if is_a_node_dead {
-            return (kind < 4).then_some(Trouble::SlowBeacon);
+            return (kind < 4).then_some(RoutineFault::SlowBeacon);
         }
         Some(match kind {
-            0 => Trouble::SlowBeacon,
-            1 => Trouble::Restart { at_ms },
-            2 => Trouble::Flapping { at_ms },
-            3 => Trouble::SlowNetwork,
-            4 => Trouble::Reorganisation { at_ms, delay_ms: 300 + more_ms % 400 },
-            5 => Trouble::Rollback { at_ms: at_ms.max(4_500), ahead_ms: -more_ms },
-            6 => Trouble::Duplicate { at_ms, is_older_cut_off: more_ms % 2 == 0 },
+            0 => RoutineFault::SlowBeacon,
+            1 => RoutineFault::Restart { at_ms },
+            2 => RoutineFault::Flapping { at_ms },
+            3 => RoutineFault::SlowNetwork,
+            4 => RoutineFault::Reorganisation { at_ms, delay_ms: 300 + more_ms % 400 },
+            5 => RoutineFault::Rollback { at_ms: at_ms.max(4_500), ahead_ms: -more_ms },
+            6 => RoutineFault::Duplicate { at_ms, is_older_cut_off: more_ms % 2 == 0 },
             _ => return None,
         })
     }
 
     /// Whether the node cannot take part, and so counts among the f faulty ones.
     pub(crate) fn takes_node_away(self) -> bool {
-        matches!(self, Trouble::Rollback { .. } | Trouble::Duplicate { .. })
+        matches!(self, RoutineFault::Rollback { .. } | RoutineFault::Duplicate { .. })
     }
 
     /// Whether nodes that are not in trouble themselves lose connections.
     pub(crate) fn breaks_connections(self) -> bool {
-        matches!(self, Trouble::Flapping { .. } | Trouble::Duplicate { .. })
+        matches!(self, RoutineFault::Flapping { .. } | RoutineFault::Duplicate { .. })
     }
 
     /// Whether the node may have no value in time when it leads.
     pub(crate) fn delays_leader(self) -> bool {
-        !matches!(self, Trouble::Flapping { .. } | Trouble::SlowNetwork)
+        !matches!(self, RoutineFault::Flapping { .. } | RoutineFault::SlowNetwork)
     }
 }
