@@ -112,10 +112,10 @@ impl Brake {
             };
             self.reports.values().filter(counts).count() + usize::from(self.seen.contains(index))
         };
-        let is_news = |index: &&ValidatorIndex| {
+        let is_new = |index: &&ValidatorIndex| {
             !self.record.slashed.contains(index) && !self.record.acknowledged.contains(index)
         };
-        candidates.iter().filter(is_news).filter(|index| reporters(index) >= self.needed).copied().collect()
+        candidates.iter().filter(is_new).filter(|index| reporters(index) >= self.needed).copied().collect()
     }
 
     /// An engaged brake also records all that this node sees itself, so that the operator can acknowledge more slashings at once than a

@@ -98,9 +98,9 @@ impl Presence {
             (known.votes_from, known.has_slow_lines) == (status.votes_from, status.has_slow_lines)
                 && known.failed == status.failed
         };
-        let is_news = !peer.status(now).is_some_and(is_same);
+        let is_new = !peer.status(now).is_some_and(is_same);
         peer.status = Some((now, status));
-        is_news
+        is_new
     }
 
     /// Notes that the peer has sent a vote or a signature. If it does so while it sends no statuses, it is old: its last status came from

@@ -82,7 +82,9 @@ async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<Ex
     let delay = Duration::from_millis(spec.slot_duration_ms / 2);
     while stop.run_until_cancelled(tokio::time::sleep(delay)).await.is_some() {
         let verdict = chain.verdict();
-        text::news(&told, &verdict, spec.slots_per_epoch).iter().try_for_each(|line| terminal::say(line))?;
+        text::updates(&told, &verdict, spec.slots_per_epoch)
+            .iter()
+            .try_for_each(|line| terminal::say(line))?;
         told = verdict;
     }
     terminal::say(&format!("\n{}", text::whole(&chain.verdict())))?;

@@ -42,7 +42,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 const WAITING: usize = 128;
 
 /// What a peer does that concerns registrations.
-pub(crate) enum PeerNews {
+pub(crate) enum PeerUpdate {
     /// The peer has connected, and may have missed registrations.
     Connected,
     /// The peer has sent these registrations.
@@ -51,26 +51,26 @@ pub(crate) enum PeerNews {
 
 /// A queue for each peer, so that no peer displaces the messages of another.
 #[derive(Clone)]
-pub(crate) struct PeerQueues(Vec<mpsc::Sender<PeerNews>>);
+pub(crate) struct PeerQueues(Vec<mpsc::Sender<PeerUpdate>>);
 
 /// The other end of [`PeerQueues`].
-pub(crate) type News = SelectAll<BoxStream<'static, (PeerIndex, PeerNews)>>;
+pub(crate) type Updates = SelectAll<BoxStream<'static, (PeerIndex, PeerUpdate)>>;
 
 impl PeerQueues {
-    pub(crate) fn new(nodes: usize) -> (PeerQueues, News) {
+    pub(crate) fn new(nodes: usize) -> (PeerQueues, Updates) {
         let queue = |peer| {
             let (sender, mut receiver) = mpsc::channel(WAITING);
-            let news = stream::poll_fn(move |context| receiver.poll_recv(context));
-            (sender, news.map(move |news| (PeerIndex(peer), news)).boxed())
+            let updates = stream::poll_fn(move |context| receiver.poll_recv(context));
+            (sender, updates.map(move |update| (PeerIndex(peer), update)).boxed())
         };
-        let (senders, news): (Vec<_>, Vec<_>) = (0..=u8::MAX).take(nodes).map(queue).unzip();
-        (PeerQueues(senders), stream::select_all(news))
+        let (senders, updates): (Vec<_>, Vec<_>) = (0..=u8::MAX).take(nodes).map(queue).unzip();
+        (PeerQueues(senders), stream::select_all(updates))
     }
 
     /// Drops the news of a peer whose queue is full.
-    pub(crate) fn push(&self, peer: PeerIndex, news: PeerNews) {
+    pub(crate) fn push(&self, peer: PeerIndex, update: PeerUpdate) {
         if let Some(queue) = self.0.get(usize::from(peer.0)) {
-            let _ = queue.try_send(news);
+            let _ = queue.try_send(update);
         }
     }
 }
@@ -86,13 +86,13 @@ pub(crate) struct FeeChanges {
 
 impl FeeChanges {
     /// Follows the file and the peers until the task is aborted.
-    pub(crate) async fn follow(self, mut state: FeeState, mut news: News) {
+    pub(crate) async fn follow(self, mut state: FeeState, mut updates: Updates) {
         let mut file_check = Box::pin(tokio::time::sleep(Duration::ZERO));
         // Wrong signatures cost much time, so a peer that sends one is not heard for the rest of that epoch.
         let mut forged_in: BTreeMap<PeerIndex, Epoch> = BTreeMap::new();
         loop {
-            let news = tokio::select! {
-                Some(news) = news.next() => Some(news),
+            let update = tokio::select! {
+                Some(update) = updates.next() => Some(update),
                 () = &mut file_check => {
                     file_check.set(store::clock::next_tick(FILE_CHECK));
                     None
@@ -100,7 +100,7 @@ impl FeeChanges {
             };
             let epoch = self.spec.epoch_of(self.spec.slot_at_ns(self.clock.now().0));
             let now = Now { epoch, unix_s: unix_now() };
-            match news {
+            match update {
                 None => {
                     let changed;
                     (state, changed) = run_blocking(state, move |state| state.take_from_file(now)).await;
@@ -109,9 +109,9 @@ impl FeeChanges {
                         .note_risk(Risk::Unstored(StoredFile::FeeRecipients), state.is_ahead_of_files());
                     self.announce_changes(&mut state, &changed, "the file").await;
                 }
-                Some((peer, PeerNews::Connected)) => self.send(net::To::Peer(peer), &state.registrations()),
-                Some((peer, PeerNews::Sent(_))) if forged_in.get(&peer) == Some(&epoch) => {}
-                Some((peer, PeerNews::Sent(sent))) => {
+                Some((peer, PeerUpdate::Connected)) => self.send(net::To::Peer(peer), &state.registrations()),
+                Some((peer, PeerUpdate::Sent(_))) if forged_in.get(&peer) == Some(&epoch) => {}
+                Some((peer, PeerUpdate::Sent(sent))) => {
                     let taken;
                     (state, taken) = run_blocking(state, move |state| state.take_from_peer(sent, now)).await;
                     let name = self.host.operator(peer);

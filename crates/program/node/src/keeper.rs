@@ -193,7 +193,7 @@ impl Keeper {
             Request::Usage => {
                 // Measure only the keeper's process, without the node's.
                 let keeper_usage = store::usage::Usage::alone(std::process::id()).unwrap_or_default();
-                let logged_since_last_request = self.config.log_counters.take_news();
+                let logged_since_last_request = self.config.log_counters.take_new_counts();
                 Ok(Answer::Usage { processor: keeper_usage.processor, logged: logged_since_last_request })
             }
             Request::AwaitStop => {

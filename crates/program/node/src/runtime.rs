@@ -78,7 +78,7 @@ pub(crate) struct Components {
     /// The validators whose fee recipients had changed before this start.
     pub(crate) changed_fees: BTreeMap<cluster::GroupKey, duty::ValidatorConfig>,
     /// Takes the builder registrations that peers send.
-    pub(crate) fee_news: PeerQueues,
+    pub(crate) fee_updates: PeerQueues,
     pub(crate) builder_setting: duty::BuilderSetting,
 }
 

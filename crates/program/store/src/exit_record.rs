@@ -48,10 +48,10 @@ pub fn read_file(path: &Path) -> Result<ExitRecord, Error> {
 ///
 /// # Errors
 /// The file cannot be written, or is damaged. A damaged file stays as it is.
-pub fn add(data: &DataDirectory, news: &ExitRecord) -> Result<(), Error> {
+pub fn add(data: &DataDirectory, updates: &ExitRecord) -> Result<(), Error> {
     let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
     let mut record = read(data)?;
-    let has_changed = record.merge(news);
+    let has_changed = record.merge(updates);
     if !has_changed {
         return Ok(());
     }

@@ -250,7 +250,7 @@ async fn heartbeat(url: &Url) -> Result<(), String> {
 pub async fn try_all(config: &Config, sender: &str) -> Vec<(String, Result<(), String>)> {
     let alert = Alert {
         key: "test".to_owned(),
-        state: State::News,
+        state: State::Event,
         level: Level::Good,
         title: "Phalanx test alert".to_owned(),
         remedy: "Alerts are working. No action needed.".to_owned(),

@@ -85,19 +85,19 @@ pub struct Counters {
     warnings: Family<OfTopic, Counter>,
     errors: Family<OfTopic, Counter>,
     dropped: Counter,
-    /// By topic, the warnings and errors since the last [`Counters::take_news`].
-    news: Arc<parking_lot::Mutex<BTreeMap<String, [u64; 2]>>>,
+    /// By topic, the warnings and errors since the last [`Counters::take_new_counts`].
+    new_counts: Arc<parking_lot::Mutex<BTreeMap<String, [u64; 2]>>>,
 }
 
 impl Counters {
     /// The warnings and errors of each topic since the last call, for the metrics of another process.
-    pub fn take_news(&self) -> BTreeMap<String, [u64; 2]> {
-        std::mem::take(&mut self.news.lock())
+    pub fn take_new_counts(&self) -> BTreeMap<String, [u64; 2]> {
+        std::mem::take(&mut self.new_counts.lock())
     }
 
     /// Adds the news of another process.
-    pub fn add(&self, news: BTreeMap<String, [u64; 2]>) {
-        for (topic, counts) in news {
+    pub fn add(&self, new_counts: BTreeMap<String, [u64; 2]>) {
+        for (topic, counts) in new_counts {
             for (family, count) in
                 [&self.warnings, &self.errors].into_iter().zip(counts).filter(|(_, count)| *count > 0)
             {
@@ -327,7 +327,7 @@ impl<S: Subscriber> Layer<S> for Counters {
             _ => return,
         };
         let topic = Topic::of(event);
-        self.news.lock().entry(topic.clone()).or_default()[position] += 1;
+        self.new_counts.lock().entry(topic.clone()).or_default()[position] += 1;
         family.get_or_create(&OfTopic { topic }).inc();
     }
 }

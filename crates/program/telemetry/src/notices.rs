@@ -38,7 +38,7 @@ pub fn log(
         leader_of(*duty, *round, *leader, status.lock().protocol.as_ref().is_some_and(protocol::is_fast))
     };
     // Without a quorum each duty continues for an epoch with a round each second: the first rounds are enough.
-    let is_news = |round: &Round, leader: Option<PeerIndex>| {
+    let is_new = |round: &Round, leader: Option<PeerIndex>| {
         round.number() <= TOLD_ROUNDS && leader.is_none_or(&is_connected)
     };
     match notice {
@@ -82,9 +82,9 @@ pub fn log(
         Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "Duty started"),
         Notice::RoundTimeout { duty, round, leader, missing } => {
             let leader = true_leader(duty, round, leader);
-            let is_news = is_news(round, leader);
+            let is_new = is_new(round, leader);
             let leader = leader.map(peer_name);
-            if is_news {
+            if is_new {
                 tracing::info!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             } else {
                 tracing::debug!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
@@ -94,10 +94,10 @@ pub fn log(
             // A dead peer or a late block causes these in slot after slot, and they cost a round trip at most.
             let is_routine = matches!(cause, SkipCause::LeaderAbsent | SkipCause::ViewsDiffer);
             let leader = leader_of(*duty, *round, *leader, true);
-            let is_news = is_news(round, leader);
+            let is_new = is_new(round, leader);
             let leader = leader.map(peer_name);
             let cause = cause.name();
-            if is_news && !is_routine {
+            if is_new && !is_routine {
                 tracing::info!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
             } else {
                 tracing::debug!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");

@@ -56,7 +56,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
             }
             Err(why) => {
                 client.note_attested(slot);
-                if why.is_news() {
+                if why.is_noteworthy() {
                     tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign attestations");
                 }
                 failed = duties;
@@ -158,7 +158,7 @@ async fn aggregate<N: Node>(client: &Client<N>, data: AttestationData, duties: V
     let committees = selected_aggregators(client, duties).into_iter();
     join_all(committees.map(|(committee, aggregators)| async move {
         if let Err(why) = aggregate_committee(client, data, committee, aggregators).await
-            && why.is_news()
+            && why.is_noteworthy()
         {
             tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, %committee, reason = why.code(), %why, "Failed to sign aggregate");
         }

@@ -68,7 +68,7 @@ impl Failure {
     }
 
     /// Whether the failure is worth a warning. The node itself logs a slashing and its own stop, once for all duties.
-    pub(crate) fn is_news(&self) -> bool {
+    pub(crate) fn is_noteworthy(&self) -> bool {
         match self {
             Failure::Ledger(Refusal::ValidatorSlashed) => false,
             Failure::Node(error) => error.reason != STOPPING,
@@ -97,9 +97,9 @@ mod tests {
 
     #[test]
     fn a_planned_stop_causes_no_warning_for_each_duty() {
-        assert!(!Failure::from(node_stopping()).is_news());
-        assert!(!Failure::Ledger(Refusal::ValidatorSlashed).is_news());
-        assert!(Failure::from(ApiError::new(503, Reason::Expired.code(), "")).is_news());
+        assert!(!Failure::from(node_stopping()).is_noteworthy());
+        assert!(!Failure::Ledger(Refusal::ValidatorSlashed).is_noteworthy());
+        assert!(Failure::from(ApiError::new(503, Reason::Expired.code(), "")).is_noteworthy());
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
     };
     let Some(duties) = client.find_duties(Slot(slot.0 + 1), members).await else { return };
     if let Err(why) = attest_with(&client, slot, &duties).await
-        && why.is_news()
+        && why.is_noteworthy()
     {
         tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign payload attestations");
     }

@@ -49,7 +49,7 @@ async fn propose_if_own<N: Node>(client: &Client<N>, duty: Option<ProposerDuty>)
     let Some(duty) = duty else { return };
     let Some(randao_reveal) = sign_randao_reveal(client, duty).await else { return };
     if let Err(why) = propose_block(client, duty, randao_reveal).await
-        && why.is_news()
+        && why.is_noteworthy()
     {
         tracing::warn!(target: LOG_TARGET, topic = "sign", slot = %duty.slot, reason = why.code(), %why, "Failed to sign block or payload");
     }

@@ -202,7 +202,7 @@ pub(crate) async fn for_each_batch<Name, Work: Future>(
 
 /// Logs a failure that concerns a part of a slot's validators.
 pub(crate) fn report(slot: Slot, why: &Failure) {
-    if !why.is_news() {
+    if !why.is_noteworthy() {
         return;
     }
     tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Failed to sign for a validator");

@@ -72,7 +72,7 @@ async fn serve_now<N: Node>(client: &Client<N>, slot: Slot) {
     };
     let (contributed, voted) = join(contributing, voting).await;
     let mut failures: Vec<Failure> = [contributed, voted].into_iter().filter_map(Result::err).collect();
-    failures.retain(Failure::is_news);
+    failures.retain(Failure::is_noteworthy);
     failures.dedup_by_key(|why| why.code());
     for why in failures {
         tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, reason = why.code(), %why, "Sync committee duty failed");
@@ -143,7 +143,7 @@ async fn contribute<N: Node>(
     client.parts.clock.until(spec.slot_start_ns(slot) + spec.contribution_due_ns(slot)).await;
     join_all(selected.into_iter().map(|(subcommittee, contributors)| async move {
         if let Err(why) = contribute_for(client, slot, head, subcommittee, contributors).await
-            && why.is_news()
+            && why.is_noteworthy()
         {
             tracing::warn!(target: LOG_TARGET, topic = "sign", %slot, %subcommittee, reason = why.code(), %why, "Failed to sign sync committee contribution");
         }

@@ -48,11 +48,11 @@ impl World {
     pub(super) fn learn_fee_changes(&mut self, node: usize) {
         let epoch = self.spec.epoch_of(self.slot());
         let it = &mut self.nodes[node];
-        let news = &self.fee_changes[it.fee_changes.len()..];
-        if news.is_empty() {
+        let updates = &self.fee_changes[it.fee_changes.len()..];
+        if updates.is_empty() {
             return;
         }
-        it.fee_changes.extend(news.iter().map(|(address, _)| (*address, epoch)));
+        it.fee_changes.extend(updates.iter().map(|(address, _)| (*address, epoch)));
         let validator = it.validator();
         let changed = keys(self.settings.validators).map(|key| (key, validator.clone())).collect();
         self.step(node, Input::FeeRecipients(changed));

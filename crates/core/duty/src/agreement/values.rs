@@ -171,15 +171,15 @@ impl ValueStore {
     /// become vouched for, or backed by a quorum.
     pub(crate) fn note_supporters(&mut self, message: &Message) -> bool {
         let enough = [qbft::faults(self.peers) + 1, qbft::quorum(self.peers)];
-        let mut is_news = false;
+        let mut has_changed = false;
         for vote in with_justification(message).filter(|vote| usize::from(vote.source.0) < self.peers) {
             if let Some(entry) = vote.value.and_then(|hash| self.entries.get_mut(&hash)) {
                 let is_new = entry.supporters.insert(vote.source);
-                is_news |= is_new && enough.contains(&entry.supporters.len()) && entry.is_open();
+                has_changed |= is_new && enough.contains(&entry.supporters.len()) && entry.is_open();
             }
         }
         self.note_inheritance(message);
-        is_news
+        has_changed
     }
 
     fn note_inheritance(&mut self, message: &Message) {

@@ -58,13 +58,13 @@ impl ClusterBeaconNodes {
     pub(crate) fn note_report(&mut self, node: PeerIndex, mut report: BeaconReport) -> bool {
         let Some(kept) = self.reports.get_mut(usize::from(node.0)) else { return false };
         report.endpoints.truncate(BeaconReport::MOST_ENDPOINTS);
-        let is_news = !kept.as_ref().is_some_and(|kept| kept.has_checkpoints_of(&report));
+        let is_new = !kept.as_ref().is_some_and(|kept| kept.has_checkpoints_of(&report));
         let head_slot = kept.as_ref().and_then(|kept| kept.head_slot);
         if head_slot != report.head_slot {
             self.earlier_heads[usize::from(node.0)] = head_slot;
         }
         *kept = Some(report);
-        is_news
+        is_new
     }
 
     /// Forgets what a disconnected node has seen of the chain. Its clients stay, since a restart does not change the cluster's exposure.
@@ -196,10 +196,10 @@ mod tests {
     #[test]
     fn a_split_is_news_in_its_second_slot_when_a_node_changes_sides_and_at_its_end() {
         let mut cluster = ClusterBeaconNodes::new(4);
-        let news =
+        let updates =
             ["ABBB", "ABBB", "ABBB", "AABA", "AAAA", "AAAA"].map(|targets| review(&mut cluster, 1, targets));
         let sides = |most: [u8; 3], rest: u8| Some(vec![most.to_vec(), vec![rest]]);
-        assert_eq!(news, [None, sides([1, 2, 3], 0), None, sides([0, 1, 3], 2), None, Some(vec![])]);
+        assert_eq!(updates, [None, sides([1, 2, 3], 0), None, sides([0, 1, 3], 2), None, Some(vec![])]);
     }
 
     #[test]

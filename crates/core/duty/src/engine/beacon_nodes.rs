@@ -287,10 +287,10 @@ impl Engine {
         let changes = local.review(of_peers, self.now);
         let report = local.report(self.now);
         cluster.note_report(self.config.me, report.clone());
-        let is_split_news = cluster.review(self.window.spec().epoch_of(slot));
+        let is_new_split = cluster.review(self.window.spec().epoch_of(slot));
         let exposure = Exposure::of(cluster.reports(), self.config.threshold);
         let risks = (exposure.risks.clone(), exposure.lacks_second_client);
-        let is_exposure_news = risks != *reported_risks;
+        let is_new_exposure = risks != *reported_risks;
         *reported_risks = risks;
         let overview = Arc::new(Overview {
             local: local.details(of_peers, self.now),
@@ -302,10 +302,10 @@ impl Engine {
         for (source, condition) in changes {
             out.push(Output::Notice(Notice::BeaconNode { source, condition }));
         }
-        if is_split_news {
+        if is_new_split {
             out.push(Output::Notice(Notice::Split(overview.split.clone())));
         }
-        if is_exposure_news {
+        if is_new_exposure {
             out.push(Output::Notice(Notice::Exposure(overview.exposure.clone())));
         }
         self.send_beacon_report(To::All, report, out);

@@ -242,8 +242,8 @@ impl Engine {
         if request.at < due && self.now >= due.min(request.at.plus_ms(LONG_RETRY_DELAY_MS)) {
             return true;
         }
-        let has_news = request.head != Some(head.root);
-        request.tries < QUICK_TRIES && (has_news || self.now >= request.at.plus_ms(RETRY_DELAY_MS))
+        let has_updates = request.head != Some(head.root);
+        request.tries < QUICK_TRIES && (has_updates || self.now >= request.at.plus_ms(RETRY_DELAY_MS))
     }
 
     /// All preferred beacon nodes build. Those that have the followed head are waited for until the time for building is over, and a

@@ -130,8 +130,11 @@ fn what_the_ledger_refuses_for_good_is_refused_once() {
     let refused = Notice::ValueRefused { duty: DUTY, round, leader, reason, refusal: Some(refusal.clone()) };
     assert!(outputs.has(&refused), "the operator is told which rule it was: {outputs:?}");
     let head = node.chain.head(Slot(10), &Beacon::default());
-    let news = node.step(sim::world::head_event(head));
-    assert!(news.consulted().is_empty() && news.notices().is_empty(), "no news changes that: {news:?}");
+    let updates = node.step(sim::world::head_event(head));
+    assert!(
+        updates.consulted().is_empty() && updates.notices().is_empty(),
+        "no news changes that: {updates:?}"
+    );
 
     // Nothing else is decided: that is why the duty is missed.
     let end = node.at(19, 0);

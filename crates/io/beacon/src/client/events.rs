@@ -234,9 +234,9 @@ impl Endpoint {
             told.clear();
         }
         let refused = asked.iter().filter(|topic| !offered.contains(topic));
-        let news: Vec<_> = refused.filter(|topic| told.insert((*topic).clone())).cloned().collect();
-        match news.join(", ") {
-            _ if news.is_empty() => {}
+        let updates: Vec<_> = refused.filter(|topic| told.insert((*topic).clone())).cloned().collect();
+        match updates.join(", ") {
+            _ if updates.is_empty() => {}
             topics if offered.is_empty() => {
                 tracing::warn!(
                     endpoint = self.name(),

@@ -176,12 +176,12 @@ impl Links {
     /// has restarted, its old ones are dead. But a second one of the same session changes nothing, so that only one has to be watched.
     pub(super) fn choose(&mut self, now: Instant, limits: &Limits) -> Option<NewSession> {
         let before = self.chosen.map(|(_, route)| route);
-        let is_news =
+        let is_new =
             |link: &Link| self.session.is_none_or(|session| link.since >= session + limits.same_session);
         let rank = |link: &Link| {
             let is_tcp = link.route == Route::Direct(Transport::Tcp);
             let is_chosen = self.chosen == Some((link.id, link.route));
-            let recency = if is_news(link) { 2 } else { u8::from(is_chosen) };
+            let recency = if is_new(link) { 2 } else { u8::from(is_chosen) };
             (!link.is_late(now, limits), !link.is_relayed(), is_tcp, Some(link.route) == before, recency)
         };
         let best = self.all.iter().max_by_key(|link| rank(link))?;
@@ -189,7 +189,7 @@ impl Links {
             && self.all.iter().any(|link| link.is_used && link.is_late(now, limits));
         let id = best.id;
         let route = best.route;
-        let new_session = if is_news(best) {
+        let new_session = if is_new(best) {
             Some(NewSession::Connected)
         } else if is_stuck {
             Some(NewSession::Stuck)

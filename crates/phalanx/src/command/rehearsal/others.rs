@@ -46,7 +46,7 @@ pub(super) struct Others {
     invitations: BTreeSet<String>,
     looked_at: Option<Instant>,
     /// What the reader has not been told yet.
-    pub(super) news: Vec<String>,
+    pub(super) updates: Vec<String>,
     /// What the reader needs to answer a question that may be on the screen.
     pub(super) calls: Vec<String>,
 }
@@ -61,7 +61,7 @@ impl Others {
         for (position, machine) in scene.machines.iter_mut().enumerate() {
             self.notice_end(machine)?;
             if position > 0 {
-                self.news.extend(self.operators.entry(position).or_default().act(machine)?);
+                self.updates.extend(self.operators.entry(position).or_default().act(machine)?);
             }
         }
         let invitations: Vec<String> = scene.machines.iter().filter_map(invitation).collect();
@@ -91,7 +91,7 @@ impl Others {
             return machine.start(&[]);
         }
         let last = devnet::child_log::last_message(&last_words);
-        self.news.push(format!("Node \"{}\" has stopped: {last}", machine.nickname));
+        self.updates.push(format!("Node \"{}\" has stopped: {last}", machine.nickname));
         Ok(())
     }
 }
@@ -109,7 +109,7 @@ impl Operator {
             return Ok(None);
         };
         let Some(status) = errand.process.ended() else { return Ok(None) };
-        let news = if status.success() {
+        let updates = if status.success() {
             self.failures = 0;
             errand.success.take()
         } else {
@@ -124,7 +124,7 @@ impl Operator {
             }
         };
         self.errand = None;
-        Ok(news)
+        Ok(updates)
     }
 }
 

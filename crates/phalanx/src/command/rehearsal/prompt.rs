@@ -101,7 +101,7 @@ impl Prompt {
 
     /// The next line, or `None` if the reader leaves. News wait for the prompt, so that they do not cut into what is being typed.
     fn ask(&mut self) -> anyhow::Result<Option<String>> {
-        self.tell_news()?;
+        self.print_updates()?;
         let mut output = std::io::stdout();
         write!(output, "\n{PROMPT}")
             .and_then(|()| output.flush())
@@ -226,7 +226,7 @@ impl Prompt {
     fn wait(&mut self, has_come: impl Fn(&Verdict) -> anyhow::Result<bool>) -> anyhow::Result<bool> {
         terminal::say("Press Ctrl-C to stop waiting.")?;
         self.until(POLL_INTERVAL, |prompt| {
-            prompt.tell_news()?;
+            prompt.print_updates()?;
             has_come(&prompt.told)
         })
     }
@@ -261,12 +261,12 @@ impl Prompt {
         }
     }
 
-    fn tell_news(&mut self) -> anyhow::Result<()> {
+    fn print_updates(&mut self) -> anyhow::Result<()> {
         let mut verdict = self.scene.chain.verdict();
         verdict.epochs.retain(|epoch| epoch.duties.values().any(|tally| tally.missed > 0));
-        let of_chain = text::news(&self.told, &verdict, self.scene.chain.spec().slots_per_epoch);
+        let of_chain = text::updates(&self.told, &verdict, self.scene.chain.spec().slots_per_epoch);
         self.told = verdict;
-        let mut news = self.others.news.drain(..).chain(of_chain);
-        news.try_for_each(|line| terminal::say(&format!("* {}", terminal::one_line(&line))))
+        let mut updates = self.others.updates.drain(..).chain(of_chain);
+        updates.try_for_each(|line| terminal::say(&format!("* {}", terminal::one_line(&line))))
     }
 }

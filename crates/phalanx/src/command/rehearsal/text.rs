@@ -100,7 +100,7 @@ pub(super) fn how_to_go_on(
 }
 
 /// What has happened since the verdict that was told last.
-pub(super) fn news(told: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<String> {
+pub(super) fn updates(told: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<String> {
     let mut lines = Vec::new();
     let ended = told.counted_until_slot / slots_per_epoch..now.counted_until_slot / slots_per_epoch;
     lines.extend(now.epochs.iter().filter(|tally| ended.contains(&tally.epoch)).map(epoch));
@@ -280,8 +280,8 @@ To see the on-chain results at any time:
     #[test]
     fn news_are_told_once_and_an_epoch_when_it_is_counted_in_full() {
         let (partly, fully) = (Verdict { counted_until_slot: 39, ..sample() }, sample());
-        assert_eq!(news(&Verdict::default(), &partly, 4).len(), 4);
-        assert_eq!(news(&partly, &fully, 4), [epoch(&fully.epochs[0])]);
-        assert!(news(&fully, &fully, 4).is_empty());
+        assert_eq!(updates(&Verdict::default(), &partly, 4).len(), 4);
+        assert_eq!(updates(&partly, &fully, 4), [epoch(&fully.epochs[0])]);
+        assert!(updates(&fully, &fully, 4).is_empty());
     }
 }

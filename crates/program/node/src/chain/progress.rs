@@ -21,9 +21,9 @@ impl Progress {
     pub(crate) fn set_slashed(&self, validators: impl IntoIterator<Item = ValidatorIndex>) -> bool {
         let validators: BTreeSet<_> = validators.into_iter().collect();
         let mut known = self.slashed.lock();
-        let is_news = *known != validators;
+        let is_new = *known != validators;
         *known = validators;
-        is_news
+        is_new
     }
 
     /// Whether the validator is slashed on the chain.

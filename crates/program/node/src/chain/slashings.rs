@@ -25,7 +25,7 @@ pub(super) struct SlashingWatch {
     /// The cluster's validators that an event has named, each with the last slot in which the node asks for it.
     suspects: Mutex<BTreeMap<ValidatorIndex, Slot>>,
     /// Notified at each such event.
-    news: Notify,
+    events: Notify,
     /// The validators whose slashings count for the brake.
     pub(super) recent: watch::Sender<BTreeSet<ValidatorIndex>>,
 }
@@ -76,7 +76,7 @@ impl ChainClient {
         drop(own);
         let until = Slot(self.current_slot().0.saturating_add(self.config.spec.slots_per_epoch));
         self.state.slashings.suspects.lock().extend(named.into_iter().map(|index| (index, until)));
-        self.state.slashings.news.notify_one();
+        self.state.slashings.events.notify_one();
         Ok(())
     }
 
@@ -109,7 +109,7 @@ impl ChainClient {
         loop {
             let keys = self.suspects();
             if keys.is_empty() {
-                self.state.slashings.news.notified().await;
+                self.state.slashings.events.notified().await;
                 continue;
             }
             let next = tokio::time::Instant::now() + slot / QUERIES_A_SLOT;

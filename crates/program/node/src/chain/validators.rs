@@ -170,12 +170,12 @@ impl ChainClient {
     /// Stops the duties of validators that are slashed on the chain, and gives the brake its evidence.
     async fn stop_slashed(&self, validators: &[Validator]) {
         let slashed = validators.iter().filter(|validator| validator.status.is_slashed());
-        let is_news = self.state.progress.set_slashed(slashed.clone().map(|validator| validator.index));
+        let is_new = self.state.progress.set_slashed(slashed.clone().map(|validator| validator.index));
         self.state.slashings.recent.send_replace(self.state.validator_query.recently_slashed(validators));
         let slashed: BTreeSet<GroupKey> = slashed.map(|validator| GroupKey(validator.pubkey)).collect();
         self.config.ledger.set_slashed(slashed.clone()).await;
         self.config.metrics.slashed(slashed.len());
-        if slashed.is_empty() || !is_news {
+        if slashed.is_empty() || !is_new {
             return;
         }
         let named: Vec<String> = slashed.iter().take(3).map(GroupKey::to_string).collect();

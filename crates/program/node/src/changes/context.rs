@@ -54,7 +54,7 @@ pub(crate) struct Context {
     /// The validator registrations that are in effect.
     pub(crate) registrations: Registrations,
     /// These queues send new registrations to the fee recipient task. There is one queue for each node, including this node.
-    pub(crate) fee_news: PeerQueues,
+    pub(crate) fee_updates: PeerQueues,
     pub(crate) restart: RestartRequest,
     pub(crate) shutdown: CancellationToken,
 }

@@ -27,7 +27,7 @@ use tokio::task::block_in_place;
 use tokio::time::sleep;
 
 use self::catch_up::CatchUp;
-use self::messages::{Asked, LIMITS, News, Request, SUBPROTOCOL};
+use self::messages::{Asked, LIMITS, RecoveryState, Request, SUBPROTOCOL};
 use self::parcels::Parcels;
 use super::context::Context;
 use super::locks::Locks;
@@ -138,14 +138,14 @@ impl RecoveryProtocol {
         match serde_json::from_slice(request).ok()? {
             // The peer asks whether `locks` were replaced. Reply with this node's proofs of replacement. In return, ask the peer about the
             // locks for which this node has no proof.
-            Request::News(locks) => {
+            Request::State(locks) => {
                 let own_proofs = self.context.ends.watch().borrow().clone();
                 let evidence = own_proofs.evidence(&locks);
                 let locks_without_proof = own_proofs.questions();
-                serde_json::to_vec(&News {
+                serde_json::to_vec(&RecoveryState {
                     evidence,
                     unsettled: locks_without_proof,
-                    ..self.parcels.news(from)
+                    ..self.parcels.recovery_state(from)
                 })
                 .ok()
             }
@@ -171,7 +171,7 @@ impl RecoveryProtocol {
         loop {
             // This waits until the peer is connected.
             let connection = asked.host.session(asked.peer, None).await;
-            self.exchange_news(asked).await;
+            self.exchange_state(asked).await;
             // Sleep at least `INITIAL_BACKOFF`. After that, a new connection, proof or parcel ends the pause early.
             sleep(INITIAL_BACKOFF).await;
             let remaining_backoff = backoff.next_delay() - INITIAL_BACKOFF;
@@ -187,7 +187,7 @@ impl RecoveryProtocol {
 
     /// Runs one round of the recovery protocol with a peer. The two nodes first exchange proofs of which cluster locks have been replaced.
     /// Then this node fetches or sends parcels, depending on which parcels the peer stores.
-    async fn exchange_news(&self, asked: Asked<'_>) {
+    async fn exchange_state(&self, asked: Asked<'_>) {
         let node = self.context.peers[usize::from(asked.peer.0)].public_key;
         let Some(response) = self.exchange_proofs(asked, &node).await else { return };
         self.catch_up.adopt_offered_parcel(asked, &response.parcels).await;
@@ -197,11 +197,11 @@ impl RecoveryProtocol {
 
     /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer
     /// lacks. Returns the peer's response to the first request.
-    async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<News> {
+    async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<RecoveryState> {
         let locks_without_proof = self.context.ends.watch().borrow().questions();
-        let request_for_proofs = Request::News(locks_without_proof);
+        let request_for_proofs = Request::State(locks_without_proof);
         let json = peer.ask(&request_for_proofs).await?;
-        let response: News = serde_json::from_slice(&json).ok()?;
+        let response: RecoveryState = serde_json::from_slice(&json).ok()?;
         block_in_place(|| self.store_evidence(node, &response.evidence));
         let wanted_by_peer = &response.unsettled;
         let requested_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_peer);

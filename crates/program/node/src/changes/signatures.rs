@@ -13,7 +13,7 @@ use reconfiguration::{Entry, Id};
 use tokio::task::JoinSet;
 
 use super::context::Context;
-use crate::fees::PeerNews;
+use crate::fees::PeerUpdate;
 
 /// How often to check whether the new registrations have taken effect.
 const REGISTRATION_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -137,7 +137,7 @@ async fn apply_registrations(context: &Context, registrations: Vec<SignedValidat
         current.is_some_and(|message| message.timestamp >= new.message.timestamp)
     };
     // The fee task treats our own registrations like a peer's.
-    context.fee_news.push(context.me, PeerNews::Sent(registrations.clone()));
+    context.fee_updates.push(context.me, PeerUpdate::Sent(registrations.clone()));
     while !registrations.iter().all(is_in_effect) || context.registrations.has_unstored_changes() {
         tokio::time::sleep(REGISTRATION_POLL_INTERVAL).await;
     }

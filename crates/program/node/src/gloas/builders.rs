@@ -101,12 +101,12 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
             list = config.builders.list();
             since = since.max(unix_now());
         }
-        let news =
+        let updates =
             Some((since, config.status.earnings.fees().into_iter().next(), config.client.chosen_builders()));
-        if judged == news {
+        if judged == updates {
             continue;
         }
-        judged = news;
+        judged = updates;
 
         // A block that no beacon node has shown names no address, and its winner is unknown.
         let mut blocks = stored_fees(history.clone(), JUDGED_BLOCKS).await;

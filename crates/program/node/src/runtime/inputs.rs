@@ -5,7 +5,7 @@ use telemetry::notices;
 
 use super::{Components, Runtime};
 use crate::backend::EngineRequest;
-use crate::fees::PeerNews;
+use crate::fees::PeerUpdate;
 
 impl Runtime {
     pub(super) fn on_job_result(&mut self, mut input: Input) {
@@ -110,11 +110,11 @@ impl Runtime {
                 self.step_from(Some(from), Input::Partials { from, set });
             }
             net::Event::Registrations { from, registrations } => {
-                self.parts.fee_news.push(from, PeerNews::Sent(registrations));
+                self.parts.fee_updates.push(from, PeerUpdate::Sent(registrations));
             }
             net::Event::Connected(peer) => {
                 self.leaving_peers.remove(&peer);
-                self.parts.fee_news.push(peer, PeerNews::Connected);
+                self.parts.fee_updates.push(peer, PeerUpdate::Connected);
                 self.note_connected_peers();
                 self.step(Input::Connected(peer));
             }

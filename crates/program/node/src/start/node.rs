@@ -143,7 +143,7 @@ impl Node {
         let preferences =
             PreferenceStore::load(&config.data, &membership.lock, &membership.key_table(), spec);
         let fees = FeeState::load(config, membership, registrations.clone(), preferences.clone(), spec);
-        let (fee_news, news) = PeerQueues::new(host.nodes());
+        let (fee_updates, updates) = PeerQueues::new(host.nodes());
         let chain = parts.build_chain_client(graffiti, registrations.clone(), preferences);
         let first_slot = unused_since.map(|since| eth::Slot(spec.slot_at_ns(since.0).0 + 1));
         let Signing { server, own, requests } =
@@ -187,7 +187,7 @@ impl Node {
             restart: restart.clone(),
             own_signing: own,
             changed_fees: fees.validators(),
-            fee_news: fee_news.clone(),
+            fee_updates: fee_updates.clone(),
             builder_setting: settings::builder_setting(config, membership),
         });
         parts.start_monitoring(registry, &monitoring, &alerts);
@@ -212,7 +212,7 @@ impl Node {
             peers,
             ends,
             registrations,
-            fee_news,
+            fee_updates,
             brake: brake_records,
             heard,
             is_restored: startup_checks.is_restored,
@@ -227,7 +227,7 @@ impl Node {
             spec: Arc::clone(&spec),
             clock: clock.clone(),
         };
-        tasks.spawn("the fee recipient task", fee_changes.follow(fees, news));
+        tasks.spawn("the fee recipient task", fee_changes.follow(fees, updates));
         tasks.spawn("the memory cleanup task", memory::release_each_slot(host.clone(), clock, spec));
         let mut servers = Tasks(vec![("the monitoring server", monitoring.into_task())]);
         servers

@@ -72,7 +72,7 @@ pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
     pub(super) ends: changes::KnownEnds,
     pub(super) registrations: Registrations,
-    pub(super) fee_news: PeerQueues,
+    pub(super) fee_updates: PeerQueues,
     pub(super) brake: watch::Receiver<BrakeRecord>,
     pub(super) heard: Heard,
     pub(super) is_restored: bool,
@@ -267,8 +267,16 @@ impl Parts<'_> {
     ) {
         let Parts { config, membership, host, spec, clock, status, .. } = self;
         let me = self.membership.me;
-        let Lifecycle { peers, ends, registrations, fee_news, brake, heard, is_restored, unconfined_reason } =
-            lifecycle;
+        let Lifecycle {
+            peers,
+            ends,
+            registrations,
+            fee_updates,
+            brake,
+            heard,
+            is_restored,
+            unconfined_reason,
+        } = lifecycle;
         // The cluster may have replaced the restored key shares. So no epoch may pass the doppelganger check before the first step of
         // the lifecycle has judged them.
         chain.state.doubts_shares.store(is_restored, std::sync::atomic::Ordering::SeqCst);
@@ -301,7 +309,7 @@ impl Parts<'_> {
             unconfined_reason,
             leaves_after: Mutex::default(),
             waiting: Mutex::default(),
-            fee_news,
+            fee_updates,
             restart: self.restart.clone(),
             shutdown: self.shutdown.clone(),
         };

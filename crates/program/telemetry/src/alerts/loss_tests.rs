@@ -145,12 +145,13 @@ impl Node {
             own_exits: BTreeSet::new(),
         });
         let is_block = alert != key;
-        let news = situation.news.iter().map(|(_, alert)| alert).filter(|_| is_block && finding.is_some());
+        let events =
+            situation.events.iter().map(|(_, alert)| alert).filter(|_| is_block && finding.is_some());
         let told = situation
             .concerns
             .iter()
             .map(|concern| &concern.alert)
-            .chain(news)
+            .chain(events)
             .find(|it| it.key.starts_with(alert));
         assert_eq!(told.is_some(), finding.is_some(), "{key}");
         assert!(

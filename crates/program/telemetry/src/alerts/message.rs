@@ -30,7 +30,8 @@ pub(super) enum State {
     Begun,
     Ended,
     /// Something has happened that has no end, such as a block.
-    News,
+    #[serde(rename = "news")]
+    Event,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

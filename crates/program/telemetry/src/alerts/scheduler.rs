@@ -32,7 +32,7 @@ const STALE_S: u64 = 3_600;
 /// The messages that may be sent at once. News and lesser troubles may use only a part, so that they hold back nothing worse.
 const BURST: u64 = 20;
 const MINOR_PROBLEM_BURST: u64 = 15;
-const BURST_OF_NEWS: u64 = 8;
+const EVENT_BURST: u64 = 8;
 
 /// Another message is allowed after so many seconds. That makes 200 a day at most, and ntfy.sh allows 250.
 const REFILL_S: u64 = 480;
@@ -47,7 +47,8 @@ pub(super) struct Memory {
     #[serde(rename = "troubles")]
     problems: BTreeMap<String, Told>,
     /// The keys of news, with the time at which each happened.
-    news: BTreeMap<String, u64>,
+    #[serde(rename = "news")]
+    events: BTreeMap<String, u64>,
     /// The last known stage of each validator, in the lock's order.
     stages: Vec<Stage>,
 }
@@ -112,10 +113,10 @@ impl AlertScheduler {
         self.observe(now, &concerns, situation);
         concerns.retain(|concern| self.is_due(concern));
         let ended = self.ended(now);
-        let news = self.unheard(now, &situation.news);
+        let events = self.unheard(now, &situation.events);
         let begun = concerns.iter().map(|concern| concern.alert.clone());
         let mut alerts: Vec<Alert> = begun.chain(ended.iter().cloned()).collect();
-        alerts.extend(news.iter().map(|(_, alert)| alert.clone()));
+        alerts.extend(events.iter().map(|(_, alert)| alert.clone()));
         alerts.extend(self.new_stages(situation));
         alerts.retain(|alert| !alert.title.is_empty());
         if alerts.is_empty() {
@@ -123,7 +124,7 @@ impl AlertScheduler {
         } else if now < *self.due_since.get_or_insert(now) + GATHER_S || !self.spend(now, &alerts) {
             return None;
         }
-        self.remember(now, &concerns, &ended, &news, situation.validators);
+        self.remember(now, &concerns, &ended, &events, situation.validators);
         if alerts.is_empty() {
             return None;
         }
@@ -201,12 +202,12 @@ impl AlertScheduler {
         self.memory.problems.iter().filter_map(ended).collect()
     }
 
-    fn unheard<'a>(&self, now: u64, news: &'a [(u64, Alert)]) -> Vec<&'a (u64, Alert)> {
+    fn unheard<'a>(&self, now: u64, events: &'a [(u64, Alert)]) -> Vec<&'a (u64, Alert)> {
         let oldest = self.memory.since.max(now.saturating_sub(STALE_S));
         let mut unheard: Vec<&(u64, Alert)> = Vec::new();
-        for one @ (time, Alert { key, .. }) in news {
+        for one @ (time, Alert { key, .. }) in events {
             let is_known =
-                self.memory.news.contains_key(key) || unheard.iter().any(|(_, alert)| alert.key == *key);
+                self.memory.events.contains_key(key) || unheard.iter().any(|(_, alert)| alert.key == *key);
             if *time >= oldest && !is_known {
                 unheard.push(one);
             }
@@ -217,7 +218,7 @@ impl AlertScheduler {
     fn new_stages(&self, situation: &Situation) -> Vec<Alert> {
         let mut by_stage: BTreeMap<Stage, Vec<&ValidatorSummary>> = BTreeMap::new();
         for (validator, before) in situation.validators.iter().zip(&self.memory.stages) {
-            if *before != Stage::Unknown && validator.stage != *before && situation.is_news(validator) {
+            if *before != Stage::Unknown && validator.stage != *before && situation.is_noteworthy(validator) {
                 by_stage.entry(validator.stage).or_default().push(validator);
             }
         }
@@ -229,7 +230,7 @@ impl AlertScheduler {
         let burst = |alert: &Alert| match (alert.level, alert.state) {
             (Level::Wrong, _) => BURST,
             (_, State::Begun | State::Ended) => MINOR_PROBLEM_BURST,
-            (_, State::News) => BURST_OF_NEWS,
+            (_, State::Event) => EVENT_BURST,
         };
         let allowed = alerts.iter().map(burst).max().unwrap_or(0);
         let refilled_at = self.refilled_at.max(now) + REFILL_S;
@@ -246,7 +247,7 @@ impl AlertScheduler {
         now: u64,
         begun: &[&Concern],
         ended: &[Alert],
-        news: &[&(u64, Alert)],
+        events: &[&(u64, Alert)],
         validators: &[ValidatorSummary],
     ) {
         for Concern { alert, ending, causes, is_of_running_peer, .. } in begun {
@@ -273,8 +274,8 @@ impl AlertScheduler {
             course.ended = Some(now);
             course.steps = 0;
         }
-        self.memory.news.extend(news.iter().map(|(time, alert)| (alert.key.clone(), *time)));
-        self.memory.news.retain(|_, time| *time >= now.saturating_sub(STALE_S));
+        self.memory.events.extend(events.iter().map(|(time, alert)| (alert.key.clone(), *time)));
+        self.memory.events.retain(|_, time| *time >= now.saturating_sub(STALE_S));
         if !validators.is_empty() {
             self.memory.stages.resize(validators.len(), Stage::Unknown);
         }

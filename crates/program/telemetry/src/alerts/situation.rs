@@ -59,7 +59,7 @@ pub(super) struct Situation<'a> {
     /// Whether the accounts have been read since the start.
     knows_earnings: bool,
     /// What has happened, with its Unix time. It may have been told already.
-    pub(super) news: Vec<(u64, Alert)>,
+    pub(super) events: Vec<(u64, Alert)>,
     /// Empty while their news has to wait.
     pub(super) validators: &'a [ValidatorSummary],
     pub(super) own_exits: BTreeSet<GroupKey>,
@@ -133,23 +133,23 @@ impl<'a> Situation<'a> {
         concerns
             .extend(facts.changes.iter().filter(|change| change.waits_for_me).zip(approvals).map(approval));
 
-        let mut news = sources.earnings.map_or_else(Vec::new, |summary| paid_blocks(summary, facts));
-        news.extend(
+        let mut events = sources.earnings.map_or_else(Vec::new, |summary| paid_blocks(summary, facts));
+        events.extend(
             facts.blocks[..seen(&facts.blocks)].iter().filter_map(|block| seen_block(block, &sources)),
         );
-        news.extend(sources.fees.iter().filter_map(lost_fee));
+        events.extend(sources.fees.iter().filter_map(lost_fee));
 
         let names: Vec<String> = facts.nodes.iter().map(|node| node.operator.clone()).collect();
         let of_concerns =
             concerns.iter_mut().flat_map(|it| [&mut it.alert.title, &mut it.alert.remedy, &mut it.ending]);
-        for text in of_concerns.chain(news.iter_mut().map(|(_, alert)| &mut alert.remedy)) {
+        for text in of_concerns.chain(events.iter_mut().map(|(_, alert)| &mut alert.remedy)) {
             *text = nicknames_first(text, &names);
         }
 
         Situation {
             concerns,
             knows_earnings: sources.earnings.is_some(),
-            news,
+            events,
             // Good news must not look like the end of a standstill.
             validators: if verdict.state == ClusterState::Stopped { &[] } else { sources.validators },
             own_exits: sources.own_exits,
@@ -412,7 +412,7 @@ fn approval((change, task): (&Change, &Finding)) -> Concern {
 fn block(slot: u64, is_missed: bool, details: String) -> Alert {
     let (outcome, level) = if is_missed { ("missed", Level::Poor) } else { ("proposed", Level::Good) };
     let title = format!("Block {outcome} in slot {slot}");
-    Alert { key: format!("block/{slot}/{outcome}"), state: State::News, level, title, remedy: details }
+    Alert { key: format!("block/{slot}/{outcome}"), state: State::Event, level, title, remedy: details }
 }
 
 fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
@@ -425,7 +425,7 @@ fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
     let text = Fee { leader: fee.leader.as_deref().map(inert), ..fee.clone() }.text();
     let mut alert = Alert {
         key: format!("fee/{}", fee.slot),
-        state: State::News,
+        state: State::Event,
         level,
         title: format!("The block in slot {} {what}", fee.slot),
         remedy: format!("{text} {}", fee.remedy()),
@@ -494,7 +494,7 @@ fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Opt
 impl Situation<'_> {
     /// Whether the validator's stage is worth a message. What the operator has paid or signed itself is not, and a slashing is told as
     /// a trouble.
-    pub(super) fn is_news(&self, validator: &ValidatorSummary) -> bool {
+    pub(super) fn is_noteworthy(&self, validator: &ValidatorSummary) -> bool {
         match validator.stage {
             Stage::Unknown | Stage::Queued | Stage::Activating | Stage::Slashed => false,
             Stage::Exiting => !self.own_exits.contains(&validator.key),
@@ -515,7 +515,7 @@ pub(super) fn new_stage(validators: &[&ValidatorSummary]) -> Option<Alert> {
     let is_unpaid = matches!(first.stage, Stage::Unpaid | Stage::Underpaid);
     Some(Alert {
         key: format!("stage/{stage}/{}", first.key),
-        state: State::News,
+        state: State::Event,
         level: if is_unpaid { Level::Poor } else { Level::Good },
         title: format!("{subject} now {}", first.stage.label()),
         remedy: "Run `phalanx validators` to see what happens next, and when.".to_owned(),

@@ -22,7 +22,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(6 * 3600);
 const MAX_LINES: usize = 1_024;
 
 /// Fields whose numbers make a line new. In other fields numbers are ignored.
-const NEWS: [&str; 2] = ["index", "validator"];
+const IDENTIFYING_FIELDS: [&str; 2] = ["index", "validator"];
 
 /// Fields that say for which of the recurring duties a line is written. One cause spoils many of them, so they make a line new only if it
 /// is about a block.
@@ -48,7 +48,7 @@ struct Written {
 }
 
 impl Repeats {
-    fn is_news(&self, event: &Event<'_>, now: Instant) -> bool {
+    fn is_new(&self, event: &Event<'_>, now: Instant) -> bool {
         let metadata = event.metadata();
         if *metadata.level() > Level::INFO {
             return true;
@@ -95,7 +95,7 @@ impl<S: Subscriber> Filter<S> for Repeats {
     }
 
     fn event_enabled(&self, event: &Event<'_>, _: &Context<'_, S>) -> bool {
-        self.is_news(event, Instant::now())
+        self.is_new(event, Instant::now())
     }
 }
 
@@ -121,7 +121,7 @@ impl Words {
             }
             return;
         }
-        if NEWS.contains(&field.name()) {
+        if IDENTIFYING_FIELDS.contains(&field.name()) {
             self.text.push_str(value);
             return;
         }
@@ -173,24 +173,24 @@ mod tests {
     struct Reader {
         repeats: Arc<Repeats>,
         later: Arc<Mutex<Duration>>,
-        news: Arc<Mutex<Vec<bool>>>,
+        new_lines: Arc<Mutex<Vec<bool>>>,
     }
 
     impl<S: Subscriber> Layer<S> for Reader {
         fn on_event(&self, event: &Event<'_>, _: tracing_subscriber::layer::Context<'_, S>) {
             let now = Instant::now() + *self.later.lock();
-            self.news.lock().push(self.repeats.is_news(event, now));
+            self.new_lines.lock().push(self.repeats.is_new(event, now));
         }
     }
 
     /// Which of the lines that `say` writes are new. `say` gets a function that advances the time, in minutes.
-    fn news(say: impl Fn(&dyn Fn(u64))) -> Vec<bool> {
+    fn new_lines(say: impl Fn(&dyn Fn(u64))) -> Vec<bool> {
         let reader = Reader::default();
         let later = Arc::clone(&reader.later);
         let wait = |minutes: u64| *later.lock() += Duration::from_secs(60 * minutes);
-        let news = Arc::clone(&reader.news);
+        let new_lines = Arc::clone(&reader.new_lines);
         tracing::subscriber::with_default(Registry::default().with(reader), || say(&wait));
-        news.lock().clone()
+        new_lines.lock().clone()
     }
 
     fn warn(duty: &str, error: &str) {
@@ -199,19 +199,19 @@ mod tests {
 
     #[test]
     fn a_lasting_line_is_written_at_once_and_then_rarely() {
-        let news = news(|wait| {
+        let new_lines = new_lines(|wait| {
             for _ in 0..41 {
                 warn("5/attester", "timed out after 2.013 s");
                 wait(1);
             }
         });
-        let written: Vec<usize> = (0..news.len()).filter(|minute| news[*minute]).collect();
+        let written: Vec<usize> = (0..new_lines.len()).filter(|minute| new_lines[*minute]).collect();
         assert_eq!(written, [0, 10, 30]);
     }
 
     #[test]
     fn other_numbers_make_no_new_line_but_other_words_do() {
-        let news = news(|_| {
+        let new_lines = new_lines(|_| {
             warn("5/attester", "timed out after 2.013 s");
             warn("5/attester", "timed out after 1.998 s");
             warn("5/aggregator", "timed out after 2.013 s");
@@ -220,12 +220,12 @@ mod tests {
             warn("5/attester", "10.0.0.3:41000 has no certificate");
             warn("5/attester", "10.0.0.3:41002 has no certificate");
         });
-        assert_eq!(news, [true, false, true, true, true, true, false]);
+        assert_eq!(new_lines, [true, false, true, true, true, true, false]);
     }
 
     #[test]
     fn one_cause_is_one_line_for_all_slots_and_validators_but_each_block_has_its_own() {
-        let news = news(|_| {
+        let new_lines = new_lines(|_| {
             for (duty, key) in [
                 ("5/attester", "a"),
                 ("5/attester", "b"),
@@ -240,23 +240,23 @@ mod tests {
                 tracing::warn!(topic = "sign", slot, "the signer is down");
             }
         });
-        assert_eq!(news, [true, false, false, true, true, true, true, true, false]);
+        assert_eq!(new_lines, [true, false, false, true, true, true, true, true, false]);
     }
 
     #[test]
     fn published_attestations_are_never_suppressed_and_reset_no_warning() {
-        let news = news(|_| {
+        let new_lines = new_lines(|_| {
             for slot in 0..3 {
                 tracing::warn!(topic = "tracker", "Aggregator selection proof incomplete");
                 tracing::info!(topic = "duty", slot, count = 1, "Published attestations");
             }
         });
-        assert_eq!(news, [true, true, false, true, false, true]);
+        assert_eq!(new_lines, [true, true, false, true, false, true]);
     }
 
     #[test]
     fn an_information_line_resets_its_topic_except_for_lines_about_a_duty() {
-        let news = news(|_| {
+        let new_lines = new_lines(|_| {
             let refused = || tracing::warn!(topic = "fetcher", "refused");
             refused();
             warn("5/attester", "refused");
@@ -266,6 +266,6 @@ mod tests {
             refused();
             warn("5/attester", "refused");
         });
-        assert_eq!(news, [true, true, true, false, true, true, false]);
+        assert_eq!(new_lines, [true, true, true, false, true, true, false]);
     }
 }

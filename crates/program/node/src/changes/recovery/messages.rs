@@ -19,7 +19,8 @@ pub(super) const PART_BYTES: usize = 256 << 10;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
     /// Asks for [`News`] about these locks.
-    News(Vec<Root>),
+    #[serde(rename = "news")]
+    State(Vec<Root>),
     /// Carries evidence that cluster locks were replaced. The receiver has asked about these locks in [`News::unsettled`]. The response is
     /// empty.
     Ends(Evidence),
@@ -34,7 +35,7 @@ pub(super) enum Request {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct News {
+pub(super) struct RecoveryState {
     /// The responding node's proofs that the requested locks were replaced.
     #[serde(flatten)]
     pub(super) evidence: Evidence,
@@ -74,9 +75,12 @@ mod tests {
     #[test]
     fn the_messages_keep_their_form() {
         let lock = Root([1; 32]);
-        assert_eq!(json!(Request::News(vec![lock])), json!({ "news": [lock] }));
-        assert_eq!(json!(News::default()), json!({ "reports": [], "parcels": [], "locks": [] }));
-        assert_eq!(json!(News { unsettled: vec![lock], ..News::default() })["unsettled"], json!([lock]));
+        assert_eq!(json!(Request::State(vec![lock])), json!({ "news": [lock] }));
+        assert_eq!(json!(RecoveryState::default()), json!({ "reports": [], "parcels": [], "locks": [] }));
+        assert_eq!(
+            json!(RecoveryState { unsettled: vec![lock], ..RecoveryState::default() })["unsettled"],
+            json!([lock])
+        );
         assert_eq!(json!(Request::Ends(Evidence::default())), json!({ "ends": { "reports": [] } }));
         assert_eq!(json!(Request::Parcel(lock)), json!({ "parcel": lock }));
         assert_eq!(

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 
-use super::messages::{Asked, News, PART_BYTES, Request};
+use super::messages::{Asked, PART_BYTES, RecoveryState, Request};
 use crate::changes::context::Context;
 use crate::changes::locks::Locks;
 use crate::keeper::{parcel, request};
@@ -74,9 +74,9 @@ impl Parcels {
 
     /// Builds a message about *parcels*, which are encrypted backups of key shares. The message tells `node` which of its parcels we store.
     /// It also lists the cluster locks for which we accept parcels.
-    pub(super) fn news(&self, node: &NodePublicKey) -> News {
+    pub(super) fn recovery_state(&self, node: &NodePublicKey) -> RecoveryState {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
-        News { parcels: self.store.lock().labels(node), locks, ..News::default() }
+        RecoveryState { parcels: self.store.lock().labels(node), locks, ..RecoveryState::default() }
     }
 
     /// Stores a peer's *parcel*, an encrypted copy of its key shares. Returns `None` if the parcel is refused, or cannot be written.
@@ -138,13 +138,13 @@ impl Parcels {
     ///
     /// An old parcel can be decrypted with the recovery key in a discarded backup, so the node must replace that parcel. A restored node
     /// has lost its own copy of the parcel, and can learn of it only from a peer.
-    pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, news: &News) {
+    pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
         let knows_of_own_parcel =
             self.peer_has_our_parcel() || self.label(&self.me, self.locks.present.summary.hash).is_some();
         if knows_of_own_parcel {
             return;
         }
-        let Some(label) = news.parcels.first() else { return };
+        let Some(label) = peer_state.parcels.first() else { return };
         let Some(json) = asked.ask(&Request::Parcel(label.generation.lock)).await else { return };
         // `parse` also verifies the parcel's signature.
         let Some(parcel) = Parcel::parse(&json) else { return };
@@ -155,14 +155,14 @@ impl Parcels {
 
     /// Sends this node's parcels to a peer, and remembers which of them the peer stores. `news` is the peer's latest response. It lists the
     /// locks for which the peer accepts parcels, and the parcels that the peer already has.
-    pub(super) async fn send_parcels(&self, asked: Asked<'_>, news: &News) {
+    pub(super) async fn send_parcels(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
         let accepted_locks =
-            self.locks.summaries().into_iter().filter(|lock| news.locks.contains(&lock.hash));
+            self.locks.summaries().into_iter().filter(|lock| peer_state.locks.contains(&lock.hash));
         let own_labels: Vec<Label> =
             accepted_locks.filter_map(|lock| self.label(&self.me, lock.hash)).collect();
         let mut stored_at_peer = Vec::new();
         for label in own_labels {
-            let mut is_stored = news.parcels.contains(&label);
+            let mut is_stored = peer_state.parcels.contains(&label);
             if !is_stored {
                 is_stored = self.send_parcel(asked, &label).await;
             }

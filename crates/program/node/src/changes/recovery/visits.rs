@@ -89,7 +89,7 @@ impl RecoveryProtocol {
         let Some(host) = self.start_visit(visited).await else { return };
         let visit = async |peer: &PeerIndex| {
             if let Some(asked) = reach(&host, *peer).await {
-                self.exchange_news(asked).await;
+                self.exchange_state(asked).await;
             }
         };
         join_all(absent.iter().map(visit)).await;

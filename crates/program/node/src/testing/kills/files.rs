@@ -170,8 +170,8 @@ pub(super) fn read_builders(scene: &Scene) -> u8 {
 pub(super) fn open_exit_record(scene: &Scene) -> Change<'_> {
     Box::new(|number| {
         let key = GroupKey(eth::PublicKeyBytes([number; 48]));
-        let news = ExitRecord::of(Holder::Cluster, &[(key, exit(number))]);
-        store::exit_record::add(&scene.data, &news).expect("it is stored");
+        let updates = ExitRecord::of(Holder::Cluster, &[(key, exit(number))]);
+        store::exit_record::add(&scene.data, &updates).expect("it is stored");
     })
 }
 

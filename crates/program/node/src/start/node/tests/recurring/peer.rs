@@ -88,7 +88,7 @@ impl Peer {
                 answers += 1;
                 question.answer(match subprotocol {
                     Subprotocol::Ends => br#"{"reports":[]}"#.to_vec(),
-                    Subprotocol::Changes => answer_with_news(lock_hash, &key, answers),
+                    Subprotocol::Changes => response_with_update(lock_hash, &key, answers),
                 });
             }
         });
@@ -96,7 +96,7 @@ impl Peer {
 }
 
 /// An answer with a suggestion that the node has not got yet. After an answer without news, the node would pause for a minute.
-fn answer_with_news(lock_hash: Root, key: &NodeKey, number: u64) -> Vec<u8> {
+fn response_with_update(lock_hash: Root, key: &NodeKey, number: u64) -> Vec<u8> {
     let created = store::clock::unix_now();
     let suggestion = Suggestion { created, expires: created + 3_600 + number, content: Content::NewShares };
     let statement = Statement::sign(lock_hash, ME, Body::Suggestion(suggestion), key);
