@@ -380,7 +380,7 @@ impl World {
         (self.settings.lost, self.settings.duplicated) = (0, 0);
         for node in 0..self.nodes.len() {
             self.repair_beacon(node);
-            if self.has_heard_of_a_slashing() {
+            if self.knows_of_a_slashing() {
                 self.acknowledge_slashing(node);
             }
             let it = &mut self.nodes[node];

@@ -123,7 +123,7 @@ pub struct Observations {
     pub expects_transactions: bool,
 
     /// When a validator client last sent a request.
-    pub client_heard_at: Time,
+    pub client_seen_at: Time,
     /// Whether the validator API is on, so that a validator client may have the key shares that the node's own signers lack.
     pub has_validator_api: bool,
     /// The node's own signers, if it has any.
@@ -225,7 +225,7 @@ impl Observations {
             started: now,
             quorum_at: now,
             outages,
-            client_heard_at: now,
+            client_seen_at: now,
             has_validator_api: true,
             history: History::since(now),
             ..Observations::default()

@@ -97,7 +97,7 @@ impl Brake {
     }
 
     /// Replaces a peer's report. Returns whether the record has grown.
-    pub fn hear(&mut self, peer: PeerIndex, report: BTreeSet<ValidatorIndex>, now: Time) -> bool {
+    pub fn record_report(&mut self, peer: PeerIndex, report: BTreeSet<ValidatorIndex>, now: Time) -> bool {
         let report: BTreeSet<_> = report.into_iter().take(MOST_REPORTED_SLASHINGS).collect();
         self.reports.insert(peer, (now, report.clone()));
         let confirmed = self.confirmed(&report, now);
@@ -153,7 +153,7 @@ mod tests {
             brake.see(set([5]), Time(0));
             let mut reporters = 1;
             while !brake.is_engaged() {
-                brake.hear(PeerIndex(reporters), set([5]), Time(0));
+                brake.record_report(PeerIndex(reporters), set([5]), Time(0));
                 reporters += 1;
             }
             assert_eq!(reporters, needed, "{peers}");
@@ -163,10 +163,13 @@ mod tests {
     #[test]
     fn reports_count_once_for_each_peer_for_the_same_validator_and_for_ten_seconds() {
         let mut brake = Brake::new(4);
-        assert!(!brake.hear(PeerIndex(1), set([5]), Time(0)) && !brake.hear(PeerIndex(1), set([5]), Time(0)));
-        assert!(!brake.hear(PeerIndex(2), set([6]), Time(1)));
+        assert!(
+            !brake.record_report(PeerIndex(1), set([5]), Time(0))
+                && !brake.record_report(PeerIndex(1), set([5]), Time(0))
+        );
+        assert!(!brake.record_report(PeerIndex(2), set([6]), Time(1)));
         assert!(!brake.see(set([5]), Time(1).plus_ms(10_000)) && !brake.is_engaged());
-        assert!(brake.hear(PeerIndex(3), set([6]), Time(1).plus_ms(10_000)));
+        assert!(brake.record_report(PeerIndex(3), set([6]), Time(1).plus_ms(10_000)));
         assert_eq!(brake.record().slashed, set([5, 6]));
     }
 
@@ -182,15 +185,15 @@ mod tests {
     fn the_brake_outlasts_its_reports_and_ends_with_the_last_acknowledgement() {
         let mut brake = Brake::new(4);
         brake.see(set([5, 6]), Time(0));
-        brake.hear(PeerIndex(1), set([5]), Time(0));
+        brake.record_report(PeerIndex(1), set([5]), Time(0));
         brake.see(set([]), Time(0).plus_ms(60_000));
         assert_eq!((brake.is_engaged(), brake.report()), (true, set([5, 6])));
         acknowledge(&mut brake, set([5]));
         assert_eq!((brake.is_engaged(), brake.report()), (true, set([6])));
         acknowledge(&mut brake, set([6]));
-        assert!(!(1..4).any(|peer| brake.hear(PeerIndex(peer), set([5, 6]), Time(0))));
+        assert!(!(1..4).any(|peer| brake.record_report(PeerIndex(peer), set([5, 6]), Time(0))));
         assert_eq!((brake.is_engaged(), brake.report()), (false, set([])));
-        (1..3).for_each(|peer| _ = brake.hear(PeerIndex(peer), set([5, 7]), Time(0)));
+        (1..3).for_each(|peer| _ = brake.record_report(PeerIndex(peer), set([5, 7]), Time(0)));
         assert!(brake.is_engaged() && brake.record().open().eq(set([7])));
     }
 
@@ -199,7 +202,7 @@ mod tests {
         let mut brake = Brake::new(4);
         brake.see(set(0..10_000), Time(0));
         assert_eq!(brake.report(), set(0..64));
-        brake.hear(PeerIndex(1), set(0..64), Time(0));
+        brake.record_report(PeerIndex(1), set(0..64), Time(0));
         assert_eq!(brake.record().open().count(), 10_000);
     }
 }

@@ -296,7 +296,7 @@ mod tests {
         clocks.set_sample(PeerIndex(peer), ClockSample { ahead_ns, wall_ahead_ns, doubt_ns });
     }
 
-    fn heard(offsets_s: [i64; 3]) -> Clocks {
+    fn with_offsets(offsets_s: [i64; 3]) -> Clocks {
         let mut clocks = Clocks::default();
         (0..).zip(offsets_s).for_each(|(peer, offset)| measure(&mut clocks, peer, offset * S, S / 50));
         clocks
@@ -348,10 +348,10 @@ mod tests {
 
     #[test]
     fn most_peers_decide_whose_clock_is_wrong() {
-        assert!(heard([-9, -9, -9]).is_contradicted(2));
-        assert!(heard([0, 5, 5]).is_contradicted(2));
-        assert!(!heard([0, 0, 5]).is_contradicted(2), "only that peer's clock is wrong");
-        let mut clocks = heard([5, 5, 0]);
+        assert!(with_offsets([-9, -9, -9]).is_contradicted(2));
+        assert!(with_offsets([0, 5, 5]).is_contradicted(2));
+        assert!(!with_offsets([0, 0, 5]).is_contradicted(2), "only that peer's clock is wrong");
+        let mut clocks = with_offsets([5, 5, 0]);
         clocks.forget(PeerIndex(0));
         assert!(!clocks.is_contradicted(2), "one of two");
         clocks.forget(PeerIndex(2));
@@ -377,7 +377,7 @@ mod tests {
 
     #[test]
     fn a_slow_network_is_not_taken_for_a_wrong_clock() {
-        let mut clocks = heard([0, 0, 0]);
+        let mut clocks = with_offsets([0, 0, 0]);
         (0..3).for_each(|peer| measure(&mut clocks, peer, 2 * S, 3 * S));
         assert!(!clocks.is_contradicted(2));
         (0..3).for_each(|peer| clocks.set_clock(PeerIndex(peer), -9 * S));
@@ -388,10 +388,10 @@ mod tests {
 
     #[test]
     fn both_wall_time_and_the_nodes_clock_are_compared() {
-        let mut clocks = heard([0, 0, 0]);
+        let mut clocks = with_offsets([0, 0, 0]);
         must_restart(&mut clocks, 3_600, 1);
         assert!(clocks.is_contradicted(2), "after a suspend only the node's clock is wrong");
-        let mut clocks = heard([-3_600, -3_600, -3_600]);
+        let mut clocks = with_offsets([-3_600, -3_600, -3_600]);
         must_restart(&mut clocks, 3_600, 1);
         assert!(clocks.is_contradicted(2), "after a wrong time setting only wall time is wrong");
     }

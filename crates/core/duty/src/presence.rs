@@ -257,7 +257,7 @@ mod tests {
     }
 
     /// Three connected peers, of which the first so many have sent a status.
-    fn hearing(peers: u8) -> Presence {
+    fn with_statuses(peers: u8) -> Presence {
         let mut presence = Presence::new(4);
         (1..4).for_each(|peer| presence.connect(PeerIndex(peer), at(0)));
         (1..=peers).for_each(|peer| _ = presence.note_status(PeerIndex(peer), ready(), at(0)));
@@ -266,8 +266,8 @@ mod tests {
 
     #[test]
     fn the_fast_rules_need_a_quorum_and_no_connected_old_peer() {
-        assert!(hearing(3).allows_fast(at(0)));
-        let mut presence = hearing(2);
+        assert!(with_statuses(3).allows_fast(at(0)));
+        let mut presence = with_statuses(2);
         assert!(!presence.allows_fast(at(0)));
         presence.disconnect(PEER, at(0));
         assert!(presence.allows_fast(at(0)));
@@ -277,14 +277,14 @@ mod tests {
 
     #[test]
     fn a_peer_is_absent_while_it_is_silent_observes_or_has_no_value() {
-        assert_eq!([2_499, 2_500].map(|ms| hearing(3).is_present(PEER, DUTY, at(ms))), [true, false]);
+        assert_eq!([2_499, 2_500].map(|ms| with_statuses(3).is_present(PEER, DUTY, at(ms))), [true, false]);
         let unready = [
             PeerStatus { votes_from: None, ..ready() },
             PeerStatus { votes_from: Some(Slot(6)), ..ready() },
             PeerStatus { failed: vec![DUTY], ..ready() },
         ];
         for status in unready {
-            let mut presence = hearing(3);
+            let mut presence = with_statuses(3);
             assert!(presence.note_status(PEER, status.clone(), at(1)), "{status:?} is news");
             assert!(!presence.is_present(PEER, DUTY, at(1)), "{status:?}");
             assert!(!presence.note_status(PEER, status, at(2)), "it is known");
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn a_fast_peer_that_connects_again_has_time_for_its_first_status() {
-        let mut presence = hearing(3);
+        let mut presence = with_statuses(3);
         presence.disconnect(PEER, at(0));
         presence.connect(PEER, at(1_000));
         assert_eq!([3_499, 3_500].map(|ms| presence.old(at(ms)).count()), [0, 1]);
@@ -301,7 +301,7 @@ mod tests {
 
     #[test]
     fn a_peer_that_votes_without_statuses_is_old() {
-        let mut presence = hearing(3);
+        let mut presence = with_statuses(3);
         presence.note_activity(PEER, at(2_499));
         assert_eq!(presence.old(at(2_500)).count(), 0);
         presence.note_activity(PEER, at(2_500));
@@ -311,7 +311,7 @@ mod tests {
     #[test]
     fn round_timeout_follows_the_nearest_quorum_and_for_a_block_the_farthest_peer_up_to_a_second() {
         let round_timeout_ms = |round_trips: [i64; 3]| {
-            let mut presence = hearing(3);
+            let mut presence = with_statuses(3);
             for (peer, ms) in (1..).zip(round_trips) {
                 presence.note_status(PeerIndex(peer), PeerStatus { echo: Some(at(-ms)), ..ready() }, at(0));
             }
@@ -326,14 +326,14 @@ mod tests {
 
     #[test]
     fn an_echo_leaves_out_the_time_for_which_the_status_was_held() {
-        let mut presence = hearing(0);
+        let mut presence = with_statuses(0);
         presence.note_status(PEER, PeerStatus { sent_at: at(70_000), ..ready() }, at(100));
         assert_eq!(presence.echo(PEER, at(600)), Some(at(70_500)));
     }
 
     #[test]
     fn senders_are_asked_first_even_before_their_first_status() {
-        let asked = |senders: &[PeerIndex], ms| hearing(1).to_ask(senders, at(ms));
+        let asked = |senders: &[PeerIndex], ms| with_statuses(1).to_ask(senders, at(ms));
         assert_eq!(asked(&[PeerIndex(0), PEER], 0), [3, 1, 2].map(PeerIndex));
         assert_eq!(asked(&[], 2_500), [PeerIndex(1)], "the others are old");
     }

@@ -159,9 +159,9 @@ impl RollbackCheck {
     }
 
     /// Records a peer's query. The query shows that the link to the peer is alive, and identifies the peer's running process.
-    pub(crate) fn hear(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
+    pub(crate) fn record_query(&mut self, peer: PeerIndex, query: &WatermarkQuery, now: Time) {
         self.duplicates.note_query(peer, query, now);
-        self.links.hear(peer, now);
+        self.links.record_query(peer, now);
         self.peers_began.insert(peer, query.instance.began);
     }
 

@@ -30,7 +30,7 @@ pub(crate) struct Choice<'a> {
     /// The head of the local beacon node when the client asked.
     pub(crate) own: SyncHead,
     /// How many peers may still name a head.
-    pub(crate) unheard: usize,
+    pub(crate) pending: usize,
     pub(crate) threshold: usize,
     pub(crate) faults: usize,
     /// Whether a local beacon node has verified the block. `None` if none has announced it.
@@ -49,7 +49,7 @@ impl SyncHeads {
         if choice.own.slot == Some(choice.slot) || self.support(own) >= choice.threshold {
             return Some(own);
         }
-        if self.support(own) + choice.unheard >= choice.threshold && !choice.is_last_moment {
+        if self.support(own) + choice.pending >= choice.threshold && !choice.is_last_moment {
             return None;
         }
         let may_sign = |root: &Root| {
@@ -58,7 +58,7 @@ impl SyncHeads {
         let rank = |root: &Root| (self.slot_of(*root, choice), self.support(*root), *root);
         let roots = || self.claims.values().map(|claim| claim.root);
         let best = roots().filter(may_sign).max_by_key(rank).unwrap_or(own);
-        let is_settled = choice.unheard == 0 && roots().max_by_key(rank) == Some(best);
+        let is_settled = choice.pending == 0 && roots().max_by_key(rank) == Some(best);
         if self.slot_of(best, choice) == choice.slot || is_settled || choice.is_last_moment {
             Some(best)
         } else {
@@ -102,7 +102,7 @@ mod tests {
         let mut choice = Choice {
             slot: Slot(8),
             own: claims[0],
-            unheard: 4 - claims.len(),
+            pending: 4 - claims.len(),
             threshold: 3,
             faults: 1,
             is_verified: &|_| None,
@@ -131,9 +131,9 @@ mod tests {
     #[test]
     fn a_block_of_one_peer_is_signed_only_once_it_is_verified_here() {
         let claims = [OLD, OLD, NEW];
-        assert_eq!(choice(&claims, |choice| choice.unheard = 0), None);
+        assert_eq!(choice(&claims, |choice| choice.pending = 0), None);
         assert_eq!(choice(&claims, |choice| choice.is_last_moment = true), Some(OLD.root));
-        let verified = |choice: &mut Choice<'_>| (choice.unheard, choice.is_verified) = (0, &|_| Some(true));
+        let verified = |choice: &mut Choice<'_>| (choice.pending, choice.is_verified) = (0, &|_| Some(true));
         assert_eq!(choice(&claims, verified), Some(NEW.root));
     }
 

@@ -85,14 +85,14 @@ fn a_compose_file_of_charon_starts_the_node_in_the_node_directory_it_has() {
     compose(&mut command, &beacon_node::start(HOODI));
     let mut running = Running::start(&mut command);
     running.wait_for("Node started");
-    let heard = running.heard();
+    let received = running.output();
     for name in ["FEATURE_SET_ENABLE", "LOKI_ADDRESSES", "LOKI_SERVICE"] {
-        assert!(heard.contains(&format!("CHARON_{name} is ignored: ")), "{name} in {heard}");
+        assert!(received.contains(&format!("CHARON_{name} is ignored: ")), "{name} in {received}");
     }
     for silent in ["FEATURE_SET_DISABLE", "OTLP_ADDRESS", "P2P_RELAYS"] {
-        assert!(!heard.contains(&format!("CHARON_{silent} ")), "empty: {silent} in {heard}");
+        assert!(!received.contains(&format!("CHARON_{silent} ")), "empty: {silent} in {received}");
     }
-    assert!(heard.lines().all(|line| line.starts_with("ts=")), "warnings are log lines: {heard}");
+    assert!(received.lines().all(|line| line.starts_with("ts=")), "warnings are log lines: {received}");
     let (code, said) = running.end("TERM");
     assert_eq!(code, Some(0), "{said}");
 }

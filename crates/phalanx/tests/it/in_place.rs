@@ -179,7 +179,7 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     for node in &mut nodes {
         node.wait_for("Switched to the new cluster lock");
         node.wait_for("Node started");
-        assert!(!node.heard().contains("doppelganger check for split keys"), "{}", node.heard());
+        assert!(!node.output().contains("doppelganger check for split keys"), "{}", node.output());
     }
     assert_eq!(cluster.lock(2)["cluster_definition"]["operators"].as_array().map(Vec::len), Some(3));
     assert!(keystores(&cluster.directory(2)).iter().all(|share| !old_shares.contains(share)));
@@ -276,13 +276,13 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     cluster.agree(&[1, 0, 2, 3], &["validators", "1"]);
     for node in &mut nodes {
         wait_for_ceremony_and_switch(node);
-        assert!(node.wait_for("Node started").contains("validators=3"), "{}", node.heard());
+        assert!(node.wait_for("Node started").contains("validators=3"), "{}", node.output());
     }
     let now = keystores(&cluster.directory(1));
     assert!(now.len() == 3 && shares.iter().all(|share| now.contains(share)), "{now:?}");
     assert!((1..4).all(|node| cluster.lock(node) == cluster.lock(0)));
     assert!(
-        nodes.iter_mut().all(|node| !node.heard().contains("Peer is using a different cluster lock")),
+        nodes.iter_mut().all(|node| !node.output().contains("Peer is using a different cluster lock")),
         "turns are no trouble"
     );
 

@@ -161,7 +161,7 @@ pub(crate) fn keys(directory: &Path, validator: usize) -> (String, Vec<String>) 
 pub(crate) struct Running {
     child: Child,
     lines: Receiver<String>,
-    heard: Vec<String>,
+    output: Vec<String>,
 }
 
 impl Running {
@@ -183,7 +183,7 @@ impl Running {
                 }
             }
         });
-        Running { child, lines, heard: Vec::new() }
+        Running { child, lines, output: Vec::new() }
     }
 
     /// Waits for a line that contains this text.
@@ -200,12 +200,12 @@ impl Running {
             let left = until.saturating_duration_since(Instant::now());
             match self.lines.recv_timeout(left) {
                 Ok(line) => {
-                    self.heard.push(line.clone());
+                    self.output.push(line.clone());
                     if parts.iter().any(|part| line.contains(part)) {
                         return line;
                     }
                 }
-                Err(_) => panic!("never heard {parts:?}, but:\n{}", self.heard.join("\n")),
+                Err(_) => panic!("never heard {parts:?}, but:\n{}", self.output.join("\n")),
             }
         }
     }
@@ -216,8 +216,8 @@ impl Running {
     }
 
     /// All lines so far.
-    pub(crate) fn heard(&self) -> String {
-        self.heard.join("\n")
+    pub(crate) fn output(&self) -> String {
+        self.output.join("\n")
     }
 
     /// Waits until the process ends by itself.
@@ -225,9 +225,9 @@ impl Running {
         let until = Instant::now() + step_limit();
         // The reader thread ends with the process.
         while let Ok(line) = self.lines.recv_timeout(until.saturating_duration_since(Instant::now())) {
-            self.heard.push(line);
+            self.output.push(line);
         }
-        assert!(Instant::now() < until, "it goes on:\n{}", self.heard());
+        assert!(Instant::now() < until, "it goes on:\n{}", self.output());
         self.child.wait().expect("it ends").code()
     }
 
@@ -238,8 +238,8 @@ impl Running {
         assert!(sent.success(), "the process was still there");
         let status = self.child.wait().expect("it ends");
         let rest: Vec<String> = self.lines.iter().collect();
-        self.heard.extend(rest);
-        (status.code(), self.heard())
+        self.output.extend(rest);
+        (status.code(), self.output())
     }
 }
 
@@ -249,7 +249,7 @@ impl Drop for Running {
         let _ = self.child.kill();
         let _ = self.child.wait();
         // So every test of a node shows that its confinement leaves it what it needs.
-        let lines = std::mem::take(&mut self.heard).into_iter().chain(self.lines.try_iter());
+        let lines = std::mem::take(&mut self.output).into_iter().chain(self.lines.try_iter());
         let is_refusal = |line: &String| line.contains("Sandbox blocked a");
         let refusals: Vec<String> = lines.filter(is_refusal).collect();
         assert!(refusals.is_empty() || std::thread::panicking(), "{refusals:#?}");

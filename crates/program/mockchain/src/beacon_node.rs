@@ -51,12 +51,12 @@ impl BeaconNode {
     }
 
     /// A committee in which those whose messages it has missed are replaced by nobody.
-    pub(crate) fn heard(&self, members: &[ValidatorIndex]) -> Vec<ValidatorIndex> {
+    pub(crate) fn received_members(&self, members: &[ValidatorIndex]) -> Vec<ValidatorIndex> {
         let percent = usize::from(self.behaviour.fullness_percent.unwrap_or(100));
-        let mut heard = members.to_vec();
-        heard.truncate((members.len() * percent).div_ceil(100));
-        heard.resize(members.len(), ValidatorIndex(u64::MAX));
-        heard
+        let mut received = members.to_vec();
+        received.truncate((members.len() * percent).div_ceil(100));
+        received.resize(members.len(), ValidatorIndex(u64::MAX));
+        received
     }
 
     pub(crate) fn has(&self, habit: Habit) -> bool {

@@ -60,7 +60,7 @@ impl BeaconNodes {
             Some(known) => {
                 let mut known = known.clone();
                 let main = &told[..self.main];
-                known.hear(&names, main);
+                known.record_forks(&names, main);
                 let chosen = known.choose(&names, main, present(&known.spec));
                 chosen.is_some_and(|spec| known.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_ok())
             }
@@ -164,7 +164,7 @@ impl BeaconNodes {
             }
             // A restart is due exactly when a start would choose another schedule.
             let main = answers(&told[..self.main]);
-            if chain.hear(&names, &main) {
+            if chain.record_forks(&names, &main) {
                 self.store(chain.clone()).await;
             }
             let followed = chain.choose(&names, &main, epoch);
@@ -259,7 +259,7 @@ fn choose(known: Option<&KnownChain>, names: &[String], told: &[Option<&Spec>]) 
     let first = || Some(KnownChain::new((*main.iter().flatten().next()?).clone(), Epoch(0)));
     let mut known = known.cloned().or_else(first)?;
     let epoch = present(&known.spec);
-    known.hear(names, main);
+    known.record_forks(names, main);
     if let Some(spec) = known.choose(names, main, epoch) {
         return Some(KnownChain { spec, ..known });
     }

@@ -71,7 +71,7 @@ pub(crate) struct Components {
     pub(crate) keys: Arc<KeyTable>,
     pub(crate) metrics: Metrics,
     pub(crate) status: Arc<Status>,
-    pub(crate) heard: crate::heard::Heard,
+    pub(crate) peer_reports: crate::peer_reports::PeerReports,
     pub(crate) restart: RestartRequest,
     /// Signs what needs no validator client.
     pub(crate) own_signing: Option<OwnSigning>,

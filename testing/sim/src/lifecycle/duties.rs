@@ -17,7 +17,7 @@ type Signers = BTreeMap<(bool, Root), BTreeSet<usize>>;
 impl World {
     pub(super) fn do_duties(&mut self) {
         let running = self.running();
-        running.iter().for_each(|at| self.hear_of_slashings(*at, &running));
+        running.iter().for_each(|at| self.learn_of_slashings(*at, &running));
         let (mut attesters, mut others, mut is_live) = (Signers::new(), Signers::new(), false);
         let mut attested = Vec::new();
         for &at in &running {
@@ -49,7 +49,7 @@ impl World {
         }
     }
 
-    fn hear_of_slashings(&mut self, at: usize, running: &[usize]) {
+    fn learn_of_slashings(&mut self, at: usize, running: &[usize]) {
         if self.slashed.is_empty() {
             return;
         }
@@ -71,7 +71,7 @@ impl World {
             self.slashed.iter().filter(|(_, until)| **until >= self.epoch).map(|(index, _)| *index).collect();
         let Some(process) = &mut self.machines[at].process else { return };
         process.brake.see(shown, now);
-        reports.into_iter().for_each(|(peer, report)| _ = process.brake.hear(peer, report, now));
+        reports.into_iter().for_each(|(peer, report)| _ = process.brake.record_report(peer, report, now));
     }
 
     /// Returns whether the node has attested, and whether it has signed a sync committee message.

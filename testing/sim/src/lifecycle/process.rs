@@ -90,19 +90,20 @@ impl World {
             return Vec::new();
         }
         let peers = self.locks[own.disk.lock].operators.iter().filter(|peer| **peer != own.disk.operator);
-        let heard =
-            peers.filter(|peer| Some(**peer) != self.liar).filter_map(|peer| self.heard_machine(own, *peer));
-        heard.map(|other| (other.disk.operator, other.disk.past.number)).collect()
+        let received = peers
+            .filter(|peer| Some(**peer) != self.liar)
+            .filter_map(|peer| self.visible_machine(own, *peer));
+        received.map(|other| (other.disk.operator, other.disk.past.number)).collect()
     }
 
     /// The operator's machine that this one goes by. Of two, that with the same lock counts.
-    fn heard_machine(&self, own: &Machine, operator: usize) -> Option<&Machine> {
-        let is_heard = |other: &&Machine| {
+    fn visible_machine(&self, own: &Machine, operator: usize) -> Option<&Machine> {
+        let is_received = |other: &&Machine| {
             other.disk.operator == operator
                 && other.process.is_some()
                 && (std::ptr::eq(own, *other) || self.are_linked(own, other))
         };
-        self.machines.iter().filter(is_heard).min_by_key(|other| other.disk.lock != own.disk.lock)
+        self.machines.iter().filter(is_received).min_by_key(|other| other.disk.lock != own.disk.lock)
     }
 
     fn read(&self, at: usize) -> Option<lifecycle::Disk> {
@@ -142,7 +143,7 @@ impl World {
         let told = |operator: usize| {
             let attested_in =
                 own.process.as_ref().and_then(|process| process.attested.get(&operator).copied());
-            match self.heard_machine(own, operator) {
+            match self.visible_machine(own, operator) {
                 _ if Some(operator) == self.liar && self.liar_contradicts => {
                     Operator { other_shares: Some([0xee; 8]), attested_in, ..Operator::default() }
                 }

@@ -48,7 +48,7 @@ impl World {
 
     pub(super) fn store_brake(&mut self, node: usize, record: BrakeRecord) {
         let is_founded =
-            record.slashed.is_empty() || (record.slashed == reported() && self.has_heard_of_a_slashing());
+            record.slashed.is_empty() || (record.slashed == reported() && self.knows_of_a_slashing());
         self.checks.ensure(is_founded, Invariant::BrakeHasACause, || {
             format!("node {node} brakes for {:?}", record.slashed)
         });
@@ -64,7 +64,7 @@ impl World {
         });
     }
 
-    pub(crate) fn has_heard_of_a_slashing(&self) -> bool {
+    pub(crate) fn knows_of_a_slashing(&self) -> bool {
         self.nodes.iter().any(|node| node.brake.was_told)
     }
 

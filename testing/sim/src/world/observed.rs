@@ -205,13 +205,13 @@ impl World {
         };
         // A leader that only some nodes accept costs two rounds: these nodes wait longer in its round, and the others have then left
         // the next.
-        let half_heard = self.checks.excluded.iter().filter(|node| self.nodes[**node].engine.is_some());
+        let half_received = self.checks.excluded.iter().filter(|node| self.nodes[**node].engine.is_some());
         let is_able = |round: &u64| {
             let leader = super::leader(duty, *round, self.settings.nodes);
             let is_running = self.nodes[leader].engine.is_some();
             is_running && late != Some(leader) && !self.checks.excluded.contains(&leader)
         };
-        (1..).find(is_able).map(|round| round + half_heard.count() as u64)
+        (1..).find(is_able).map(|round| round + half_received.count() as u64)
     }
 
     /// The cluster's duties in these slots.

@@ -56,8 +56,8 @@ impl KnownChain {
 
     /// Notes which forks the main beacon nodes schedule, and which they no longer do. `names` and `main` are in order of preference, with
     /// `None` for one that does not answer. Returns whether that is news.
-    pub fn hear(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
-        let mut heard = Vec::new();
+    pub fn record_forks(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
+        let mut received = Vec::new();
         for (name, told) in names.iter().zip(main) {
             let is_its = |known: &&Announcement| known.beacon_node == *name && known.epoch > self.settled;
             let mut its: Vec<Announcement> = self.announcements.iter().filter(is_its).cloned().collect();
@@ -70,12 +70,12 @@ impl KnownChain {
                     its.push(Announcement { beacon_node: name.clone(), fork, epoch, is_withdrawn: false });
                 }
             }
-            heard.extend(its.split_off(its.len().saturating_sub(ANNOUNCEMENTS)));
+            received.extend(its.split_off(its.len().saturating_sub(ANNOUNCEMENTS)));
         }
-        std::mem::replace(&mut self.announcements, heard) != self.announcements
+        std::mem::replace(&mut self.announcements, received) != self.announcements
     }
 
-    /// [`KnownChain::follow_at_start`] without the beacon nodes that still schedule a withdrawn fork. They have to be [heard](Self::hear)
+    /// [`KnownChain::follow_at_start`] without the beacon nodes that still schedule a withdrawn fork. They have to be [heard](Self::record_forks)
     /// first.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.

@@ -158,8 +158,8 @@ fn a_fork_is_withdrawn_when_the_first_beacon_node_or_most_of_them_take_it_back()
         let mut chain = known(fulu());
         for main in answers {
             let names: Vec<String> = (0..main.len()).map(|position| format!("http://{position}")).collect();
-            chain.hear(&names, main);
-            assert!(!chain.hear(&names, main), "{story}: the same answers are no news");
+            chain.record_forks(&names, main);
+            assert!(!chain.record_forks(&names, main), "{story}: the same answers are no news");
             chain.spec = chain.choose(&names, main, PRESENT).unwrap_or(chain.spec);
         }
         assert_eq!(chain.spec, *expected, "{story}");
@@ -170,10 +170,10 @@ fn a_fork_is_withdrawn_when_the_first_beacon_node_or_most_of_them_take_it_back()
 fn another_beacon_node_in_the_first_place_withdraws_nothing_and_announcements_are_bounded() {
     let (mut chain, main) = (known(gloas_at(2_000)), [Some(&fulu()), Some(&gloas_at(2_000))]);
     let names = |first: &str| [first.to_owned(), "second".to_owned()];
-    chain.hear(&names("former"), &[main[1], main[1]]);
-    chain.hear(&names("new"), &main);
+    chain.record_forks(&names("former"), &[main[1], main[1]]);
+    chain.record_forks(&names("new"), &main);
     assert_eq!(chain.choose(&names("new"), &main, PRESENT), Some(gloas_at(2_000)));
-    (0..100).for_each(|more| _ = chain.hear(&names("new"), &[Some(&gloas_at(3_000 + more)), None]));
+    (0..100).for_each(|more| _ = chain.record_forks(&names("new"), &[Some(&gloas_at(3_000 + more)), None]));
     assert_eq!(chain.announcements.len(), 17);
 }
 

@@ -160,7 +160,7 @@ impl Observations {
             Readiness::LedgerUnwitnessed
         } else if self.is_checking_for_doppelgangers {
             Readiness::DoppelgangerCheck
-        } else if now.0 - self.client_heard_at.0 > 2 * epoch_ns {
+        } else if now.0 - self.client_seen_at.0 > 2 * epoch_ns {
             Readiness::ValidatorClientSilent
         } else if !self.unsigned_keys(epoch).is_empty() {
             Readiness::KeysMissing

@@ -30,7 +30,7 @@ fn identity(validators: usize) -> Identity {
 fn started() -> Observations {
     let mut observed = Observations::new(2, at(0));
     observed.set_connected([1, 2, 3].map(PeerIndex).into(), at(0));
-    observed.client_heard_at = at(1_000);
+    observed.client_seen_at = at(1_000);
     observed.history.set_validators(
         [ChainValidator {
             index: ValidatorIndex(0),

@@ -33,7 +33,7 @@ fn a_node_without_a_quorum_of_peers_is_given_six_slots() {
 fn the_six_slots_begin_when_the_quorum_is_lost() {
     let mut status = Observations::new(2, slots(0));
     status.set_connected(peers(2), slots(1));
-    status.client_heard_at = slots(15);
+    status.client_seen_at = slots(15);
     status.set_connected(peers(1), slots(15));
     assert_eq!(status.readiness(slots(21), &spec()), Readiness::Ready);
     assert_eq!(status.readiness(slots(22), &spec()), Readiness::TooFewPeers);
@@ -43,7 +43,7 @@ fn the_six_slots_begin_when_the_quorum_is_lost() {
 fn a_node_without_requests_of_a_validator_client_is_not_ready() {
     let mut status = Observations::new(0, slots(0));
     assert_eq!(status.readiness(slots(17), &spec()), Readiness::ValidatorClientSilent);
-    status.client_heard_at = slots(17);
+    status.client_seen_at = slots(17);
     assert_eq!(status.readiness(slots(18), &spec()), Readiness::Ready);
 }
 
@@ -201,7 +201,7 @@ fn the_only_signer_is_named_when_it_signs_nothing() {
     (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key]));
     let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
     // The node itself goes on asking what to sign.
-    status.client_heard_at = now;
+    status.client_seen_at = now;
     assert_eq!(status.readiness(now, &spec), Readiness::KeysMissing);
     let text = explain(&status, now);
     let expected =

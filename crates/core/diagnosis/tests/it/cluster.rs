@@ -37,7 +37,7 @@ struct Process {
     observed: Observations,
     connected: BTreeSet<PeerIndex>,
     /// How many messages have come from each peer. They stand for its answers to pings.
-    heard: BTreeMap<PeerIndex, u64>,
+    received: BTreeMap<PeerIndex, u64>,
     books: Option<Books>,
 }
 
@@ -69,14 +69,20 @@ impl Observer for Processes {
             books.get_or_insert_with(|| Books::new(&self.spec)).restart(&mut observed, now_s);
         }
 
-        let process =
-            Process { me, started: now, observed, connected: BTreeSet::new(), heard: BTreeMap::new(), books };
+        let process = Process {
+            me,
+            started: now,
+            observed,
+            connected: BTreeSet::new(),
+            received: BTreeMap::new(),
+            books,
+        };
         self.by_node.borrow_mut().insert(node, process);
     }
 
     fn before_step(&mut self, node: usize, engine: &Engine, input: &Input, now: Time) {
         let mut processes = self.by_node.borrow_mut();
-        let Process { observed, connected, heard, books, .. } =
+        let Process { observed, connected, received, books, .. } =
             processes.get_mut(&node).expect("it has started");
         if let Some(books) = books {
             books.journal.happened(input, self.spec.slot_at_ns(now.0), &self.spec);
@@ -97,9 +103,9 @@ impl Observer for Processes {
                 observed.set_connected(connected.clone(), now);
             }
             Input::Message { from, .. } | Input::Consensus { from, .. } => {
-                *heard.entry(*from).or_default() += 1
+                *received.entry(*from).or_default() += 1
             }
-            Input::Ask { .. } | Input::Submit { .. } => observed.client_heard_at = now,
+            Input::Ask { .. } | Input::Submit { .. } => observed.client_seen_at = now,
             _ => {}
         }
     }
@@ -169,9 +175,9 @@ impl Cluster {
         let reports: Vec<_> = self.running().into_iter().map(|node| self.report_of(node)).collect();
         for node in self.running() {
             let mut processes = self.processes.by_node.borrow_mut();
-            let Process { observed, connected, heard, books, .. } =
+            let Process { observed, connected, received, books, .. } =
                 processes.get_mut(&node).expect("it runs");
-            let answers = connected.iter().map(|peer| (*peer, heard.get(peer).copied().unwrap_or(0)));
+            let answers = connected.iter().map(|peer| (*peer, received.get(peer).copied().unwrap_or(0)));
             observed.liveness.look(answers, self.clock(node));
             for (peer, report) in reports.iter().filter(|(peer, _)| connected.contains(peer)) {
                 observed.peers.insert(*peer, report);

@@ -111,7 +111,7 @@ fn a_complaint_tells_one_share_and_no_more() {
             }
             other => other,
         };
-        transcript.hear(from, &output);
+        transcript.receive(from, &output);
         vec![output]
     });
     simulation.agreed();
@@ -126,8 +126,8 @@ fn a_complaint_tells_one_share_and_no_more() {
 #[test]
 fn a_listener_notices_what_tells_a_secret() {
     let mut simulation = Simulation::new(4, 1);
-    let heard = Transcript::of(&mut simulation);
-    let secrets = Secrets::of(&simulation, &heard, None);
+    let received = Transcript::of(&mut simulation);
+    let secrets = Secrets::of(&simulation, &received, None);
     let secret = |name: &str| {
         let secret = secrets.numbers.iter().find(|secret| secret.what == name);
         secret.unwrap_or_else(|| panic!("there is {name}")).value

@@ -50,7 +50,7 @@ pub(super) struct Endpoint {
     is_optimistic: bool,
     /// Whether its latest attestation data lacked the head that it had announced.
     pub(super) is_unserved: bool,
-    heard_at: Option<Time>,
+    last_response_at: Option<Time>,
     /// How long its attestation data takes, as a moving average.
     pub(super) latency_ns: Option<i64>,
 }
@@ -93,13 +93,13 @@ impl Endpoint {
             failed_slots: (Slot(0), Slot(0)),
             is_optimistic: false,
             is_unserved: false,
-            heard_at: None,
+            last_response_at: None,
             latency_ns: None,
         }
     }
 
     pub(super) fn note_head(&mut self, head: Head, now: Time, window: &Window) {
-        self.heard_at = Some(now);
+        self.last_response_at = Some(now);
         self.heads.retain(|known| known.root != head.root);
         self.heads.push_front(head);
         self.heads.truncate(REMEMBERED_HEADS);
@@ -122,7 +122,7 @@ impl Endpoint {
             self.keeps_lacking_execution =
                 told.lacks_execution && self.status.is_none_or(|previous| previous.lacks_execution);
             self.status = status;
-            self.heard_at = Some(now);
+            self.last_response_at = Some(now);
             self.is_optimistic = told.lacks_execution;
         }
     }
@@ -171,7 +171,7 @@ impl Endpoint {
             }
             return;
         };
-        self.heard_at = Some(now);
+        self.last_response_at = Some(now);
         if self.votes.get(&epoch).is_none_or(|vote| vote.slot <= slot) {
             self.votes.insert(epoch, data);
             self.votes.retain(|kept, _| kept.0.saturating_add(1) >= epoch.0);
@@ -264,7 +264,8 @@ impl Endpoint {
         // The errors of one slot do not end the wait for the next request.
         let has_second_chance = self.failed_slots.0 == self.failed_slots.1 && self.waiting_since.is_some();
         (self.failing_since.is_none() || (has_second_chance && !self.has_no_status))
-            && (!self.waiting_since.is_some_and(is_overdue) || is_within_timeout(self.heard_at, now, window))
+            && (!self.waiting_since.is_some_and(is_overdue)
+                || is_within_timeout(self.last_response_at, now, window))
     }
 
     /// Whether it has a vote on the epoch's checkpoints. Errors do not take that from a beacon node that lives, at first or for as long as
@@ -284,7 +285,7 @@ impl Endpoint {
         self.answers(now, window)
             || self.vote(epoch).is_some_and(has_said)
             || (is_within_timeout(self.failing_since, now, window) && !self.has_no_status)
-            || (is_recently(self.heard_at) && insists())
+            || (is_recently(self.last_response_at) && insists())
     }
 
     /// Whether it has a recent verified block that the other one has passed by. Without an event of that block, the slot of its head
@@ -301,7 +302,7 @@ impl Endpoint {
         let reached = other.head().map(|head| head.slot).max(other.status.map(|status| status.head_slot));
         let is_passed = |slot: Slot| oldest <= slot.0 && Some(slot) <= reached;
         // A stream that has fallen silent says nothing of later blocks.
-        let was_heard = |slot: Slot| {
+        let was_received = |slot: Slot| {
             other.heads.iter().any(|head| head.slot < slot)
                 && other.heads.iter().any(|head| head.slot >= slot)
         };
@@ -309,11 +310,11 @@ impl Endpoint {
             return false;
         }
         if let Some((tip, slot)) = self.tip.and_then(|tip| Some((tip, tip.timely_slot?))) {
-            return is_passed(slot) && !tip.is_shared_with(id) && (in_doubt || was_heard(slot));
+            return is_passed(slot) && !tip.is_shared_with(id) && (in_doubt || was_received(slot));
         }
         let told = self.status.filter(|status| !status.lacks_execution).map(|status| status.head_slot);
         told.is_some_and(|slot| {
-            is_passed(slot) && was_heard(slot) && other.heads.iter().all(|head| head.slot != slot)
+            is_passed(slot) && was_received(slot) && other.heads.iter().all(|head| head.slot != slot)
         })
     }
 

@@ -23,7 +23,7 @@ impl Engine {
         slashed: BTreeSet<ValidatorIndex>,
         out: &mut Vec<Output>,
     ) {
-        let has_changed = self.brake.hear(from, slashed, self.now);
+        let has_changed = self.brake.record_report(from, slashed, self.now);
         if has_changed {
             self.store_and_report_brake(out);
         }

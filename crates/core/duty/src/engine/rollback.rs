@@ -83,7 +83,7 @@ impl Engine {
         if !self.is_other_peer(from) {
             return;
         }
-        self.rollback.hear(from, query, self.now);
+        self.rollback.record_query(from, query, self.now);
         let reply = self.rollback.reply(from, query, self.now);
         out.push(Output::WatermarkReply { query: id, reply });
         self.report_duplicates(out);

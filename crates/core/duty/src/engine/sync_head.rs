@@ -91,7 +91,7 @@ impl Engine {
         let heads = &state.sync_heads;
         let Some(own) = heads.claims.get(&self.config.me).copied() else { return };
         let wait_until = heads.wait_until.filter(|until| now < *until);
-        let unheard = if wait_until.is_some() {
+        let pending = if wait_until.is_some() {
             self.presence.speaking(now).filter(|peer| !heads.claims.contains_key(peer)).count()
         } else {
             0
@@ -99,7 +99,7 @@ impl Engine {
         let chosen = heads.choose(&Choice {
             slot: duty.slot,
             own,
-            unheard,
+            pending,
             threshold: self.config.threshold,
             faults: qbft::faults(self.config.peers),
             is_verified: &|root| self.heads.verdict(root),

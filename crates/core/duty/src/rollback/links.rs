@@ -17,7 +17,7 @@ pub(crate) struct Links {
 #[derive(Clone, Copy, Debug)]
 struct Link {
     since: Time,
-    last_heard: Time,
+    last_query: Time,
 }
 
 impl Links {
@@ -30,16 +30,16 @@ impl Links {
 
     /// Records that a query has arrived from the peer. A *link* is a period in which the peer's messages arrive without a gap. If the peer
     /// was silent for too long, a new link starts. Otherwise the current link continues.
-    pub(crate) fn hear(&mut self, peer: PeerIndex, now: Time) {
+    pub(crate) fn record_query(&mut self, peer: PeerIndex, now: Time) {
         let since = self.since(peer, now).unwrap_or(now);
-        self.links.insert(peer, Link { since, last_heard: now });
+        self.links.insert(peer, Link { since, last_query: now });
     }
 
     /// Takes over the links of this node's previous process after a short restart. `linked_since` holds the time when each peer's link
     /// began.
     pub(crate) fn resume(&mut self, linked_since: BTreeMap<PeerIndex, Time>, now: Time) {
         for (peer, since) in linked_since {
-            self.links.insert(peer, Link { since, last_heard: now });
+            self.links.insert(peer, Link { since, last_query: now });
         }
     }
 
@@ -47,7 +47,7 @@ impl Links {
     /// Returns `None` if the peer has been silent for too long.
     pub(crate) fn since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         let link = self.links.get(&peer)?;
-        let silence_ns = now.0.saturating_sub(link.last_heard.0);
+        let silence_ns = now.0.saturating_sub(link.last_query.0);
         if silence_ns > self.max_gap_ns {
             return None;
         }

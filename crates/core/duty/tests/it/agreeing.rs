@@ -60,7 +60,7 @@ fn a_leader_proposes_what_its_beacon_node_said_last() {
     node.fetched(DUTY, &newer);
     let mut said = vec![];
     for message in round_changes(4) {
-        said.extend(node.hear(DUTY, message, &[]).said(DUTY));
+        said.extend(node.receive(DUTY, message, &[]).said(DUTY));
     }
     assert!(said.contains(&(Kind::PrePrepare, Some(newer.hash))), "it leads the fourth round: {said:?}");
 }
@@ -91,7 +91,7 @@ fn what_the_own_beacon_node_said_before_is_not_proposed_once_its_newer_word_is_r
         |notice: &&Notice| matches!(notice, Notice::ValueRefused { reason: Reason::WrongEpoch, .. });
     assert!(outputs.notices().iter().any(is_refused), "{outputs:?}");
     for message in round_changes(4) {
-        let said = node.hear(DUTY, message, &[]).said(DUTY);
+        let said = node.receive(DUTY, message, &[]).said(DUTY);
         assert!(
             said.iter().all(|(kind, _)| *kind == Kind::RoundChange),
             "it leads, and has nothing to say: {said:?}"
@@ -149,7 +149,7 @@ fn what_the_ledger_refuses_for_good_is_refused_once() {
 fn what_nobody_shows_is_not_decided() {
     let mut node = begun(0);
     for peer in 1..4 {
-        let outputs = node.hear(DUTY, said(Kind::Commit, peer, 1, Some(Hash([5; 32]))), &[]);
+        let outputs = node.receive(DUTY, said(Kind::Commit, peer, 1, Some(Hash([5; 32]))), &[]);
         assert!(outputs.notices().is_empty(), "{outputs:?}");
     }
     let right = node.vote(10, 0);
@@ -192,7 +192,7 @@ fn a_node_that_started_when_others_may_have_voted_only_learns_the_decision() {
     let proposed = node.proposed(DUTY, 1, &value);
     assert!(proposed.consulted().is_empty() && proposed.notices().is_empty(), "{proposed:?}");
     for peer in 1..4 {
-        let outputs = node.hear(DUTY, said(Kind::Prepare, peer, 1, Some(value.hash)), &[&value]);
+        let outputs = node.receive(DUTY, said(Kind::Prepare, peer, 1, Some(value.hash)), &[&value]);
         assert!(outputs.said(DUTY).is_empty(), "it says nothing: {outputs:?}");
     }
     assert!(node.wake_through(node.time(10, 11_000)).said(DUTY).is_empty(), "nor later");
@@ -348,7 +348,7 @@ fn a_block_is_asked_for_when_it_is_time_and_its_reveal_is_complete() {
         (Duty::new(Slot(12), DutyKind::Randao), duty::Signed::Randao { epoch: eth::Epoch(1) });
     node.at(11, 11_000);
     // A peer speaks of the block before it is due here.
-    node.hear(proposing(12), said(Kind::RoundChange, 1, 2, None), &[]);
+    node.receive(proposing(12), said(Kind::RoundChange, 1, 2, None), &[]);
     let complete = node.completed(revealing, proposer, &reveal);
     assert!(complete.fetched().is_empty(), "the slot has not begun: {complete:?}");
     let begun = node.at(12, 0);
@@ -446,7 +446,7 @@ fn a_message_of_a_duty_that_is_not_agreed_on_is_ignored() {
 fn a_peer_that_breaks_a_rule_is_named() {
     let mut node = begun(0);
     let value = node.vote(10, 0);
-    let outputs = node.hear(DUTY, said(Kind::PrePrepare, 3, 1, Some(value.hash)), &[&value]);
+    let outputs = node.receive(DUTY, said(Kind::PrePrepare, 3, 1, Some(value.hash)), &[&value]);
     let why = DutyFault::Consensus(qbft::FaultKind::NotLeader);
     assert!(outputs.has(&Notice::Fault { peer: PeerIndex(3), duty: DUTY, why }), "{outputs:?}");
     assert!(outputs.consulted().is_empty());

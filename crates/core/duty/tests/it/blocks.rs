@@ -106,7 +106,7 @@ fn rounds_that_a_node_passes_alone_are_no_turns_of_their_leaders() {
     ));
     let justification = (1..8).map(|peer| said(Kind::RoundChange, peer, 7, None)).collect();
     let proposal = said(Kind::PrePrepare, leader(duty, 7, 10) as u8, 7, Some(fewer.hash));
-    let outputs = node.hear(duty, qbft::Message { justification, ..proposal }, &[&fewer]);
+    let outputs = node.receive(duty, qbft::Message { justification, ..proposal }, &[&fewer]);
     let is_refusal =
         |notice: &&Notice| matches!(notice, Notice::ValueRefused { reason: Reason::OmitsValidators, .. });
     assert!(outputs.notices().iter().any(is_refusal), "{outputs:?}");
@@ -213,8 +213,9 @@ fn a_leaders_block_waits_two_seconds_for_the_own_one() {
 fn the_prepares_of_more_peers_than_can_lie_end_the_wait_in_the_same_step() {
     let (mut node, duty, empty) = before_an_empty_block();
     node.proposed(duty, 2, &empty);
-    let mut prepared =
-        |peer| node.hear(duty, said(Kind::Prepare, peer, 2, Some(empty.hash)), &[&empty]).consulted().len();
+    let mut prepared = |peer| {
+        node.receive(duty, said(Kind::Prepare, peer, 2, Some(empty.hash)), &[&empty]).consulted().len()
+    };
     let first = leader(duty, 2, 4) as u8;
     assert_eq!([first, first, 9, 1].map(&mut prepared), [0, 0, 0, 1]);
 }

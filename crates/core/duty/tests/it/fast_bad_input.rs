@@ -131,7 +131,7 @@ fn a_vote_with_a_missing_value_in_a_field_that_it_does_not_use_does_not_count() 
     let commit = |peer| said(Kind::Commit, peer, 1, Some(own.hash));
     let stray = Message { prepared_value: Some(Hash([6; 32])), ..commit(3) };
     let permits =
-        [commit(1), commit(2), stray, commit(3)].map(|vote| node.hear(duty, vote, &[]).permits().len());
+        [commit(1), commit(2), stray, commit(3)].map(|vote| node.receive(duty, vote, &[]).permits().len());
     assert_eq!(permits, [0, 0, 0, 1]);
 }
 
@@ -148,10 +148,10 @@ fn another_peers_stray_hash_in_a_justification_does_not_spoil_an_honest_message(
         ..said(Kind::Decided, peer, 1, Some(own.hash))
     };
     assert!(
-        node.hear(duty, decided(3), &[&other]).permits().is_empty(),
+        node.receive(duty, decided(3), &[&other]).permits().is_empty(),
         "its signer is not heard, even with the value"
     );
     let (mut node, duty) = (fast_node(Fork::Fulu, (10, 4_000)), attesting(10));
     node.fetched(duty, &own);
-    assert_eq!(node.hear(duty, decided(1), &[]).permits().len(), 1);
+    assert_eq!(node.receive(duty, decided(1), &[]).permits().len(), 1);
 }

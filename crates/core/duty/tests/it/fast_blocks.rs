@@ -64,7 +64,7 @@ fn the_builder_publishes_its_whole_block_once_whoever_has_proposed_it() {
 fn signatures_of_a_bare_root_show_the_decision() {
     let (mut node, blinded, signed) = built();
     let key = node.chain.proposer(DUTY.slot).expect("it is ours").key;
-    node.hear(DUTY, said(Kind::Prepare, 1, 1, Some(blinded.hash)), &[]);
+    node.receive(DUTY, said(Kind::Prepare, 1, 1, Some(blinded.hash)), &[]);
     (1..3).for_each(|peer| _ = node.signed(peer, DUTY, key, signed.clone()));
     assert_eq!(node.wake_through(node.time(12, 300)).permits().len(), 1);
 }

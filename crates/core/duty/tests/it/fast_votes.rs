@@ -34,9 +34,10 @@ fn skips(outputs: &Outputs) -> Vec<(To, u64)> {
 #[test]
 fn nothing_is_permitted_before_the_decision() {
     let (mut node, duty, own) = prepared();
-    let mut hear = |kind, peer| node.hear(duty, said(kind, peer, 1, Some(own.hash)), &[]).permits().len();
+    let mut receive =
+        |kind, peer| node.receive(duty, said(kind, peer, 1, Some(own.hash)), &[]).permits().len();
     let votes = [(Kind::Prepare, 2), (Kind::Prepare, 3), (Kind::Commit, 2), (Kind::Commit, 3)];
-    assert_eq!(votes.map(|(kind, peer)| hear(kind, peer)), [0, 0, 0, 1]);
+    assert_eq!(votes.map(|(kind, peer)| receive(kind, peer)), [0, 0, 0, 1]);
 }
 
 #[test]
@@ -53,9 +54,10 @@ fn a_head_that_changes_in_the_first_round_causes_no_second_prepare() {
 #[test]
 fn prepares_whose_values_are_missing_show_that_no_quorum_is_possible() {
     let (mut node, duty, _) = prepared();
-    let mut hear = |peer, byte| node.hear(duty, said(Kind::Prepare, peer, 1, Some(Hash([byte; 32]))), &[]);
-    assert_eq!(skips(&hear(1, 1)), []);
-    let split = hear(2, 2);
+    let mut receive =
+        |peer, byte| node.receive(duty, said(Kind::Prepare, peer, 1, Some(Hash([byte; 32]))), &[]);
+    assert_eq!(skips(&receive(1, 1)), []);
+    let split = receive(2, 2);
     assert_eq!(skips(&split), [(To::All, 2)]);
     assert!(split.has(&Notice::SkipAsked {
         duty,
@@ -77,8 +79,8 @@ fn a_node_that_asks_to_skip_goes_on_voting_and_repeats_that_on_a_new_connection(
         "{connected:?}"
     );
     assert_eq!(skips(&connected), [(To::Peer(PeerIndex(3)), 2)]);
-    node.hear(duty, said(Kind::Prepare, 1, 1, Some(own.hash)), &[]);
-    let quorum = node.hear(duty, said(Kind::Prepare, 2, 1, Some(own.hash)), &[]);
+    node.receive(duty, said(Kind::Prepare, 1, 1, Some(own.hash)), &[]);
+    let quorum = node.receive(duty, said(Kind::Prepare, 2, 1, Some(own.hash)), &[]);
     assert_eq!(quorum.said(duty), [(Kind::Commit, Some(own.hash))]);
 }
 
@@ -98,7 +100,7 @@ fn skipped_rounds_do_not_weaken_the_rules_for_values_before_two_seconds() {
     let omitting =
         value(Content::Attester(set.iter().take(1).map(|(key, datum)| (*key, datum.clone())).collect()));
     // An honest peer has accepted the value.
-    node.hear(duty, said(Kind::Prepare, 2, 5, Some(omitting.hash)), &[]);
+    node.receive(duty, said(Kind::Prepare, 2, 5, Some(omitting.hash)), &[]);
     assert!(node.proposed(duty, 5, &omitting).consulted().is_empty());
     node.wake_until(node.time(SLOT + 1, 0), |output| matches!(output, duty::Output::Consult { .. }));
     assert_eq!(node.now, node.time(SLOT, 3_999 + 2_000), "attestations are due after 33.33 % of the slot");
@@ -126,7 +128,8 @@ fn a_decided_value_is_requested_from_one_voter_after_the_other() {
             .filter(|(_, message)| matches!(message, PeerMessage::ValueRequest { .. }));
         requests.map(|(to, _)| to).collect()
     };
-    let commits = [3, 2, 1].map(|peer| node.hear(duty, said(Kind::Commit, peer, 1, Some(other.hash)), &[]));
+    let commits =
+        [3, 2, 1].map(|peer| node.receive(duty, said(Kind::Commit, peer, 1, Some(other.hash)), &[]));
     assert_eq!(commits.each_ref().map(asked), [vec![], vec![], vec![To::Peer(PeerIndex(3))]]);
     assert_eq!(asked(&node.wake_through(node.time(SLOT, 4_120))), [To::Peer(PeerIndex(2))]);
     assert_eq!(tell(&mut node, 2, PeerMessage::Value { duty, value: other }).permits().len(), 1);
@@ -151,7 +154,7 @@ fn an_old_peer_gets_a_vote_whose_value_came_late_whatever_was_sent_in_between() 
         node.step(Input::Connected(old));
         let mut outputs = Outputs(Vec::new());
         for peer in 1..4 {
-            outputs.0.extend(node.hear(duty, said(Kind::Prepare, peer, 1, Some(other.hash)), &[]).0);
+            outputs.0.extend(node.receive(duty, said(Kind::Prepare, peer, 1, Some(other.hash)), &[]).0);
         }
         assert_eq!(outputs.said(duty), [(Kind::Commit, Some(other.hash))]);
         if votes_again {
@@ -161,7 +164,7 @@ fn an_old_peer_gets_a_vote_whose_value_came_late_whatever_was_sent_in_between() 
         }
         let arrived = match is_requested {
             true => tell(&mut node, 1, PeerMessage::Value { duty, value: other }),
-            false => node.hear(duty, said(Kind::Commit, 1, 1, Some(other.hash)), &[&other]),
+            false => node.receive(duty, said(Kind::Commit, 1, 1, Some(other.hash)), &[&other]),
         };
         let is_repeated =
             |output: &duty::Output| matches!(output, duty::Output::Send { to, .. } if *to == To::Peer(old));

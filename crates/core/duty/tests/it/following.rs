@@ -25,7 +25,7 @@ fn short_of_commits() -> (Node, Value) {
     node.fetched(DUTY, &vote);
     let proposed = node.proposed(DUTY, 1, &vote);
     node.carry_out(&proposed);
-    node.hear(DUTY, said(Kind::Commit, 1, 1, Some(vote.hash)), &[&vote]);
+    node.receive(DUTY, said(Kind::Commit, 1, 1, Some(vote.hash)), &[&vote]);
     (node, vote)
 }
 
@@ -57,7 +57,7 @@ fn what_two_of_four_have_signed_goes_to_the_ledger_after_a_quarter_of_a_second()
     sign(&mut node, &[1, 2], &vote, 2);
     // Further messages do not put it off.
     node.at(10, 4_200);
-    node.hear(DUTY, said(Kind::Prepare, 1, 1, Some(vote.hash)), &[&vote]);
+    node.receive(DUTY, said(Kind::Prepare, 1, 1, Some(vote.hash)), &[&vote]);
     let is_permit = |output: &Output| matches!(output, Output::Permit { .. });
     let followed = node.wake_until(node.time(10, 5_000), is_permit).expect("it follows");
     assert_eq!((node.now, decision(&followed)), (node.time(10, 4_250), Some(vote.hash)));
@@ -80,7 +80,7 @@ fn signatures_of_a_value_that_is_not_here_count_when_it_comes() {
     let other = node.vote(10, 1);
     sign(&mut node, &[1, 2], &other, 2);
     assert_eq!(decision(&node.wake_through(node.time(10, 4_500))), None);
-    node.hear(DUTY, said(Kind::Commit, 2, 2, Some(other.hash)), &[&other]);
+    node.receive(DUTY, said(Kind::Commit, 2, 2, Some(other.hash)), &[&other]);
     assert_eq!(decision(&node.wake_through(node.time(10, 4_751))), Some(other.hash));
 }
 
@@ -88,7 +88,7 @@ fn signatures_of_a_value_that_is_not_here_count_when_it_comes() {
 fn a_liar_that_names_a_part_of_the_value_does_not_keep_the_node_from_following() {
     let (mut node, vote) = short_of_commits();
     let short = omitting(&vote);
-    node.hear(DUTY, said(Kind::Commit, 3, 1, Some(short.hash)), &[&short]);
+    node.receive(DUTY, said(Kind::Commit, 3, 1, Some(short.hash)), &[&short]);
     sign(&mut node, &[1, 2], &vote, 2);
     assert_eq!(decided_later(&mut node), Some(vote.hash));
 }
@@ -99,7 +99,7 @@ fn a_value_that_lacks_a_signed_validator_is_not_the_decision() {
     node.at(10, 4_000);
     let vote = node.vote(10, 0);
     let short = omitting(&vote);
-    node.hear(DUTY, said(Kind::Commit, 3, 1, Some(short.hash)), &[&short]);
+    node.receive(DUTY, said(Kind::Commit, 3, 1, Some(short.hash)), &[&short]);
     sign(&mut node, &[1, 2], &vote, 2);
     assert_eq!(decided_later(&mut node), None);
 }
@@ -131,7 +131,7 @@ fn a_block_whose_proposal_never_came_is_signed_if_it_pays_the_cluster() {
         let proposal = Arc::new(node.chain.block(duty.slot, reveal, block_root(Slot(11), 0), fee_recipient));
         let block = value(Content::Proposer { key, proposal: Arc::clone(&proposal) });
         for peer in [1, 2] {
-            node.hear(duty, said(Kind::Commit, peer, 1, Some(block.hash)), &[&block]);
+            node.receive(duty, said(Kind::Commit, peer, 1, Some(block.hash)), &[&block]);
             node.signed(peer, duty, key, Signed::Block(Arc::clone(&proposal)));
         }
         let followed = node.wake_through(node.time(12, 251));

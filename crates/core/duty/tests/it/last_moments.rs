@@ -10,13 +10,13 @@ use crate::scene::{Responder, Scene};
 /// The times of a kind as docs/protocol/wire.md 3.3 has them, with slots of twelve seconds and epochs of eight slots.
 struct Times {
     /// The first slot in which messages for a duty of slot 28 are taken.
-    heard_from: u64,
+    received_from: u64,
     /// Milliseconds after the start of its slot at which it is over. None if it never is.
     over_ms: Option<i64>,
 }
 
 fn times(kind: DutyKind) -> Times {
-    let (heard_from, over_ms) = match kind {
+    let (received_from, over_ms) = match kind {
         DutyKind::Proposer => (27, Some(5_000)),
         DutyKind::Randao => (26, Some(5_000)),
         DutyKind::Attester | DutyKind::Aggregator => (27, Some(97_000)),
@@ -31,7 +31,7 @@ fn times(kind: DutyKind) -> Times {
         | DutyKind::PayloadAttestation
         | DutyKind::Payload => (27, Some(13_000)),
     };
-    Times { heard_from, over_ms }
+    Times { received_from, over_ms }
 }
 
 fn just_before(time: Time) -> Time {
@@ -83,17 +83,17 @@ fn the_duties_of_an_epoch_of_gloas_are_asked_for_at_a_quiet_moment_an_epoch_ahea
 #[test]
 fn peers_are_heard_from_the_first_allowed_moment_on_and_not_before() {
     for (fork, kind) in every_kind() {
-        let first = times(kind).heard_from;
+        let first = times(kind).received_from;
         let mut scene = Scene::started(fork, first, |_| {});
         let sample = Sample::new(&scene.node, 28, kind);
         let first = scene.node.time(first, 0);
-        for (now, is_heard) in [(just_before(first), false), (first, true)] {
+        for (now, is_received) in [(just_before(first), false), (first, true)] {
             scene.jump_to(now);
             scene.peers_sign(&[1], sample.duty, &sample.signed);
             sample.value.iter().for_each(|value| scene.commits(1, sample.duty, value));
             let held = scene.node.engine.holdings();
             let all = (sample.signed.len(), sample.value.iter().count());
-            assert_eq!((held.partials, held.values), if is_heard { all } else { (0, 0) }, "{fork} {kind}");
+            assert_eq!((held.partials, held.values), if is_received { all } else { (0, 0) }, "{fork} {kind}");
         }
     }
 }

@@ -129,7 +129,7 @@ fn the_former_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_own_
             (justification[0].prepared_round, justification[0].prepared_value) = (1, Some(old.hash));
         }
         justification.extend(prepares);
-        let proposed = node.hear(
+        let proposed = node.receive(
             duty,
             Message { justification, ..said(Kind::PrePrepare, 1, 3, Some(old.hash)) },
             &[&old],

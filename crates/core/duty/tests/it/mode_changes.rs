@@ -59,7 +59,7 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
                     Event::Prepares => {
                         for peer in 1..4 {
                             all.0.extend(
-                                node.hear(duty, said(Kind::Prepare, peer, 1, Some(value.hash)), &[]).0,
+                                node.receive(duty, said(Kind::Prepare, peer, 1, Some(value.hash)), &[]).0,
                             );
                         }
                     }
@@ -67,9 +67,9 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
                         all.0.extend(tell(&mut node, 1, PeerMessage::Value { duty, value: value.clone() }).0)
                     }
                     Event::OwnAnswer => all.0.extend(node.fetched(duty, &value).0),
-                    Event::InAVote => {
-                        all.0.extend(node.hear(duty, said(Kind::Commit, 1, 1, Some(value.hash)), &[&value]).0)
-                    }
+                    Event::InAVote => all
+                        .0
+                        .extend(node.receive(duty, said(Kind::Commit, 1, 1, Some(value.hash)), &[&value]).0),
                 }
             }
             assert!(received_by_old(&all).contains(&Kind::Commit), "{order:?}");

@@ -181,7 +181,7 @@ impl Node {
     }
 
     /// A peer says that, showing these values.
-    pub(crate) fn hear(&mut self, duty: Duty, message: Message, values: &[&Value]) -> Outputs {
+    pub(crate) fn receive(&mut self, duty: Duty, message: Message, values: &[&Value]) -> Outputs {
         let values = values.iter().copied().cloned().collect();
         self.step(sim::world::from_signer(ConsensusMessage { duty, message, values }))
     }
@@ -192,14 +192,14 @@ impl Node {
         let proof = if round == 1 { vec![] } else { round_changes(round) };
         let message =
             Message { justification: proof, ..said(Kind::PrePrepare, leader, round, Some(value.hash)) };
-        self.hear(duty, message, &[value])
+        self.receive(duty, message, &[value])
     }
 
     /// A peer shows that the others have decided.
     pub(crate) fn decided(&mut self, duty: Duty, value: &Value) -> Outputs {
         let commits = (1..4).map(|peer| said(Kind::Commit, peer, 1, Some(value.hash))).collect();
         let message = Message { justification: commits, ..said(Kind::Decided, 1, 1, Some(value.hash)) };
-        self.hear(duty, message, &[value])
+        self.receive(duty, message, &[value])
     }
 
     /// What the ledger and the workers make of these outputs, and what follows from it.

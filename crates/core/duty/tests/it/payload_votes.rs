@@ -182,7 +182,7 @@ fn rounds_in_which_nobody_knew_what_to_vote_do_not_weaken_the_check() {
         node.at(12, 9_100);
         node.fetched(VOTING, &votes(&members, PayloadAttestationData { payload_present: false, ..SEEN }));
         for left in crate::node::round_changes(4) {
-            node.hear(VOTING, left, &[]);
+            node.receive(VOTING, left, &[]);
         }
         let value = votes(&members, SEEN);
         assert_ne!(leader(VOTING, round, 4), 0, "a peer leads");

@@ -19,7 +19,9 @@ fn when_due(rules: ConsensusRules) -> (Node, Duty, Value) {
 
 /// All peers send a COMMIT without the value.
 fn committed(node: &mut Node, duty: Duty, hash: Hash) -> Outputs {
-    Outputs((1..4).flat_map(|peer| node.hear(duty, said(Kind::Commit, peer, 1, Some(hash)), &[]).0).collect())
+    Outputs(
+        (1..4).flat_map(|peer| node.receive(duty, said(Kind::Commit, peer, 1, Some(hash)), &[]).0).collect(),
+    )
 }
 
 #[test]
@@ -60,7 +62,7 @@ fn a_duty_whose_value_never_arrives_is_missed() {
 #[test]
 fn a_proposal_is_judged_only_when_its_value_has_arrived() {
     let (mut node, duty, value) = when_due(ConsensusRules::FAST);
-    let proposed = node.hear(duty, said(Kind::PrePrepare, 1, 1, Some(value.hash)), &[]);
+    let proposed = node.receive(duty, said(Kind::PrePrepare, 1, 1, Some(value.hash)), &[]);
     assert!(proposed.consulted().is_empty() && proposed.said(duty).is_empty(), "{proposed:?}");
     let fetched = node.fetched(duty, &value);
     assert_eq!(node.carry_out(&fetched).said(duty), [(Kind::Prepare, Some(value.hash))]);
@@ -77,7 +79,7 @@ fn a_peer_cannot_name_missing_values_without_end() {
     let (mut node, duty, _) = when_due(ConsensusRules::FAST);
     let fault = Notice::Fault { peer: PeerIndex(2), duty, why: DutyFault::TooManyValues };
     let mut is_refused = |round: u8| {
-        node.hear(duty, said(Kind::Prepare, 2, round.into(), Some(Hash([round; 32]))), &[]).has(&fault)
+        node.receive(duty, said(Kind::Prepare, 2, round.into(), Some(Hash([round; 32]))), &[]).has(&fault)
     };
     assert_eq!((1..20).find(|round| is_refused(*round)), Some(9), "two for each peer of the cluster");
 }
@@ -115,7 +117,7 @@ fn shorter_rounds_do_not_weaken_the_rules_for_values_sooner() {
         let omitting = sim::world::beacon::value(duty::Content::Attester(one.collect()));
         // An honest peer has accepted the value.
         (1..4).for_each(|peer| {
-            _ = node.hear(
+            _ = node.receive(
                 duty,
                 said(Kind::Prepare, peer, 20 + u64::from(peer), Some(omitting.hash)),
                 &[&omitting],

@@ -186,7 +186,7 @@ impl Scene {
 
     /// A peer sends its COMMIT for the value.
     pub(crate) fn commits(&mut self, peer: u8, duty: Duty, value: &Value) {
-        self.with(|node| node.hear(duty, said(Kind::Commit, peer, 1, Some(value.hash)), &[value]));
+        self.with(|node| node.receive(duty, said(Kind::Commit, peer, 1, Some(value.hash)), &[value]));
     }
 
     /// The sets in which a node sends these signatures. A validator's second seat needs a second set.

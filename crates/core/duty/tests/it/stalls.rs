@@ -80,7 +80,7 @@ fn answers_about_an_earlier_round_count_for_its_value_in_whatever_order_they_com
             assert_eq!(scene.said(duty, Kind::Prepare), [second.value().hash], "{fork} {kind}, seed {seed}");
             for peer in 1..4 {
                 scene.with(|node| {
-                    node.hear(
+                    node.receive(
                         duty,
                         said(Kind::Commit, peer, later, Some(second.value().hash)),
                         &[second.value()],

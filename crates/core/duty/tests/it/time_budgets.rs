@@ -113,7 +113,7 @@ fn a_block_that_has_arrived_gets_a_second_for_its_votes_and_one_that_is_withheld
         node.fetched(duty, &own);
         node.at(BLOCK, 400);
         let values = if is_withheld { vec![] } else { vec![&leaders] };
-        node.hear(duty, said(Kind::PrePrepare, 2, 1, Some(leaders.hash)), &values);
+        node.receive(duty, said(Kind::PrePrepare, 2, 1, Some(leaders.hash)), &values);
         let end =
             if is_withheld { with_upload(node.time(BLOCK, 740), &own) } else { node.time(BLOCK, 1_400) };
         assert_eq!(first(&mut node, NEAR, is_skip_on_timeout), end, "withheld: {is_withheld}");
@@ -137,7 +137,7 @@ fn each_peer_has_a_round_trip_and_30_ms_to_send_a_value() {
         let (mut node, duty) =
             (node_at_a_distance(Fork::Fulu, (VOTE, 4_000), round_trips_ms, |_| {}), attesting(VOTE));
         node.fetched(duty, &node.vote(VOTE, 0));
-        (1..4).for_each(|peer| _ = node.hear(duty, said(Kind::Commit, peer, 1, Some(Hash([7; 32]))), &[]));
+        (1..4).for_each(|peer| _ = node.receive(duty, said(Kind::Commit, peer, 1, Some(Hash([7; 32]))), &[]));
         let is_request = |output: &Output| {
             matches!(output, Output::SendMessage { message: PeerMessage::ValueRequest { .. }, .. })
         };
@@ -204,7 +204,7 @@ fn a_second_beacon_node_may_build_until_400_ms_or_a_second_with_builders_and_100
         let own = block(&node, Builds::Payload(None));
         answers(&mut node, 0, duty, &own);
         // The leader proposes the same block by its hash, so the node judges it as soon as it has chosen its own.
-        node.hear(duty, said(Kind::PrePrepare, 2, 1, Some(own.hash)), &[]);
+        node.receive(duty, said(Kind::PrePrepare, 2, 1, Some(own.hash)), &[]);
         assert_eq!(
             first(&mut node, NEAR, is_proposed_or_consulted),
             node.time(BLOCK, chosen_ms),
@@ -229,7 +229,7 @@ fn a_beacon_node_with_a_newer_head_is_waited_for_half_a_second_or_two_if_the_oth
         let what = duty::Fetch::Attestation(node.chain.attesters(Slot(VOTE)));
         let own = node.chain.value(attesting(VOTE), &what, &older).expect("it is up");
         answers(&mut node, 0, attesting(VOTE), &own);
-        node.hear(attesting(VOTE), said(Kind::PrePrepare, 1, 1, Some(own.hash)), &[]);
+        node.receive(attesting(VOTE), said(Kind::PrePrepare, 1, 1, Some(own.hash)), &[]);
         let is_consulted = |output: &Output| matches!(output, Output::Consult { .. });
         assert_eq!(
             first(&mut node, NEAR, is_consulted),

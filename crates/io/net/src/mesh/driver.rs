@@ -476,11 +476,11 @@ impl Driver {
             return;
         };
 
-        let heard_before = links.chosen().and_then(|link| link.heard);
+        let received_before = links.chosen().and_then(|link| link.last_alive);
         for (connection, pace) in links.pace_pings(arrivals, Instant::now(), &self.limits) {
             self.swarm.behaviour_mut().ping.set_pace(id, connection, pace);
         }
-        if links.chosen().and_then(|link| link.heard) > heard_before {
+        if links.chosen().and_then(|link| link.last_alive) > received_before {
             self.on_sign_of_life(&id, peer);
         }
     }
@@ -503,7 +503,7 @@ impl Driver {
         match &event.result {
             Ok(_) => link.ping_succeeded(Instant::now()),
             Err(ping::Failure::Unsupported) => {
-                link.heard = None;
+                link.last_alive = None;
                 return;
             }
             Err(_) => link.failed_pings += 1,

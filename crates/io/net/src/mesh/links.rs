@@ -37,7 +37,7 @@ pub(super) struct Link {
     pub(super) transport: Transport,
     pub(super) since: Instant,
     /// When it was last known to work, from a ping or from the peer's messages. `None` if the peer does not support pings.
-    pub(super) heard: Option<Instant>,
+    pub(super) last_alive: Option<Instant>,
     pinging: Pinging,
     /// When the latest message arrived on one of its shared streams.
     last_message: Option<Instant>,
@@ -73,7 +73,7 @@ impl Link {
             route,
             transport,
             since: now,
-            heard: Some(now),
+            last_alive: Some(now),
             pinging: Pinging::Continuously,
             last_message: None,
             failed_pings: 0,
@@ -97,7 +97,7 @@ impl Link {
     }
 
     pub(super) fn ping_succeeded(&mut self, now: Instant) {
-        (self.heard, self.failed_pings) = (Some(now), 0);
+        (self.last_alive, self.failed_pings) = (Some(now), 0);
         if self.pinging != Pinging::Continuously {
             self.pinging = Pinging::Held(now);
         }
@@ -105,7 +105,8 @@ impl Link {
 
     /// Whether the answer to a ping is overdue. The connection is closed only much later, since a full uplink looks the same.
     pub(super) fn is_late(&self, now: Instant, limits: &Limits) -> bool {
-        self.heard.is_some_and(|heard| now > heard + limits.ping_interval + limits.ping_lateness)
+        self.last_alive
+            .is_some_and(|last_alive| now > last_alive + limits.ping_interval + limits.ping_lateness)
     }
 }
 
@@ -223,7 +224,7 @@ impl Links {
         let on_any_connection = self.all.iter().filter_map(|link| link.last_message).max();
 
         let mut changes = Vec::new();
-        for link in self.all.iter_mut().filter(|link| link.heard.is_some()) {
+        for link in self.all.iter_mut().filter(|link| link.last_alive.is_some()) {
             // Only TCP stalls as soon as one direction fails. Over QUIC or a relay, arriving messages say nothing about the way out.
             let evidence = match (link.is_used, link.route) {
                 (false, _) => on_any_connection,
@@ -233,7 +234,7 @@ impl Links {
             let evidence = evidence.filter(|at| now <= *at + limits.ping_interval * 3 / 2);
 
             if let Pinging::Held(_) = link.pinging {
-                link.heard = link.heard.max(evidence);
+                link.last_alive = link.last_alive.max(evidence);
             }
             let (pinging, pace) = match (link.pinging, evidence) {
                 (Pinging::Continuously, None) | (Pinging::Once, Some(_)) => continue,
@@ -287,7 +288,7 @@ mod tests {
         /// Lets time pass, in which these connections answer pings. Returns the choice.
         fn wait(&mut self, seconds: u64, answering: &[usize]) -> (usize, Option<NewSession>) {
             self.1 += Duration::from_secs(seconds);
-            answering.iter().for_each(|number| self.0.all[*number].heard = Some(self.1));
+            answering.iter().for_each(|number| self.0.all[*number].last_alive = Some(self.1));
             let session = self.0.choose(self.1, &Limits::default());
             let chosen = self.0.chosen().expect("there is one").id;
             (self.0.all.iter().position(|link| link.id == chosen).expect("it is live"), session)

@@ -65,10 +65,10 @@ pub(super) fn public_ip(sightings: &[(PeerId, Sighting)]) -> Option<Ipv4Addr> {
 }
 
 fn first_of_each(sightings: &[(PeerId, Sighting)]) -> impl Iterator<Item = (PeerId, Ipv4Addr)> {
-    let mut heard = BTreeSet::new();
+    let mut received = BTreeSet::new();
     sightings
         .iter()
-        .filter(move |(by, _)| heard.insert(*by))
+        .filter(move |(by, _)| received.insert(*by))
         .map(|(by, sighting)| (*by, *sighting.socket.ip()))
 }
 

@@ -37,15 +37,15 @@ pub(crate) struct Exchange {
     topics: Mutex<Vec<Topic>>,
     received: Mutex<BTreeMap<PeerIndex, VecDeque<SignedPriorities>>>,
     /// Notified when a peer has sent its priorities.
-    heard: Notify,
+    arrived: Notify,
 }
 
 impl Exchange {
     pub(crate) fn new(key: NodeKey, takes_builders: bool) -> Exchange {
         let peer_id = peer_id(&key.public_key()).to_base58();
         let received = Mutex::default();
-        let heard = Notify::new();
-        Exchange { key, peer_id, topics: Mutex::new(topics(takes_builders)), received, heard }
+        let arrived = Notify::new();
+        Exchange { key, peer_id, topics: Mutex::new(topics(takes_builders)), received, arrived }
     }
 
     pub(crate) fn set_takes_builders(&self, takes_builders: bool) {
@@ -75,7 +75,7 @@ impl Exchange {
             }
         }
         drop(all);
-        self.heard.notify_waiters();
+        self.arrived.notify_waiters();
     }
 
     /// The priorities that peers have sent for the slot.
@@ -117,11 +117,11 @@ impl Exchange {
         let ask = |peer| self.ask(peer, codec, &own);
         let all = async {
             loop {
-                let heard = self.heard.notified();
+                let arrived = self.arrived.notified();
                 if self.of(slot).len() >= peers.len() {
                     return;
                 }
-                heard.await;
+                arrived.await;
             }
         };
         // Whoever is late is left out.

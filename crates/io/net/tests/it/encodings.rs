@@ -62,7 +62,7 @@ async fn new_hosts_exchange_statuses_and_votes_without_values_and_count_their_by
     let received = next_message(&mut nodes[1]).await;
     assert_eq!((&received.message, received.values.len()), (&vote.message, 0));
     nodes[0].host.send_message(To::All, &said, later());
-    assert!(matches!(next_unsigned(&mut nodes[1]).await, PeerMessage::Status(heard) if heard == status()));
+    assert!(matches!(next_unsigned(&mut nodes[1]).await, PeerMessage::Status(seen) if seen == status()));
     let bytes = (phalanx::encode_vote(&vote, false).len() + phalanx::encode_message(&said).len()) as f64;
     assert!(nodes[1].metric("p2p_peer_network_receive_bytes_total", Class::Consensus.id()) >= bytes);
     wait_until(|| nodes[0].metric("p2p_peer_network_sent_bytes_total", Class::Consensus.id()) > bytes).await;
@@ -73,7 +73,9 @@ async fn a_new_host_gets_a_report_of_beacon_nodes() {
     let mut nodes = connected(2).await;
     let report = duty::beacon_nodes::BeaconReport { quorum: Some(2), ..Default::default() };
     nodes[0].host.send_message(To::All, &PeerMessage::BeaconNodes(report.clone()), later());
-    assert!(matches!(next_unsigned(&mut nodes[1]).await, PeerMessage::BeaconNodes(heard) if heard == report));
+    assert!(
+        matches!(next_unsigned(&mut nodes[1]).await, PeerMessage::BeaconNodes(received) if received == report)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

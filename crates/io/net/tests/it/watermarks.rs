@@ -21,13 +21,13 @@ async fn a_query_is_answered_on_its_own_stream() {
     let mut nodes = connected(2).await;
     let asking = nodes[0].host.clone();
     let answer = tokio::spawn(async move { asking.query_watermarks(PeerIndex(1), &query()).await });
-    let (from, heard, responder) = nodes[1]
+    let (from, received, responder) = nodes[1]
         .wait_for(|event| match event {
             Event::WatermarkQuery { from, query, responder } => Some((from, query, responder)),
             _ => None,
         })
         .await;
-    assert_eq!((from, heard), (PeerIndex(0), query()));
+    assert_eq!((from, received), (PeerIndex(0), query()));
     let reply = WatermarkReply {
         at: Time(3),
         seen: Some(Watermarks::new()),

@@ -108,7 +108,7 @@ fn a_switch_follows_the_check_of_the_next_lock_and_the_keymanagers_import_and_en
     assert!(marker("") == ahead && ahead != present);
     let shares = [former_shares, super::keystores(&cluster.directory(0))].concat();
     assert_eq!(*held.lock().expect("nothing panics"), shares);
-    assert!(!nodes[0].heard().contains("bearer-4711"), "{}", nodes[0].heard());
+    assert!(!nodes[0].output().contains("bearer-4711"), "{}", nodes[0].output());
 
     drop(nodes.pop());
     snapshot::assert_is_told_of_its_end(&cluster, &snapshot);

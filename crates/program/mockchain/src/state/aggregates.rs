@@ -155,7 +155,8 @@ impl ChainState {
         let data =
             self.pool.vote(slot, data_root).filter(|data| self.follows(node, &data.beacon_block_root))?;
         let committees = self.committees(slot);
-        let (bits, signature) = self.pool.gather(&data, &node.heard(committees.members(slot, committee)))?;
+        let (bits, signature) =
+            self.pool.gather(&data, &node.received_members(committees.members(slot, committee)))?;
         Attestation::of_committee(self.spec.preset, committee, &bits, data, signature).ok()
     }
 }

@@ -124,8 +124,8 @@ impl ChainState {
                 continue;
             }
             let exit_epoch = self.initiate_exit(validator, self.spec.epoch_of(slot));
-            let unheard = Exited { arrived: slot, included: None, exit_epoch: None };
-            let exited = self.messages.exits.entry(validator).or_insert(unheard);
+            let pending = Exited { arrived: slot, included: None, exit_epoch: None };
+            let exited = self.messages.exits.entry(validator).or_insert(pending);
             (exited.included, exited.exit_epoch) = (Some(slot), Some(exit_epoch));
         }
     }

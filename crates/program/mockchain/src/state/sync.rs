@@ -89,7 +89,7 @@ impl ChainState {
         }
         let committee = self.schedule.sync_committee_signing(slot);
         let members = committee.subcommittee(index).unwrap_or_default();
-        let Some(part) = self.sync_pool.gather(slot, block_root, &node.heard(members)) else {
+        let Some(part) = self.sync_pool.gather(slot, block_root, &node.received_members(members)) else {
             return Ok(None);
         };
         let signature = eth::SignatureBytes(part.signature.to_bytes());

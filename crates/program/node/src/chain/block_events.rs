@@ -27,12 +27,12 @@ struct Reorganisation {
 pub(super) struct BlockWatch {
     metrics: BlockMetrics,
     /// The latest block that the beacon node heard of, and when.
-    heard: Option<(Root, Time)>,
+    seen: Option<(Root, Time)>,
 }
 
 impl BlockWatch {
     pub(super) fn new(metrics: BlockMetrics) -> BlockWatch {
-        BlockWatch { metrics, heard: None }
+        BlockWatch { metrics, seen: None }
     }
 
     /// Takes an event with one of [`TOPICS`].
@@ -53,16 +53,16 @@ impl BlockWatch {
         if topic == "block" {
             self.metrics.imported(beacon_node, delay);
         } else {
-            self.metrics.heard(beacon_node, delay);
-            self.heard = Some((block, now));
+            self.metrics.seen(beacon_node, delay);
+            self.seen = Some((block, now));
         }
         Ok(())
     }
 
     /// Takes a new head: the beacon node has processed the block.
     pub(super) fn note_head(&mut self, beacon_node: &str, block: Root, now: Time) {
-        if let Some((_, heard)) = self.heard.take_if(|(heard, _)| *heard == block) {
-            self.metrics.processed(beacon_node, since(heard, now));
+        if let Some((_, seen)) = self.seen.take_if(|(seen, _)| *seen == block) {
+            self.metrics.processed(beacon_node, since(seen, now));
         }
     }
 }

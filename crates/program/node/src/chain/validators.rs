@@ -154,7 +154,7 @@ impl ChainClient {
         self.state.is_idle.store(active == 0, Ordering::SeqCst);
         if active == 0 {
             // Without active validators the validator client has no duties to request, so its silence is no problem.
-            self.config.status.update(|state| state.client_heard_at = self.config.clock.now());
+            self.config.status.update(|state| state.client_seen_at = self.config.clock.now());
         }
         self.config.metrics.upstream.validators(Arc::clone(validators));
         self.config.status.set_chain_validators(Arc::clone(validators));

@@ -79,7 +79,7 @@ impl Mock {
     }
 
     /// Waits until the node has had more answers than a restart needs, or has asked for one.
-    async fn is_heard(&self, shutdown: &CancellationToken) {
+    async fn until_polled(&self, shutdown: &CancellationToken) {
         let (before, mut asked) = (*self.asked.borrow(), self.asked.subscribe());
         shutdown.run_until_cancelled(asked.wait_for(|asked| *asked > before + 3 * ANSWERS)).await;
     }
@@ -190,11 +190,11 @@ async fn a_second_beacon_node_that_changes_is_named_and_not_used_and_restarts_no
     for (lie, main) in lies().into_iter().flat_map(|lie| [(lie.clone(), 1), (lie, 2)]) {
         let scene = Scene::new(Some(truth()), Some(truth()), main).await;
         let node = scene.start().await;
-        scene.second.is_heard(&node.shutdown).await;
+        scene.second.until_polled(&node.shutdown).await;
         scene.second.tell(Some(lie));
-        scene.first.is_heard(&node.shutdown).await;
+        scene.first.until_polled(&node.shutdown).await;
         scene.first.tell(None);
-        scene.second.is_heard(&node.shutdown).await;
+        scene.second.until_polled(&node.shutdown).await;
         let refused = node.client.version().await.expect_err("the only one that answers differs").to_string();
         let name = scene.second.url.as_str().trim_end_matches('/');
         assert!(refused.contains(&format!("{name} is not being used because its ")), "{refused}");
@@ -242,12 +242,12 @@ async fn later_starts_keep_the_stored_constants() {
 async fn a_fork_ahead_restarts_the_node_only_if_a_main_beacon_node_schedules_it() {
     let scene = Scene::new(Some(truth()), Some(gloas_at(ahead())), 1).await;
     let mut node = scene.start().await;
-    scene.first.is_heard(&node.shutdown).await;
+    scene.first.until_polled(&node.shutdown).await;
     assert!(!node.shutdown.is_cancelled());
     // It is scheduled, postponed, and dropped.
     for told in [gloas_at(ahead()), gloas_at(Epoch(ahead().0 + 1)), truth()] {
         scene.first.tell(Some(told.clone()));
-        scene.first.is_heard(&node.shutdown).await;
+        scene.first.until_polled(&node.shutdown).await;
         assert!(node.shutdown.is_cancelled());
         node = scene.start().await;
         assert_eq!(node.chain.spec, told);
@@ -265,12 +265,12 @@ async fn a_fork_that_was_missed_is_learned_and_stays_once_it_is_final() {
     *scene.first.finalized.lock().expect("nothing panics") = Epoch(600);
     let settled = async {
         while scene.stored().is_some_and(|stored| stored.settled < Epoch(600)) {
-            scene.first.is_heard(&node.shutdown).await;
+            scene.first.until_polled(&node.shutdown).await;
         }
     };
     tokio::time::timeout(Duration::from_secs(60), settled).await.expect("finality is stored");
     scene.first.tell(Some(truth()));
-    scene.first.is_heard(&node.shutdown).await;
+    scene.first.until_polled(&node.shutdown).await;
     assert!(!node.shutdown.is_cancelled());
     node.client.version().await.expect_err("it has forgotten the fork");
 }
@@ -304,7 +304,7 @@ async fn a_node_returns_to_the_fork_of_its_first_beacon_node_when_that_is_back()
     scene.first.tell(None);
     let node = scene.start().await;
     scene.first.tell(Some(gloas_at(Epoch(600))));
-    scene.first.is_heard(&node.shutdown).await;
+    scene.first.until_polled(&node.shutdown).await;
     assert!(node.shutdown.is_cancelled());
     assert_eq!(scene.start().await.chain.spec, gloas_at(Epoch(600)));
 }
@@ -332,7 +332,7 @@ async fn a_new_schedule_survives_the_restart_although_its_beacon_node_is_not_hea
     let scene = Scene::new(Some(truth()), Some(truth()), 1).await;
     let node = scene.start().await;
     scene.first.tell(Some(gloas_at(ahead())));
-    scene.first.is_heard(&node.shutdown).await;
+    scene.first.until_polled(&node.shutdown).await;
     scene.first.tell(None);
     assert_eq!(scene.start().await.chain.spec, gloas_at(ahead()));
 }
@@ -364,7 +364,7 @@ async fn a_main_beacon_node_that_was_away_keeps_its_say_on_the_past_at_the_resta
     let node = scene.start().await;
     scene.first.tell(None);
     scene.second.tell(Some(gloas_at(Epoch(600))));
-    scene.second.is_heard(&node.shutdown).await;
+    scene.second.until_polled(&node.shutdown).await;
     assert!(node.shutdown.is_cancelled());
     scene.first.tell(Some(truth()));
     assert_eq!(scene.start().await.chain.spec, truth());
@@ -377,12 +377,12 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
         let running = Some(scene.start().await).filter(|_| is_running);
         scene.first.tell(Some(truth()));
         if let Some(node) = running {
-            scene.first.is_heard(&node.shutdown).await;
+            scene.first.until_polled(&node.shutdown).await;
             assert!(node.shutdown.is_cancelled());
         }
         let node = scene.start().await;
         assert_eq!(node.chain.spec, truth());
-        scene.second.is_heard(&node.shutdown).await;
+        scene.second.until_polled(&node.shutdown).await;
         let [first, second] =
             [&scene.first, &scene.second].map(|mock| mock.url.as_str().trim_end_matches('/'));
         let sides = format!(
@@ -396,7 +396,7 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
         let node = scene.start().await;
         assert_eq!(node.chain.spec, truth(), "the outdated one alone does not bring the fork back");
         scene.second.tell(Some(truth()));
-        scene.second.is_heard(&node.shutdown).await;
+        scene.second.until_polled(&node.shutdown).await;
         assert!(
             node.status.read(|state| state.fork_dissent.as_ref().map(fork_dissent_text)).is_none()
                 && !node.shutdown.is_cancelled()

@@ -18,9 +18,9 @@ use super::ends::KnownEnds;
 use crate::Config;
 use crate::chain::ChainClient;
 use crate::fees::PeerQueues;
-use crate::heard::Heard;
 use crate::keeper::link::Link;
 use crate::keeper::openness::UnconfinedReason;
+use crate::peer_reports::PeerReports;
 use crate::restart::RestartRequest;
 use crate::status::Status;
 
@@ -42,7 +42,7 @@ pub(crate) struct Context {
     /// Why the node runs without a sandbox, in the same process as the key shares. `None` if the node is confined.
     pub(crate) unconfined_reason: Option<UnconfinedReason>,
     pub(crate) ends: KnownEnds,
-    pub(crate) heard: Heard,
+    pub(crate) peer_reports: PeerReports,
     /// Whether this process has started from a restored backup.
     pub(crate) is_restored: bool,
     /// The last epoch in which this node may sign before it leaves the cluster. `None` until the peers' reports show that this operator has

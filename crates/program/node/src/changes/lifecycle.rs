@@ -56,7 +56,7 @@ pub(super) async fn run(
             unix_s: unix_now(),
             disk: &snapshot.disk,
             ends: &ends.borrow_and_update().clone(),
-            operators: &context.heard.operators(&context.host),
+            operators: &context.peer_reports.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
             proposals: &context.chain.state.proposals.lock().clone(),
             slashed: &brake.borrow_and_update().slashed.clone(),

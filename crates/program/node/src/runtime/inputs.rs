@@ -69,7 +69,7 @@ impl Runtime {
 
     pub(super) fn on_client_request(&mut self, request: EngineRequest) {
         if request.is_for_duty() {
-            self.parts.status.update(|state| state.client_heard_at = self.parts.clock.now());
+            self.parts.status.update(|state| state.client_seen_at = self.parts.clock.now());
         }
         let id = self.new_request();
         let (input, answer) = match request {
@@ -124,7 +124,7 @@ impl Runtime {
                 self.step(Input::Disconnected(peer));
             }
             net::Event::PeerInfo { peer, info, clock_offset_ns, round_trip } => {
-                self.parts.heard.take_report(peer, &info);
+                self.parts.peer_reports.take_report(peer, &info);
                 self.parts.status.update(|state| state.peers.insert(peer, &info));
                 let doubt_ns = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);
                 notices::log_peer_info(&self.parts.host.operator(peer), &info, clock_offset_ns, doubt_ns);

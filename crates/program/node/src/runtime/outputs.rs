@@ -184,7 +184,7 @@ impl Runtime {
             Notice::PrioritiesAgreed { common, .. } => self.log_priorities(common),
             Notice::PartialsStored { duty, share, .. } if duty.kind == DutyKind::Attester => {
                 let epoch = Some(self.parts.spec.epoch_of(duty.slot));
-                self.parts.heard.update(qbft::PeerIndex(share.number() - 1), |signer| {
+                self.parts.peer_reports.update(qbft::PeerIndex(share.number() - 1), |signer| {
                     signer.attested_in = signer.attested_in.max(epoch)
                 });
             }

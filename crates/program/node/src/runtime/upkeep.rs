@@ -67,7 +67,7 @@ impl Runtime {
         self.parts.host.set_repaired_slot(repaired_slot.map(|slot| slot.0));
 
         let is_unable = self.cannot_use_shares();
-        self.parts.heard.update(self.parts.me, |own| own.is_unable = is_unable);
+        self.parts.peer_reports.update(self.parts.me, |own| own.is_unable = is_unable);
     }
 
     /// Whether the node's own key shares are not known to work, so that it has to keep its former ones. The shares of a validator client

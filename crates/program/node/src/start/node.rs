@@ -26,10 +26,10 @@ use crate::backend::{EngineBackend, EngineRequest};
 use crate::chain_watch::BeaconNodes;
 use crate::error::Failure;
 use crate::fees::{FeeChanges, FeeState, PeerQueues};
-use crate::heard::Heard;
 use crate::keeper::link::Link;
 use crate::keeper::openness::UnconfinedReason;
 use crate::keeper::request::{Answer, Request};
+use crate::peer_reports::PeerReports;
 use crate::restart::{RestartReason, RestartRequest};
 use crate::runtime::{Components, Runtime};
 use crate::status::Status;
@@ -162,9 +162,9 @@ impl Node {
             watermark_file.store_latest(latest, parts.risk_reporter(Risk::Unstored(StoredFile::Watermarks))),
         )]);
         let (selections, stored_selections) = SelectionStore::open(&config.data, host.codec(), parts.epoch());
-        let heard = Heard::default();
+        let peer_reports = PeerReports::default();
         let runtime = Runtime::new(Components {
-            heard: heard.clone(),
+            peer_reports: peer_reports.clone(),
             engine,
             clock: clock.clone(),
             spec: Arc::clone(spec),
@@ -214,7 +214,7 @@ impl Node {
             registrations,
             fee_updates,
             brake: brake_records,
-            heard,
+            peer_reports,
             is_restored: startup_checks.is_restored,
             unconfined_reason,
         };

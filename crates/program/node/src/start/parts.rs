@@ -34,10 +34,10 @@ use crate::chain::{ChainClient, ChainConfig};
 use crate::chain_watch::BeaconNodes;
 use crate::earnings::{Collector, rebuild};
 use crate::fees::PeerQueues;
-use crate::heard::Heard;
 use crate::keeper::link::Link;
 use crate::keeper::openness::UnconfinedReason;
 use crate::keymanager::FailedImports;
+use crate::peer_reports::PeerReports;
 use crate::restart::RestartRequest;
 use crate::signing::{OwnShares, OwnSigning};
 use crate::status::Status;
@@ -74,7 +74,7 @@ pub(super) struct Lifecycle {
     pub(super) registrations: Registrations,
     pub(super) fee_updates: PeerQueues,
     pub(super) brake: watch::Receiver<BrakeRecord>,
-    pub(super) heard: Heard,
+    pub(super) peer_reports: PeerReports,
     pub(super) is_restored: bool,
     pub(super) unconfined_reason: Option<UnconfinedReason>,
 }
@@ -273,7 +273,7 @@ impl Parts<'_> {
             registrations,
             fee_updates,
             brake,
-            heard,
+            peer_reports,
             is_restored,
             unconfined_reason,
         } = lifecycle;
@@ -303,7 +303,7 @@ impl Parts<'_> {
             status: Arc::clone(status),
             registrations,
             ends,
-            heard,
+            peer_reports,
             is_restored,
             keeper: self.keeper.clone(),
             unconfined_reason,

@@ -49,7 +49,7 @@ pub(crate) async fn call_off(
     let (host, mut events) = Host::start(config).await?;
     give_up(&host, Stage::Gathering, why);
     let mut informed = BTreeSet::new();
-    let hear_all = async {
+    let receive_all = async {
         while !informed.is_superset(waiting)
             && let Some(event) = events.recv().await
         {
@@ -59,7 +59,7 @@ pub(crate) async fn call_off(
         }
     };
     // The caller tries again for those that are away.
-    let _ = tokio::time::timeout(ATTEMPT, hear_all).await;
+    let _ = tokio::time::timeout(ATTEMPT, receive_all).await;
     host.leave(Duration::ZERO).await;
     Ok(informed)
 }

@@ -206,7 +206,7 @@ impl Other {
                 host: &host,
                 deciding: None,
                 missing: None,
-                heard: Instant::now(),
+                last_response: Instant::now(),
                 was_answered: false,
                 shown: None,
             };
@@ -292,7 +292,7 @@ struct Joining<'a> {
     /// The operators that were last shown as missing.
     missing: Option<Vec<OperatorName>>,
     /// When the first operator's node last answered.
-    heard: Instant,
+    last_response: Instant,
     was_answered: bool,
     /// The message about that node's silence that was last shown.
     shown: Option<String>,
@@ -447,7 +447,7 @@ impl Joining<'_> {
         let answer: Response = serde_json::from_slice(answer).map_err(|_| {
             failed("the first operator's node is running a different Phalanx release: all operators must run the same one")
         })?;
-        self.heard = Instant::now();
+        self.last_response = Instant::now();
         self.was_answered = true;
         self.shown = None;
         if let Some(why) = answer.stopped {
@@ -534,7 +534,7 @@ impl Joining<'_> {
 
     /// Shows the operator why there is no response, if the silence lasts.
     fn show_silence(&mut self, why: Unanswered, operator: &mut dyn Operator) -> Result<(), Error> {
-        if self.heard.elapsed() < SILENCE {
+        if self.last_response.elapsed() < SILENCE {
             return Ok(());
         }
         let invitation = &self.other.invitation;

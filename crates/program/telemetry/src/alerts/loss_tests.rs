@@ -100,7 +100,7 @@ impl Node {
         }
 
         let now = self.now().plus_ms(10_000);
-        self.status.client_heard_at = now;
+        self.status.client_seen_at = now;
         let alone = Identity { peers: vec!["a".to_owned()], ..Identity::default() };
         diagnosis::review(&alone, 0, &mut self.status, now, &self.spec);
     }

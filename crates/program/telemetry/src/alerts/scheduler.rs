@@ -113,7 +113,7 @@ impl AlertScheduler {
         self.observe(now, &concerns, situation);
         concerns.retain(|concern| self.is_due(concern));
         let ended = self.ended(now);
-        let events = self.unheard(now, &situation.events);
+        let events = self.unsent(now, &situation.events);
         let begun = concerns.iter().map(|concern| concern.alert.clone());
         let mut alerts: Vec<Alert> = begun.chain(ended.iter().cloned()).collect();
         alerts.extend(events.iter().map(|(_, alert)| alert.clone()));
@@ -202,17 +202,17 @@ impl AlertScheduler {
         self.memory.problems.iter().filter_map(ended).collect()
     }
 
-    fn unheard<'a>(&self, now: u64, events: &'a [(u64, Alert)]) -> Vec<&'a (u64, Alert)> {
+    fn unsent<'a>(&self, now: u64, events: &'a [(u64, Alert)]) -> Vec<&'a (u64, Alert)> {
         let oldest = self.memory.since.max(now.saturating_sub(STALE_S));
-        let mut unheard: Vec<&(u64, Alert)> = Vec::new();
+        let mut unsent: Vec<&(u64, Alert)> = Vec::new();
         for one @ (time, Alert { key, .. }) in events {
             let is_known =
-                self.memory.events.contains_key(key) || unheard.iter().any(|(_, alert)| alert.key == *key);
+                self.memory.events.contains_key(key) || unsent.iter().any(|(_, alert)| alert.key == *key);
             if *time >= oldest && !is_known {
-                unheard.push(one);
+                unsent.push(one);
             }
         }
-        unheard
+        unsent
     }
 
     fn new_stages(&self, situation: &Situation) -> Vec<Alert> {

@@ -19,7 +19,7 @@ type ByAddress = Family<Address, Histogram, fn() -> Histogram>;
 /// Delays of blocks, and the depth of reorganisations.
 #[derive(Clone)]
 pub struct BlockMetrics {
-    heard: ByAddress,
+    seen: ByAddress,
     imported: ByAddress,
     processed: ByAddress,
     reorganised: ByAddress,
@@ -33,13 +33,13 @@ impl BlockMetrics {
     /// Adds them to the metrics.
     pub fn register(registry: &mut Registry) -> BlockMetrics {
         let metrics = BlockMetrics {
-            heard: Family::new_with_constructor(slot_histogram),
+            seen: Family::new_with_constructor(slot_histogram),
             imported: Family::new_with_constructor(slot_histogram),
             processed: Family::new_with_constructor(short_histogram),
             reorganised: Family::new_with_constructor(depth_histogram),
         };
-        let heard = "Seconds from the start of a slot until the beacon node first saw its block";
-        registry.register("app_beacon_node_sse_block_gossip", heard, metrics.heard.clone());
+        let seen = "Seconds from the start of a slot until the beacon node first saw its block";
+        registry.register("app_beacon_node_sse_block_gossip", seen, metrics.seen.clone());
         let imported = "Seconds from the start of a slot until the beacon node imported its block";
         registry.register("app_beacon_node_sse_block", imported, metrics.imported.clone());
         let processed = "Seconds from when the beacon node first saw a block until it became the head";
@@ -50,8 +50,8 @@ impl BlockMetrics {
     }
 
     /// Counts how long after the start of its slot the beacon node heard of a block.
-    pub fn heard(&self, addr: &str, delay: Duration) {
-        observe(&self.heard, addr, delay.as_secs_f64());
+    pub fn seen(&self, addr: &str, delay: Duration) {
+        observe(&self.seen, addr, delay.as_secs_f64());
     }
 
     /// Counts how long after the start of its slot the beacon node had imported a block.

@@ -92,7 +92,7 @@ impl Secrets {
 
     fn dealt_by_frost(&mut self, transcript: &Transcript) {
         for ((dealer, validator), opening) in &transcript.openings {
-            let dealt = transcript.unheard.iter().filter(|((from, _), _)| from == dealer);
+            let dealt = transcript.private_shares.iter().filter(|((from, _), _)| from == dealer);
             let dealt = dealt.map(|((_, to), shares)| {
                 let share = shares.iter().find(|share| share.validator == *validator).expect("one for each");
                 (to.0 + 1, *to, Number::from_bytes(&share.secret))

@@ -26,7 +26,7 @@ pub(crate) struct Transcript {
     /// The first half of each node's signatures, with the signed hash.
     nonces: BTreeMap<Vec<u8>, Digest>,
     /// What the listener does not see: the shares that a dealer sends to one member.
-    pub(crate) unheard: BTreeMap<(PeerIndex, PeerIndex), Vec<Share>>,
+    pub(crate) private_shares: BTreeMap<(PeerIndex, PeerIndex), Vec<Share>>,
 }
 
 impl Transcript {
@@ -34,14 +34,14 @@ impl Transcript {
     pub(crate) fn of(simulation: &mut Simulation) -> Transcript {
         let mut transcript = Transcript::default();
         simulation.run_with(&mut |from, output| {
-            transcript.hear(from, &output);
+            transcript.receive(from, &output);
             vec![output]
         });
         transcript
     }
 
     /// Names all fields, so that a new one cannot be forgotten.
-    pub(crate) fn hear(&mut self, from: PeerIndex, output: &Output) {
+    pub(crate) fn receive(&mut self, from: PeerIndex, output: &Output) {
         match output {
             Output::AskEndorsement { of: _, announcement } => self.announcement(from, announcement),
             Output::Endorse { request_id: _, signature } => self.field(signature),
@@ -58,7 +58,7 @@ impl Transcript {
                 }
             }
             Output::Shares { to, shares } => {
-                self.unheard.insert((from, *to), shares.clone());
+                self.private_shares.insert((from, *to), shares.clone());
             }
             Output::Pedersen { to: _, message } => self.message(from, message),
             Output::Signatures { to: _, set } => {

@@ -46,7 +46,7 @@ impl Starting {
     }
 
     /// The peer reports what it has seen since then.
-    fn hear(&mut self, peer: u8, since: Time, highest: Option<Watermark>) {
+    fn receive(&mut self, peer: u8, since: Time, highest: Option<Watermark>) {
         self.trust.set_recording_since(PeerIndex(peer), Some(since));
         let seen = highest.map(|highest| (KEY, highest)).into_iter().collect();
         let is_false = self.trust.take_claims(PeerIndex(peer), seen, &Watermarks::new(), present(), START);
@@ -90,7 +90,7 @@ fn floor(trust: &mut Trust, after_ns: i64) -> Option<Watermark> {
 #[test]
 fn all_peers_are_waited_for_a_moment_and_no_longer() {
     let mut node = Starting::among(6, 2);
-    (1..=5).for_each(|peer| node.hear(peer, LONG_AGO, None));
+    (1..=5).for_each(|peer| node.receive(peer, LONG_AGO, None));
     assert_eq!(node.settle(1), None);
     assert_eq!(node.trust.deadline(START, &window()), Some(Time(START.0 + GRACE)));
     let by = (1..=5).map(PeerIndex).collect();
@@ -100,11 +100,11 @@ fn all_peers_are_waited_for_a_moment_and_no_longer() {
     assert_eq!(node.settle(GRACE), None, "it is said once");
 
     let mut node = Starting::among(6, 2);
-    (1..=6).for_each(|peer| node.hear(peer, LONG_AGO, None));
+    (1..=6).for_each(|peer| node.receive(peer, LONG_AGO, None));
     assert!(node.settle(1).is_some(), "nobody else is to be waited for");
 
     let mut node = Starting::among(6, 2);
-    (1..=5).for_each(|peer| node.hear(peer, LONG_AGO, None));
+    (1..=5).for_each(|peer| node.receive(peer, LONG_AGO, None));
     node.trust.mark_unsupported(PeerIndex(6));
     assert!(node.settle(1).is_some(), "nor who cannot answer");
 }
@@ -115,7 +115,7 @@ fn who_has_listened_since_before_genesis_has_missed_nothing() {
         let start = Time(5 * SLOT_NS);
         let mut node = Starting::among(3, 1);
         node.trust = Trust::new(ClusterSize { others: 3, faults: 1 }, start, None);
-        (1..=3).for_each(|peer| node.hear(peer, Time(since), None));
+        (1..=3).for_each(|peer| node.receive(peer, Time(since), None));
         assert_eq!(node.trust.settle(&mut node.time, start, &window()).is_some(), is_trusted);
     }
 }
@@ -132,7 +132,7 @@ fn the_word_of_those_who_may_all_lie_is_not_enough() {
         [(2, 0, false), (3, 0, true), (2, 4, false), (3, 3, true), (0, 6, false)]
     {
         let mut node = Starting::among(6, 2);
-        (1..=answer).for_each(|peer| node.hear(peer, LONG_AGO, None));
+        (1..=answer).for_each(|peer| node.receive(peer, LONG_AGO, None));
         (answer + 1..=answer + cannot).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
         assert_eq!(node.settle(GRACE).is_some(), is_enough, "{answer} answer, {cannot} cannot");
     }
@@ -141,9 +141,9 @@ fn the_word_of_those_who_may_all_lie_is_not_enough() {
 #[test]
 fn a_peer_that_was_restored_or_whose_clock_is_wrong_confirms_nothing() {
     let mut node = Starting::among(3, 1);
-    node.hear(1, LONG_AGO, None);
-    node.hear(2, Time(START.0 - SLOT_NS), None);
-    node.hear(3, LONG_AGO, None);
+    node.receive(1, LONG_AGO, None);
+    node.receive(2, Time(START.0 - SLOT_NS), None);
+    node.receive(3, LONG_AGO, None);
     node.trust.set_recording_since(PeerIndex(3), None);
     assert_eq!(node.settle(GRACE), None);
     assert_eq!(node.trust.clearance(), Clearance::Nothing, "nor is the time known");
@@ -155,7 +155,7 @@ fn a_peer_that_was_restored_or_whose_clock_is_wrong_confirms_nothing() {
 fn peers_that_have_just_started_themselves_vouch_for_what_came_later() {
     let mut node = Starting::in_time(3, 1);
     let since = Time(START.0 - EPOCH_NS);
-    (1..=3).for_each(|peer| node.hear(peer, since, None));
+    (1..=3).for_each(|peer| node.receive(peer, since, None));
     assert_eq!(node.settle(1), None);
     assert_eq!(node.store(1), Some(up_to(0, 9, 76)), "what they may have missed is over");
     assert_eq!(node.allows(84, (8, 10)), (true, true), "nothing of this epoch is missing");
@@ -227,7 +227,7 @@ fn a_cluster_that_tolerates_no_faulty_node_waits_two_epochs() {
     assert_eq!(node.allows(99, (11, 12)), (true, true));
     assert_eq!(node.settle(3 * EPOCH_NS), Some(TrustReason::Waited));
     let mut node = Starting::among(2, 0);
-    node.hear(1, LONG_AGO, None);
+    node.receive(1, LONG_AGO, None);
     assert!(node.settle(GRACE).is_some(), "no peer lies there");
 }
 
@@ -242,9 +242,9 @@ fn a_mute_peer_that_comes_again_is_asked_again() {
 #[test]
 fn one_honest_peer_catches_a_rollback() {
     let mut node = Starting::in_time(6, 2);
-    node.hear(1, LONG_AGO, Some(up_to(8, 9, 70)));
-    node.hear(2, LONG_AGO, None);
-    node.hear(3, LONG_AGO, Some(up_to(1, 2, 3)));
+    node.receive(1, LONG_AGO, Some(up_to(8, 9, 70)));
+    node.receive(2, LONG_AGO, None);
+    node.receive(3, LONG_AGO, Some(up_to(1, 2, 3)));
     let deadline = |node: &Starting, after_ns| node.trust.deadline(Time(START.0 + after_ns), &window());
     assert_eq!(deadline(&node, 0), Some(Time(START.0 + GRACE)), "what is due already is no deadline");
     assert_eq!(deadline(&node, GRACE), Some(Time(START.0 + SLOT_NS)));
@@ -270,7 +270,7 @@ fn a_source_is_disputed_also_if_a_liar_has_raised_the_target_before() {
     let mut ledger = slashing::Ledger::open(ledger.into_store()).expect("it opens");
     let mut node = Starting::in_time(3, 1);
     for (peer, claim) in [(1, Some(up_to(0, 10, 70))), (2, None), (3, Some(up_to(9, 10, 70)))] {
-        node.hear(peer, LONG_AGO, claim);
+        node.receive(peer, LONG_AGO, claim);
         if let Some(seen) = floor(&mut node.trust, 1) {
             let behind = ledger.reconcile(&[(KEY, seen)]).expect("it is written");
             let found = node.trust.finish_raising(Some(behind), Time(START.0 + 1), &window());
@@ -285,13 +285,13 @@ fn a_source_is_disputed_also_if_a_liar_has_raised_the_target_before() {
 #[test]
 fn an_old_ledger_is_no_matter_two_epochs_after_the_start() {
     let mut node = Starting::among(3, 1);
-    (1..=2).for_each(|peer| node.hear(peer, LONG_AGO, None));
+    (1..=2).for_each(|peer| node.receive(peer, LONG_AGO, None));
     assert!(node.settle(GRACE).is_some());
     // The ledger held the source 3: only a vote from a later one may surround what it permits.
     for (later, source, is_trusted) in
         [(2 * EPOCH_NS, 8, true), (2 * EPOCH_NS - 1, 3, true), (2 * EPOCH_NS - 1, 8, false)]
     {
-        node.hear(3, LONG_AGO, Some(up_to(source, 9, 70)));
+        node.receive(3, LONG_AGO, Some(up_to(source, 9, 70)));
         assert!(floor(&mut node.trust, later).is_some());
         let behind = Behind { key: KEY, ledger: up_to(3, 4, 20), seen: up_to(0, 9, 70) };
         node.trust.finish_raising(Some(vec![behind]), Time(START.0 + later), &window());
@@ -304,7 +304,7 @@ fn an_old_ledger_is_no_matter_two_epochs_after_the_start() {
 fn a_source_is_raised_to_what_an_honest_peer_must_have_seen() {
     let mut node = Starting::among(6, 2);
     for (peer, source) in [(1, 9), (2, 9), (3, 7), (4, 7), (5, 6)] {
-        node.hear(peer, LONG_AGO, Some(up_to(source, 9, 70)));
+        node.receive(peer, LONG_AGO, Some(up_to(source, 9, 70)));
     }
     assert_eq!(floor(&mut node.trust, 1), Some(up_to(7, 9, 70)));
 }
@@ -324,7 +324,7 @@ fn a_claim_ends_where_a_former_process_can_have_signed_and_is_taken_once() {
 #[test]
 fn a_ledger_that_cannot_write_is_asked_again() {
     let mut node = Starting::among(6, 2);
-    (1..=6).for_each(|peer| node.hear(peer, LONG_AGO, Some(up_to(8, 9, 70))));
+    (1..=6).for_each(|peer| node.receive(peer, LONG_AGO, Some(up_to(8, 9, 70))));
     assert!(node.settle(1).is_some());
     assert!(floor(&mut node.trust, 1).is_some());
     node.trust.finish_raising(None, START, &window());
@@ -339,9 +339,9 @@ fn a_ledger_that_cannot_write_is_asked_again() {
 #[test]
 fn what_is_told_while_the_ledger_writes_is_not_lost() {
     let mut node = Starting::among(6, 2);
-    node.hear(1, LONG_AGO, Some(up_to(8, 9, 70)));
+    node.receive(1, LONG_AGO, Some(up_to(8, 9, 70)));
     assert!(floor(&mut node.trust, 1).is_some());
-    node.hear(2, LONG_AGO, Some(up_to(8, 9, 80)));
+    node.receive(2, LONG_AGO, Some(up_to(8, 9, 80)));
     node.trust.finish_raising(Some(vec![]), START, &window());
     assert_eq!(floor(&mut node.trust, 1), Some(up_to(0, 9, 80)));
 }
@@ -349,11 +349,11 @@ fn what_is_told_while_the_ledger_writes_is_not_lost() {
 #[test]
 fn doubt_begins_everything_anew() {
     let mut node = Starting::among(6, 2);
-    (1..=6).for_each(|peer| node.hear(peer, LONG_AGO, None));
+    (1..=6).for_each(|peer| node.receive(peer, LONG_AGO, None));
     assert!(node.settle(1).is_some());
     node.trust.doubt(Time(START.0 + 50));
     assert!(node.trust.clearance() == Clearance::Nothing && node.trust.awaits_claim_of(PeerIndex(1)));
-    (1..=6).for_each(|peer| node.hear(peer, LONG_AGO, None));
+    (1..=6).for_each(|peer| node.receive(peer, LONG_AGO, None));
     assert!(node.settle(51).is_some());
 }
 
@@ -372,17 +372,17 @@ fn the_operator_is_told_from_when_on_the_node_signs() {
     assert_eq!(told(2, 0, 87), (1, 103, 13, 14));
 
     let mut node = Starting::in_time(3, 1);
-    node.hear(1, LONG_AGO, None);
+    node.receive(1, LONG_AGO, None);
     node.settle(0);
     assert_eq!(node.trust.progress(&node.time, &window()).map(|check| check.answered), Some(1));
-    node.hear(2, Time(START.0 - EPOCH_NS + 1), None);
+    node.receive(2, Time(START.0 - EPOCH_NS + 1), None);
     let check = node.trust.progress(&node.time, &window()).expect("one may lie");
     assert_eq!(
         (check.answered, check.is_time_confirmed),
         (1, true),
         "the other has not been there for an epoch"
     );
-    node.hear(3, LONG_AGO, None);
+    node.receive(3, LONG_AGO, None);
     assert!(node.settle(0).is_some());
     assert_eq!(node.trust.progress(&node.time, &window()), None, "it trusts its ledger");
 }
@@ -420,12 +420,12 @@ fn what_lies_after_the_start_is_believed_only_of_more_peers_than_may_lie() {
 fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
     let mut node = Starting::in_time(3, 1);
     for (peer, linked) in [(1, LONG_AGO), (2, START)] {
-        node.hear(peer, LONG_AGO, None);
+        node.receive(peer, LONG_AGO, None);
         node.trust.set_linked_since(PeerIndex(peer), Some(linked));
     }
     assert_eq!(node.settle(GRACE), None);
     assert_eq!(node.allows(84, (9, 10)), (false, false));
-    node.hear(3, START, None);
+    node.receive(3, START, None);
     assert_eq!(node.settle(GRACE), None, "it may have been restored too");
     node.trust.set_recording_since(PeerIndex(3), Some(LONG_AGO));
     node.trust.set_linked_since(PeerIndex(3), Some(START));
@@ -436,7 +436,7 @@ fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
 fn a_peer_that_restarts_does_not_take_back_what_it_has_vouched_for() {
     let mut node = Starting::in_time(3, 1);
     let an_epoch_ago = Time(START.0 - EPOCH_NS);
-    [1, 2].into_iter().for_each(|peer| node.hear(peer, an_epoch_ago, None));
+    [1, 2].into_iter().for_each(|peer| node.receive(peer, an_epoch_ago, None));
     node.settle(GRACE);
     node.store(GRACE);
     assert_eq!(node.allows(84, (9, 10)), (true, true));

@@ -121,15 +121,15 @@ async fn announcements_shares_and_signatures_arrive() {
         speaker.host.send(&Output::Announce { to, announcement: Arc::new(announcement.clone()) });
         speaker.host.send(&Output::Shares { to, shares: shares.clone() });
         speaker.host.send(&Output::Signatures { to, set: Arc::new(set.clone()) });
-        let mut heard = Vec::new();
-        while heard.len() < 3 {
+        let mut received = Vec::new();
+        while received.len() < 3 {
             if let Event::Message(frame) = listener.wait_for(Some).await {
-                heard.push(listener.host.codec().input(&frame).expect("it is proper"));
+                received.push(listener.host.codec().input(&frame).expect("it is proper"));
             }
         }
-        assert!(heard.contains(&Input::Announced { from, announcement }));
-        assert!(heard.contains(&Input::Shares { from, shares }));
-        assert!(heard.contains(&Input::Signatures { from, set }));
+        assert!(received.contains(&Input::Announced { from, announcement }));
+        assert!(received.contains(&Input::Shares { from, shares }));
+        assert!(received.contains(&Input::Signatures { from, set }));
         std::mem::swap(&mut speaker, &mut listener);
     }
 }
@@ -148,17 +148,17 @@ async fn no_message_per_validator_is_lost() {
         let message = Arc::new(PedersenMessage::ShareKey(*key));
         speaker.host.send(&Output::Pedersen { to: SECOND, message });
     }
-    let mut heard = Vec::new();
-    while heard.len() < said.len() {
+    let mut received = Vec::new();
+    while received.len() < said.len() {
         let frame = frame(&mut listener, Channel::ShareKeys).await;
         match listener.host.codec().input(&frame).expect("it is proper") {
-            Input::Pedersen { from: FIRST, message: PedersenMessage::ShareKey(key) } => heard.push(key),
+            Input::Pedersen { from: FIRST, message: PedersenMessage::ShareKey(key) } => received.push(key),
             other => panic!("nobody said {other:?}"),
         }
     }
     said.sort_unstable();
-    heard.sort_unstable();
-    assert_eq!(heard, said);
+    received.sort_unstable();
+    assert_eq!(received, said);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

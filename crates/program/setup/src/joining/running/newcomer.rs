@@ -66,7 +66,7 @@ pub struct Admission {
 struct Call {
     host: Host,
     places: String,
-    heard: Instant,
+    last_response: Instant,
     told: Option<String>,
     tell: fn(&str),
 }
@@ -126,7 +126,7 @@ impl Newcomer {
         let Invitation { addresses, relays, params_hash, .. } = &self.invitation;
         let places = addresses.iter().cloned().chain(relays.iter().map(ToString::to_string));
         let places = places.collect::<Vec<_>>().join(", ");
-        let mut call = Call { host, places, heard: Instant::now(), told: None, tell };
+        let mut call = Call { host, places, last_response: Instant::now(), told: None, tell };
         let stored = cluster_files::load_lock(&self.directory.join(names::RUNNING_LOCK));
         let lock = match stored.ok().filter(|lock| lock.lock_hash == *params_hash) {
             Some(lock) => lock,
@@ -318,7 +318,7 @@ impl Admission {
                 None => self.newcomer.require_valid_invitation()?,
                 Some(entry) => match entry.state(unix_now()) {
                     state if is_reached(state) => return Ok(entry),
-                    State::Open if self.has_confirmed() && self.call.heard.elapsed() < SILENCE => {
+                    State::Open if self.has_confirmed() && self.call.last_response.elapsed() < SILENCE => {
                         let missing = names(entry.missing());
                         let until = utc_time(entry.suggestion.expires);
                         self.call
@@ -439,12 +439,12 @@ impl Call {
     async fn ask(&mut self, request: &Request) -> Option<Bytes> {
         let why = match self.host.ask(INVITER, &to_json(request)).await {
             Ok(answer) => {
-                self.heard = Instant::now();
+                self.last_response = Instant::now();
                 return Some(answer);
             }
             Err(why) => why,
         };
-        if self.heard.elapsed() >= SILENCE {
+        if self.last_response.elapsed() >= SILENCE {
             let question = match why {
                 Unanswered::Refused => {
                     "Is it running? The invitation may also have been withdrawn or replaced by a newer one."

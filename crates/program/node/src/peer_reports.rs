@@ -11,9 +11,9 @@ use wire::charon::PeerInfo;
 
 /// A peer's report stays when it disconnects, because that event may arrive after the report of the next connection. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Heard(Arc<Mutex<BTreeMap<PeerIndex, Operator>>>);
+pub(crate) struct PeerReports(Arc<Mutex<BTreeMap<PeerIndex, Operator>>>);
 
-impl Heard {
+impl PeerReports {
     pub(crate) fn update(&self, peer: PeerIndex, change: impl FnOnce(&mut Operator)) {
         change(self.0.lock().entry(peer).or_default());
     }
@@ -33,12 +33,12 @@ impl Heard {
     pub(crate) fn operators(&self, host: &net::Host) -> BTreeMap<PeerIndex, Operator> {
         let connected = host.connected();
         let other_shares = host.other_shares().borrow().clone();
-        let heard = self.0.lock();
+        let received = self.0.lock();
         let operator = |peer| Operator {
             is_connected: connected.contains(&peer),
             other_shares: other_shares.instead.get(&peer).copied(),
             second_shares: other_shares.beside.get(&peer).copied(),
-            ..heard.get(&peer).copied().unwrap_or_default()
+            ..received.get(&peer).copied().unwrap_or_default()
         };
         (0..=u8::MAX).map(PeerIndex).take(host.nodes()).map(|peer| (peer, operator(peer))).collect()
     }
