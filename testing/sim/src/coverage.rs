@@ -5,11 +5,11 @@
 mod expected;
 mod kinds;
 
-use duty::{Answer, Duty, DutyReport, Input, Notice, Output, Reason, To};
+use duty::{Answer, Duty, DutyReport, EngineEvent, Input, Output, Reason, To};
 use qbft::{Draft, Kind, Round};
 
 pub use self::expected::{ENOUGH_WORLDS, Expected, differences, expected};
-pub use self::kinds::{FaultKind, InputKind, MessageKind, NoticeKind, OutputKind, RefusalKind, ValueKind};
+pub use self::kinds::{EventKind, FaultKind, InputKind, MessageKind, OutputKind, RefusalKind, ValueKind};
 
 /// A case that worlds can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ pub enum Case {
     /// An engine gave this output.
     Output(OutputKind),
     /// An engine gave this notice.
-    Notice(NoticeKind),
+    Event(EventKind),
     /// An engine sent this consensus message.
     Message(MessageKind),
     /// An engine blamed a peer for this fault.
@@ -49,7 +49,7 @@ impl Case {
             .flat_map(|kind| Reason::ALL.into_iter().map(move |reason| Case::Value(*kind, reason)));
         each(InputKind::ALL, Case::Input)
             .chain(each(OutputKind::ALL, Case::Output))
-            .chain(each(NoticeKind::ALL, Case::Notice))
+            .chain(each(EventKind::ALL, Case::Event))
             .chain(each(MessageKind::ALL, Case::Message))
             .chain(each(FaultKind::ALL, Case::Fault))
             .chain(each(RefusalKind::ALL, Case::Objection))
@@ -65,7 +65,7 @@ impl Case {
         match self {
             Case::Input(_) => "inputs of engines",
             Case::Output(_) => "outputs of engines",
-            Case::Notice(_) => "notices of engines",
+            Case::Event(_) => "notices of engines",
             Case::Message(_) => "consensus messages of engines",
             Case::Fault(_) => "faults of peers",
             Case::Objection(_) => "objections of ledgers to proposed values",
@@ -87,7 +87,7 @@ impl Case {
         match self {
             Case::Input(kind) => format!("{kind:?}"),
             Case::Output(kind) => format!("{kind:?}"),
-            Case::Notice(kind) => format!("{kind:?}"),
+            Case::Event(kind) => format!("{kind:?}"),
             Case::Message(kind) => format!("{kind:?}"),
             Case::Fault(kind) => format!("{kind:?}"),
             Case::Objection(kind) | Case::Refusal(kind) => format!("{kind:?}"),
@@ -103,8 +103,8 @@ impl Case {
     /// Its position in the list of all cases.
     const fn place(self) -> usize {
         const OUTPUT: usize = InputKind::ALL.len();
-        const NOTICE: usize = OUTPUT + OutputKind::ALL.len();
-        const MESSAGE: usize = NOTICE + NoticeKind::ALL.len();
+        const EVENT: usize = OUTPUT + OutputKind::ALL.len();
+        const MESSAGE: usize = EVENT + EventKind::ALL.len();
         const FAULT: usize = MESSAGE + MessageKind::ALL.len();
         const OBJECTION: usize = FAULT + FaultKind::ALL.len();
         const REFUSAL: usize = OBJECTION + RefusalKind::ALL.len();
@@ -115,7 +115,7 @@ impl Case {
         match self {
             Case::Input(kind) => kind as usize,
             Case::Output(kind) => OUTPUT + kind as usize,
-            Case::Notice(kind) => NOTICE + kind as usize,
+            Case::Event(kind) => EVENT + kind as usize,
             Case::Message(kind) => MESSAGE + kind as usize,
             Case::Fault(kind) => FAULT + kind as usize,
             Case::Objection(kind) => OBJECTION + kind as usize,
@@ -171,19 +171,19 @@ impl WorldCoverage {
                     .filter_map(|item| item.err())
                     .for_each(|reason| self.count(Case::Submission(reason)));
             }
-            Output::Notice(notice) => self.notice(notice),
+            Output::Event(event) => self.event(event),
             _ => {}
         }
     }
 
-    fn notice(&mut self, notice: &Notice) {
-        self.count(Case::Notice(notice.into()));
-        match notice {
-            Notice::RoundTimeout { duty, round, .. } => self.ended = Some((*duty, round.next())),
-            Notice::Fault { why, .. } => self.count(Case::Fault(why.into())),
-            Notice::SigningRefused { refusal, .. } => self.count(Case::Refusal(refusal.into())),
-            Notice::Over(DutyReport { missed: Some(reason), .. }) => self.count(Case::Missed(*reason)),
-            Notice::ValueRefused { duty, reason, .. } => {
+    fn event(&mut self, event: &EngineEvent) {
+        self.count(Case::Event(event.into()));
+        match event {
+            EngineEvent::RoundTimeout { duty, round, .. } => self.ended = Some((*duty, round.next())),
+            EngineEvent::Fault { why, .. } => self.count(Case::Fault(why.into())),
+            EngineEvent::SigningRefused { refusal, .. } => self.count(Case::Refusal(refusal.into())),
+            EngineEvent::Over(DutyReport { missed: Some(reason), .. }) => self.count(Case::Missed(*reason)),
+            EngineEvent::ValueRefused { duty, reason, .. } => {
                 ValueKind::on(duty.kind).into_iter().for_each(|kind| self.count(Case::Value(kind, *reason)));
             }
             _ => {}

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use duty::{BlockStatus, Duty, Input, Notice, Output, PeerMessage, Time};
+use duty::{BlockStatus, Duty, EngineEvent, Input, Output, PeerMessage, Time};
 use qbft::Message;
 
 /// The log of a world.
@@ -194,7 +194,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         Output::StoreBrake(record) => ("store brake", None, record.open().count() as u64),
         Output::StoreSelections { from, set } => ("store selections", Some(set.duty), u64::from(from.0)),
         Output::DeleteMarker(marker) => ("delete marker", None, *marker as u64),
-        Output::Notice(_) => ("notice", None, 0),
+        Output::Event(_) => ("notice", None, 0),
     }
 }
 
@@ -285,8 +285,8 @@ fn shown_output(output: &Output) -> String {
             format!(" of beacon node {}", source.0)
         }
         Output::RankBeaconNodes(ranking) => format!(" {ranking:?}"),
-        Output::Notice(Notice::BeaconNodes(_)) => " BeaconNodes".to_owned(),
-        Output::Notice(notice) => format!(" {notice:?}"),
+        Output::Event(EngineEvent::BeaconNodes(_)) => " BeaconNodes".to_owned(),
+        Output::Event(event) => format!(" {event:?}"),
         _ => String::new(),
     }
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{ConsensusRules, Duty, DutyKind, Notice, Reason, Seat, Time};
+use duty::{ConsensusRules, Duty, DutyKind, EngineEvent, Reason, Seat, Time};
 use eth::Slot;
 use qbft::Kind;
 
@@ -239,7 +239,8 @@ impl Finished {
 
     /// When the first honest node decided the duty.
     fn decided_at(&self, duty: Duty) -> Option<Time> {
-        let is_decision = |notice: &Notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty);
+        let is_decision =
+            |event: &EngineEvent| matches!(event, EngineEvent::Decided { duty: of, .. } if *of == duty);
         let honest = (0..self.world.nodes.len()).filter(|node| !self.is_liar(*node));
         honest.filter_map(|node| self.world.when(node, is_decision)).min()
     }

@@ -47,8 +47,8 @@ mod wall_time;
 use std::collections::{BTreeMap, VecDeque};
 
 use duty::{
-    Config, ConsensusMessage, ConsensusRules, Duty, Engine, Input, Notice, Output, PartialSet, PeerMemory,
-    PeerWatermarks, Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
+    Config, ConsensusMessage, ConsensusRules, Duty, Engine, EngineEvent, Input, Output, PartialSet,
+    PeerMemory, PeerWatermarks, Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
 };
 use eth::{Address, Epoch, Fork, Genesis, Preset, Root, SignedProposal, Slot, Spec, Version};
 use qbft::{Kind, PeerIndex};
@@ -180,7 +180,7 @@ pub struct Node {
     /// The fee recipient of its cluster lock.
     pub fee_recipient: Address,
     /// Its notices.
-    pub notices: Vec<(Time, Notice)>,
+    pub events: Vec<(Time, EngineEvent)>,
     /// The requests that it refused.
     pub refusals: Vec<(Time, Asked, Reason)>,
     /// Its answers to submissions, by item.
@@ -536,7 +536,7 @@ impl Node {
             rollback_check: RollbackCheck::default(),
             workers_are_lost: false,
             fee_recipient: chain::FEE_RECIPIENT,
-            notices: Vec::new(),
+            events: Vec::new(),
             refusals: Vec::new(),
             received: Vec::new(),
             verdicts: Vec::new(),

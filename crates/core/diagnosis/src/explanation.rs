@@ -57,7 +57,7 @@ pub(crate) fn liveness_rejected(facts: &Facts) -> Option<Advice> {
 
 fn details(facts: &Facts) -> Option<Advice> {
     if facts.readiness == Readiness::SharesExpired {
-        return facts.shares_notice().map(|notice| notice.advice);
+        return facts.shares_message().map(|message| message.advice);
     }
     Some(match facts.blocker.as_ref()? {
         Blocker::KeystoresLocked => keystores_locked(),

@@ -29,7 +29,7 @@ use crate::history::Stall;
 use crate::readiness::Readiness;
 use crate::rewards::Earning;
 use crate::risk::{Degradation, Risk};
-use crate::shares::{SharesFacts, SharesNotice};
+use crate::shares::{SharesFacts, SharesMessage};
 use crate::status::{Change, Subject};
 
 /// The state of the validator client's `proposer-config.json`.
@@ -185,8 +185,8 @@ impl Facts {
         if names.is_empty() { None } else { Some(names) }
     }
 
-    pub(crate) fn shares_notice(&self) -> Option<SharesNotice> {
-        self.shares.notice(self.epoch, |peer| self.operator(peer.0.into()))
+    pub(crate) fn shares_message(&self) -> Option<SharesMessage> {
+        self.shares.message(self.epoch, |peer| self.operator(peer.0.into()))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{BeaconNodeId, Duty, DutyKind, EpochDuties, Input, Lead, Notice, Reason, Seat, Time};
+use duty::{BeaconNodeId, Duty, DutyKind, EngineEvent, EpochDuties, Input, Lead, Reason, Seat, Time};
 use eth::{Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
@@ -240,9 +240,9 @@ impl History {
     }
 
     /// Takes what the engine noticed at this time.
-    pub fn noticed(&mut self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
-        match notice {
-            Notice::Expected { duty, key } => {
+    pub fn noticed(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
+        match event {
+            EngineEvent::Expected { duty, key } => {
                 let is_slashed = self.slashed.contains(&key.0);
                 self.step(*duty, now, spec, |steps, _| {
                     steps.expected += 1;
@@ -250,20 +250,20 @@ impl History {
                     steps.slashed += usize::from(is_slashed);
                 });
             }
-            Notice::Decided { duty, round, leader, .. } => self.step(*duty, now, spec, |steps, at| {
+            EngineEvent::Decided { duty, round, leader, .. } => self.step(*duty, now, spec, |steps, at| {
                 steps.decided.get_or_insert(at);
                 steps.round = Some(round.number());
                 if duty.kind == DutyKind::Proposer {
                     steps.leader = Some(*leader);
                 }
             }),
-            Notice::BlockLed { duty, lead } => {
+            EngineEvent::BlockLed { duty, lead } => {
                 self.step(*duty, now, spec, |steps, _| steps.lead = Some(*lead))
             }
-            Notice::BlockChosen { duty, leader } => {
+            EngineEvent::BlockChosen { duty, leader } => {
                 self.step(*duty, now, spec, |steps, _| steps.author = Some(*leader))
             }
-            Notice::PartialsStored { duty, share, .. } => self.step(*duty, now, spec, |steps, at| {
+            EngineEvent::PartialsStored { duty, share, .. } => self.step(*duty, now, spec, |steps, at| {
                 let peer = share.number() - 1;
                 steps.signers.insert(peer);
                 steps.signed_by.entry(peer).or_insert(at);
@@ -271,19 +271,19 @@ impl History {
                     steps.signed.get_or_insert(at);
                 }
             }),
-            Notice::Aggregated { duty, .. } => {
+            EngineEvent::Aggregated { duty, .. } => {
                 self.step(*duty, now, spec, |steps, at| {
                     steps.complete.get_or_insert(at);
                 });
             }
             // The cluster may well have done it without this node. Only a block is looked for on the chain.
-            Notice::Over(report)
+            EngineEvent::Over(report)
                 if report.missed == Some(Reason::StartedLate) && report.duty.kind != DutyKind::Proposer =>
             {
                 self.duties.remove(&report.duty);
                 self.count_change();
             }
-            Notice::Over(report) => {
+            EngineEvent::Over(report) => {
                 if let Some(reason) = report.missed {
                     self.step(report.duty, now, spec, |steps, _| {
                         steps.missed.insert(reason);
@@ -291,7 +291,7 @@ impl History {
                     });
                 }
             }
-            Notice::Closed(tally) => {
+            EngineEvent::Closed(tally) => {
                 if let Some(steps) =
                     self.duties.get_mut(&tally.duty).filter(|steps| steps.done >= steps.expected)
                 {
@@ -448,7 +448,7 @@ mod tests {
         let duties = [(5, DutyKind::Attester), (5, DutyKind::Proposer), (6, DutyKind::Attester)];
         let duties = duties.map(|(slot, kind)| Duty::new(Slot(slot), kind));
         for duty in duties {
-            history.noticed(&Notice::Expected { duty, key }, PeerIndex(0), now, &spec);
+            history.noticed(&EngineEvent::Expected { duty, key }, PeerIndex(0), now, &spec);
         }
         let excused = duties.map(|duty| history.duties.get(&duty).map(|steps| steps.are_peers_excused));
         assert_eq!(excused, [None, Some(true), Some(false)]);
@@ -481,18 +481,18 @@ mod tests {
         let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
         let time = |slot, ms: i64| Time(spec.slot_start_ns(Slot(slot)) + ms * 1_000_000);
         let mut history = History::default();
-        let mut notice = |notice, at| history.noticed(&notice, PeerIndex(0), at, &spec);
+        let mut event = |event, at| history.noticed(&event, PeerIndex(0), at, &spec);
 
         let duty = Duty::new(Slot(70), DutyKind::Attester);
         let key = GroupKey(PublicKeyBytes([7; 48]));
-        notice(Notice::Expected { duty, key }, time(64, 0));
+        event(EngineEvent::Expected { duty, key }, time(64, 0));
         for (number, ms) in [(2, 4_010), (1, 4_020)] {
             let share = ShareIndex::new(number).expect("not zero");
-            notice(Notice::PartialsStored { duty, share, count: 1 }, time(70, ms));
+            event(EngineEvent::PartialsStored { duty, share, count: 1 }, time(70, ms));
         }
         let missed = Some(Reason::PartialsMissing);
-        notice(
-            Notice::Over(DutyReport {
+        event(
+            EngineEvent::Over(DutyReport {
                 duty,
                 key,
                 missed,
@@ -511,7 +511,7 @@ mod tests {
         for epochs in 3..=7 {
             assert!(history.duties.contains_key(&duty), "before epoch {epochs}");
             let later = Duty::new(Slot(70 + epochs * 32), DutyKind::Attester);
-            let expected = Notice::Expected { duty: later, key };
+            let expected = EngineEvent::Expected { duty: later, key };
             history.noticed(&expected, PeerIndex(0), time(later.slot.0, 0), &spec);
         }
         assert!(!history.duties.contains_key(&duty));
@@ -530,11 +530,11 @@ mod tests {
         let (duty, time) =
             (Duty::new(slot, DutyKind::Proposer), |ms| Time(spec.slot_start_ns(slot)).plus_ms(ms));
         let (value, round, leader) = (qbft::Hash([1; 32]), qbft::Round::FIRST, PeerIndex(2));
-        for notice in [
-            Notice::Expected { duty, key },
-            Notice::Decided { duty, value, round, leader, duration_ns: None },
+        for event in [
+            EngineEvent::Expected { duty, key },
+            EngineEvent::Decided { duty, value, round, leader, duration_ns: None },
         ] {
-            history.noticed(&notice, PeerIndex(0), time(500), &spec);
+            history.noticed(&event, PeerIndex(0), time(500), &spec);
         }
         assert_eq!(history.duties[&duty].outcome(slot, slot), Outcome::Open);
         history.happened(

@@ -100,7 +100,7 @@ pub fn withdrawal_addresses(definition: &Definition) -> impl Iterator<Item = Add
 }
 
 /// Tells the reader not to deposit, if any of these withdrawal addresses is a vault.
-pub fn deposit_notice(withdrawals: impl IntoIterator<Item = Address>) -> Option<&'static str> {
+pub fn deposit_warning(withdrawals: impl IntoIterator<Item = Address>) -> Option<&'static str> {
     withdrawals.into_iter().any(is_vault).then_some(
         "Never deposit or top up a validator that withdraws to a Lido vault: you would not get the ETH back. Lido funds its own \
          validators. See docs/operate/pools.md.",

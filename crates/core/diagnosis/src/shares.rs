@@ -60,14 +60,14 @@ impl NextLockFailure {
 
 /// The state of the key shares in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SharesNotice {
+pub struct SharesMessage {
     /// What has happened, with the deadline, and what to do.
     pub advice: Advice,
     /// How much the notice matters while the shares still sign.
     pub urgency: Urgency,
 }
 
-/// How much a [`SharesNotice`] matters.
+/// How much a [`SharesMessage`] matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     /// The node gets on by itself.
@@ -93,7 +93,7 @@ impl SharesFacts {
     }
 
     /// The notice for the operator, or `None` if the key shares are current.
-    pub fn notice(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<SharesNotice> {
+    pub fn message(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<SharesMessage> {
         let mut cause = self.cause(now, name)?;
         let (urgency, step) = match (&self.state, &self.next_lock_failure, self.state.remedy(now)) {
             _ if self.is_fetching() => (
@@ -115,7 +115,7 @@ impl SharesFacts {
             (_, _, Some(Remedy::RunNewNode)) => (Urgency::Reminder, self.step(Remedy::RunNewNode)),
             (_, _, Some(remedy)) => (Urgency::Alarm, self.step(remedy)),
         };
-        Some(SharesNotice { advice: Advice::new(cause, step), urgency })
+        Some(SharesMessage { advice: Advice::new(cause, step), urgency })
     }
 
     fn cause(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<String> {
@@ -192,8 +192,8 @@ mod tests {
         }
     }
 
-    fn notice(facts: &SharesFacts, now: u64) -> SharesNotice {
-        facts.notice(Epoch(now), |peer| format!("operator {peer}")).expect("the shares are not current")
+    fn message(facts: &SharesFacts, now: u64) -> SharesMessage {
+        facts.message(Epoch(now), |peer| format!("operator {peer}")).expect("the shares are not current")
     }
 
     #[test]
@@ -215,32 +215,32 @@ mod tests {
             (SharesState::Behind(LAST), Urgency::Alarm, "`phalanx restore`"),
         ] {
             let facts = facts(state);
-            let ahead = notice(&facts, 5);
+            let ahead = message(&facts, 5);
             assert!(
                 ahead.advice.cause.ends_with("expire after epoch 9, at 1970-01-01 01:04:00 UTC"),
                 "{ahead:?}"
             );
             assert!(ahead.urgency == urgency && ahead.advice.step.to_string().contains(way_out), "{ahead:?}");
-            let past = notice(&facts, 10).advice;
+            let past = message(&facts, 10).advice;
             assert!(
                 past.cause.ends_with("expired after epoch 9") && past.step == ahead.advice.step,
                 "{past:?}"
             );
         }
-        assert_eq!(facts(SharesState::Current).notice(Epoch(5), |_| String::new()), None);
-        let stopped = notice(&facts(SharesState::Contradicted(vec![PeerIndex(1), PeerIndex(2)])), 5);
+        assert_eq!(facts(SharesState::Current).message(Epoch(5), |_| String::new()), None);
+        let stopped = message(&facts(SharesState::Contradicted(vec![PeerIndex(1), PeerIndex(2)])), 5);
         assert!(stopped.advice.cause.ends_with("by operator 1 and operator 2"));
         let mut damaged = facts(SharesState::HandingOver(LAST));
         damaged.next_lock_failure =
             Some(NextLockFailure { error: "it is cut".into(), directory: "next".into() });
-        assert_eq!(notice(&damaged, 5).urgency, Urgency::Alarm);
+        assert_eq!(message(&damaged, 5).urgency, Urgency::Alarm);
     }
 
     #[test]
     fn a_restored_node_gets_five_minutes_to_fetch_its_new_key_shares() {
         for state in [SharesState::Behind(LAST), SharesState::Contradicted(vec![PeerIndex(1)])] {
             let after =
-                |seconds| notice(&SharesFacts { fetching_for_s: Some(seconds), ..facts(state.clone()) }, 20);
+                |seconds| message(&SharesFacts { fetching_for_s: Some(seconds), ..facts(state.clone()) }, 20);
             assert!(
                 after(5).urgency == Urgency::None && !after(5).advice.step.to_string().contains("phalanx")
             );
@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn only_an_operator_who_has_abandoned_a_change_is_told_how_to_keep_ended_key_shares() {
         for has_abandoned in [false, true] {
-            let told = notice(&SharesFacts { has_abandoned, ..facts(SharesState::Behind(LAST)) }, 20);
+            let told = message(&SharesFacts { has_abandoned, ..facts(SharesState::Behind(LAST)) }, 20);
             assert_eq!(told.advice.step.to_string().contains("--no-new-shares"), has_abandoned);
         }
     }

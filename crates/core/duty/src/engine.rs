@@ -56,7 +56,8 @@ use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Answer, Content, Duty, DutyKind, Input, JobId, Notice, Output, Partial, Question, Reason, RequestId, Seat,
+    Answer, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output, Partial, Question, Reason, RequestId,
+    Seat,
 };
 
 /// The most jobs that the workers may have at the same time. A submission beyond that is refused.
@@ -431,7 +432,7 @@ impl Engine {
         self.sweep_rollback_check(out);
         for duty in self.duties.waiting(DutyState::is_agreeing) {
             if now >= self.window.deadline(duty) {
-                out.push(Output::Notice(Notice::Undecided(duty)));
+                out.push(Output::Event(EngineEvent::Undecided(duty)));
             }
         }
         self.duties.sweep(now, &self.window);
@@ -532,7 +533,7 @@ impl Engine {
         for seat in seats {
             let state = self.duties.state(duty);
             if state.expect(seat) {
-                out.push(Output::Notice(Notice::Expected { duty, key: seat.key }));
+                out.push(Output::Event(EngineEvent::Expected { duty, key: seat.key }));
             }
             if state.signatures.is_published(&seat) {
                 self.mark_done(duty, seat, out);

@@ -53,13 +53,13 @@ mod doppelganger;
 mod duties;
 mod duty;
 mod engine;
+mod event;
 mod held_payload;
 mod input;
 mod judge;
 mod kinds;
 mod leader_shares;
 mod missed;
-mod notice;
 mod output;
 mod partial;
 mod partials;
@@ -88,12 +88,12 @@ pub use config::{Config, ValidatorConfig};
 pub use doppelganger::DoppelgangerEnd;
 pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings, OpenDuty};
+pub use event::{DutyFault, DutyReport, EngineEvent, SkipCause, Tally};
 pub use input::{
     Answer, BeaconNodeId, BlockPosition, BlockStatus, Combination, EpochDuties, FetchInfo, Head, HeadPayload,
     Input, JobId, PayloadMember, ProposerSlot, Question, RequestId, Submission, SyncMember,
 };
 pub use leader_shares::{Lead, LeaderShare};
-pub use notice::{DutyFault, DutyReport, Notice, SkipCause, Tally};
 pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};
 pub use partial::{Partial, PartialSet, Seat, Signed};
 pub use peer_message::{ClusterProtocol, PeerMessage, PeerStatus, SyncHead};

@@ -15,7 +15,7 @@ use slashing::{Request, Watermark};
 
 use crate::beacon_nodes::Ranking;
 use crate::{
-    Answer, BeaconNodeId, BrakeRecord, Duty, Head, JobId, Notice, PartialSet, PeerMemory, PeerMessage,
+    Answer, BeaconNodeId, BrakeRecord, Duty, EngineEvent, Head, JobId, PartialSet, PeerMemory, PeerMessage,
     RequestId, Seat, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
@@ -199,7 +199,7 @@ pub enum Output {
     },
 
     /// Something to count or to log.
-    Notice(Notice),
+    Event(EngineEvent),
 }
 
 /// A file in the data directory that makes every start take a precaution, until the engine finds the precaution unnecessary.

@@ -159,7 +159,7 @@ impl Host {
         };
         tasks.spawn(streams::serve(inbound, shutdown.clone(), serve));
         let was_connected = Arc::new(AtomicBool::new(false));
-        tasks.spawn(notice_connections(connected.clone(), Arc::clone(&was_connected), shutdown.clone()));
+        tasks.spawn(track_connections(connected.clone(), Arc::clone(&was_connected), shutdown.clone()));
         tasks.close();
         Ok((
             Host { peer_map, control, listening, answer_bytes, connected, was_connected, tasks, shutdown },
@@ -231,7 +231,7 @@ fn budget(bytes: usize, frames: usize) -> Budget {
 }
 
 /// Remembers that there was a connection to any peer. A node that refuses this one closes it at once.
-async fn notice_connections(
+async fn track_connections(
     mut connected: watch::Receiver<ConnectedPeers>,
     was_connected: Arc<AtomicBool>,
     shutdown: CancellationToken,

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use diagnosis::{beacon_nodes, protocol};
 use duty::beacon_nodes::Ranking;
-use duty::{BeaconNodeId, Duty, DutyKind, DutyReport, Notice, Output, PeerMessage, To};
+use duty::{BeaconNodeId, Duty, DutyKind, DutyReport, EngineEvent, Output, PeerMessage, To};
 use eth::Slot;
 use qbft::{PeerIndex, Round};
 use recording::replay::{ReplayError, Step, files, replay, shown_message};
@@ -116,7 +116,7 @@ fn show(step: &Step<'_>, filter: &Filter) -> anyhow::Result<()> {
     }
     let mut lines = Vec::new();
     for output in step.outputs {
-        if let Output::Notice(Notice::Over(report)) = output {
+        if let Output::Event(EngineEvent::Over(report)) = output {
             if filter.duty.is_none_or(|duty| duty == report.duty) && report.missed.is_some() {
                 lines.push(missed_duty(report));
             }
@@ -245,7 +245,7 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::FastForward(floors) => {
             format!("advance the slashing DB past the peer watermarks for {} validators", floors.len())
         }
-        Output::Notice(notice) => return describe(notice, is_fast),
+        Output::Event(event) => return describe(event, is_fast),
         Output::CheckLiveness(epoch) => format!("check which validators attested in epoch {epoch}"),
         Output::ExchangePriorities { slot, .. } => format!("exchange priorities for slot {slot}"),
         Output::AnnounceHead(head) => format!("announce the peers' head {} to validator clients", head.root),
@@ -266,11 +266,11 @@ fn review(outputs: &[Output]) -> Vec<String> {
     let name = |peer: PeerIndex| format!("peer {}", peer.0);
     for output in outputs {
         match (output, overview) {
-            (Output::Notice(Notice::BeaconNodes(reviewed)), _) => overview = Some(&**reviewed),
-            (Output::Notice(Notice::Split(_)), Some(overview)) => {
+            (Output::Event(EngineEvent::BeaconNodes(reviewed)), _) => overview = Some(&**reviewed),
+            (Output::Event(EngineEvent::Split(_)), Some(overview)) => {
                 lines.extend(beacon_nodes::split(overview, name))
             }
-            (Output::Notice(Notice::Exposure(_)), Some(overview)) => {
+            (Output::Event(EngineEvent::Exposure(_)), Some(overview)) => {
                 lines.extend(beacon_nodes::exposure(overview, name))
             }
             _ => {}
@@ -286,90 +286,97 @@ fn recipient(to: To) -> String {
     }
 }
 
-fn describe(notice: &Notice, is_fast: bool) -> Option<String> {
+fn describe(event: &EngineEvent, is_fast: bool) -> Option<String> {
     let led = |duty: &Duty, round: &Round, leader: &PeerIndex, is_fast| {
         let leader = protocol::leader_of(*duty, *round, *leader, is_fast);
         leader.map_or("(no leader)".to_owned(), |leader| format!("(leader {})", leader.0))
     };
-    Some(match notice {
-        Notice::Brake(slashed) if slashed.is_empty() => "slashing brake released".to_owned(),
-        Notice::Brake(slashed) => format!("slashing brake engaged for {} slashed validators", slashed.len()),
-        Notice::BlockChosen { duty, leader } => format!("{duty}: chose the block from peer {}", leader.0),
-        Notice::Started(duty) => format!("{duty}: started"),
-        Notice::RoundTimeout { duty, round, leader, missing } => {
+    Some(match event {
+        EngineEvent::Brake(slashed) if slashed.is_empty() => "slashing brake released".to_owned(),
+        EngineEvent::Brake(slashed) => {
+            format!("slashing brake engaged for {} slashed validators", slashed.len())
+        }
+        EngineEvent::BlockChosen { duty, leader } => {
+            format!("{duty}: chose the block from peer {}", leader.0)
+        }
+        EngineEvent::Started(duty) => format!("{duty}: started"),
+        EngineEvent::RoundTimeout { duty, round, leader, missing } => {
             format!(
                 "{duty}: round {round} {} timed out; missing: {missing:?}",
                 led(duty, round, leader, is_fast)
             )
         }
-        Notice::SkipAsked { duty, round, leader, cause } => {
+        EngineEvent::SkipAsked { duty, round, leader, cause } => {
             format!(
                 "{duty}: asked peers to skip round {round} {}: {}",
                 led(duty, round, leader, true),
                 cause.name()
             )
         }
-        Notice::Protocol(used) => {
+        EngineEvent::Protocol(used) => {
             let remedies = protocol::remedies(used, |peer| format!("peer {}", peer.0));
             let remedies: String = remedies.iter().map(|remedy| format!(" {remedy}")).collect();
             format!("the cluster uses {}.{remedies}", protocol::title(used))
         }
-        Notice::Decided { duty, round, leader, .. } => {
+        EngineEvent::Decided { duty, round, leader, .. } => {
             format!("{duty}: decided in round {round} {}", led(duty, round, leader, is_fast))
         }
-        Notice::ValueRefused { duty, round, leader, reason, refusal } => {
+        EngineEvent::ValueRefused { duty, round, leader, reason, refusal } => {
             let ledger = said_by_ledger(refusal.as_ref());
             format!("{duty}: value {} rejected: {reason}{ledger}", led(duty, round, leader, is_fast))
         }
-        Notice::BlockOptimistic { duty, block } => {
+        EngineEvent::BlockOptimistic { duty, block } => {
             format!("{duty}: value on hold, block {block} is not verified yet")
         }
-        Notice::OwnValueOptimistic { duty, block } => {
+        EngineEvent::OwnValueOptimistic { duty, block } => {
             format!("{duty}: dropped the beacon node's value, block {block} is not verified yet")
         }
-        Notice::ValueMissing { duty, senders, .. } => {
+        EngineEvent::ValueMissing { duty, senders, .. } => {
             format!("{duty}: value not received; requested from: {}", peers(senders))
         }
-        Notice::BlockLed { duty, lead } => {
+        EngineEvent::BlockLed { duty, lead } => {
             format!("{duty}: peer {} led in place of peer {}", lead.leader.0, lead.turn.0)
         }
-        Notice::BlockCopied { duty, to } => {
+        EngineEvent::BlockCopied { duty, to } => {
             format!("{duty}: peers are missing the block; sent a copy to peer {}", to.0)
         }
-        Notice::DoppelgangerFound { epoch, validators, .. } => {
+        EngineEvent::DoppelgangerFound { epoch, validators, .. } => {
             format!("another client attested for {} validators in epoch {epoch}", validators.len())
         }
-        Notice::DoppelgangerCheckEnded(why) => format!("doppelganger check finished: {why:?}"),
-        Notice::SigningRefused { duty, refusal, .. } => {
+        EngineEvent::DoppelgangerCheckEnded(why) => format!("doppelganger check finished: {why:?}"),
+        EngineEvent::SigningRefused { duty, refusal, .. } => {
             format!("{duty}: blocked by slashing protection: {refusal}")
         }
-        Notice::Fault { peer, duty, why } => format!("{duty}: peer {} {why}", peer.0),
-        Notice::Aggregated { duty, count, .. } => format!("{duty}: {count} signatures aggregated"),
-        Notice::HeadsDiffered { duty, heads } => {
+        EngineEvent::Fault { peer, duty, why } => format!("{duty}: peer {} {why}", peer.0),
+        EngineEvent::Aggregated { duty, count, .. } => format!("{duty}: {count} signatures aggregated"),
+        EngineEvent::HeadsDiffered { duty, heads } => {
             format!("{duty}: validator clients signed {heads} different heads")
         }
-        Notice::LedgerTrusted(reason) => format!("slashing DB trusted: {reason:?}"),
-        Notice::LedgerBehind { validators, peers, .. } => {
+        EngineEvent::LedgerTrusted(reason) => format!("slashing DB trusted: {reason:?}"),
+        EngineEvent::LedgerBehind { validators, peers, .. } => {
             format!("slashing DB was behind for {validators} validators, according to peers {peers:?}")
         }
-        Notice::FalseWatermarks(peer) => format!("peer {} sent impossible watermarks", peer.0),
-        Notice::RunsTwice { status, peers, .. } => {
+        EngineEvent::FalseWatermarks(peer) => format!("peer {} sent impossible watermarks", peer.0),
+        EngineEvent::RunsTwice { status, peers, .. } => {
             format!("duplicate node running, according to peers {peers:?}: {status:?}")
         }
-        Notice::PeerRunsTwice { peer, .. } => format!("peer {}: duplicate node running", peer.0),
-        Notice::PeerRunsOnce(peer) => format!("peer {}: duplicate node stopped", peer.0),
-        Notice::ExitSigned(key, ..) => format!("received a partial exit signature for {key}"),
-        Notice::PrioritiesAgreed { duty, common } => {
+        EngineEvent::PeerRunsTwice { peer, .. } => format!("peer {}: duplicate node running", peer.0),
+        EngineEvent::PeerRunsOnce(peer) => format!("peer {}: duplicate node stopped", peer.0),
+        EngineEvent::ExitSigned(key, ..) => format!("received a partial exit signature for {key}"),
+        EngineEvent::PrioritiesAgreed { duty, common } => {
             format!("{duty}: {} nodes reported their priorities", common.reports.len())
         }
-        Notice::BeaconNode { source, condition } => {
+        EngineEvent::BeaconNode { source, condition } => {
             format!("beacon node {} is {}", source.0, beacon_nodes::condition(*condition))
         }
-        Notice::Split(sides) if sides.is_empty() => "beacon nodes agree again".to_owned(),
+        EngineEvent::Split(sides) if sides.is_empty() => "beacon nodes agree again".to_owned(),
         // `review` shows these, because they need each other.
-        Notice::BeaconNodes(_) | Notice::Split(_) | Notice::Exposure(_) => return None,
-        Notice::Undecided(duty) => format!("{duty}: expired without consensus"),
-        Notice::PartialsStored { .. } | Notice::Expected { .. } | Notice::Over(_) | Notice::Closed(_) => {
+        EngineEvent::BeaconNodes(_) | EngineEvent::Split(_) | EngineEvent::Exposure(_) => return None,
+        EngineEvent::Undecided(duty) => format!("{duty}: expired without consensus"),
+        EngineEvent::PartialsStored { .. }
+        | EngineEvent::Expected { .. }
+        | EngineEvent::Over(_)
+        | EngineEvent::Closed(_) => {
             return None;
         }
     })
@@ -409,10 +416,10 @@ mod tests {
                 contradicted: Vec::new(),
                 needs_spares: true,
             }),
-            Output::Notice(Notice::BeaconNodes(Default::default())),
-            Output::Notice(Notice::BeaconNode { source, condition: Condition::OtherFork }),
-            Output::Notice(Notice::Split(Vec::new())),
-            Output::Notice(Notice::Exposure(Exposure::default())),
+            Output::Event(EngineEvent::BeaconNodes(Default::default())),
+            Output::Event(EngineEvent::BeaconNode { source, condition: Condition::OtherFork }),
+            Output::Event(EngineEvent::Split(Vec::new())),
+            Output::Event(EngineEvent::Exposure(Exposure::default())),
         ];
         assert_eq!(
             outputs
@@ -435,7 +442,7 @@ mod tests {
     fn the_fast_protocol_is_explained_and_its_statuses_are_left_out() {
         let (duty, round, leader) = (Duty::new(Slot(12), DutyKind::Attester), Round::FIRST, PeerIndex(2));
         let (value, send) = (qbft::Hash([1; 32]), |message| Output::SendMessage { to: To::All, message });
-        let decided = Notice::Decided { duty, value, round, leader, duration_ns: None };
+        let decided = EngineEvent::Decided { duty, value, round, leader, duration_ns: None };
         assert_eq!(describe(&decided, false).expect("a line"), "12/attester: decided in round 1 (leader 2)");
         let status = duty::PeerStatus {
             votes_from: None,
@@ -448,12 +455,17 @@ mod tests {
         };
         let outputs = [
             send(PeerMessage::Status(status)),
-            Output::Notice(Notice::Protocol(duty::ClusterProtocol::default())),
-            Output::Notice(Notice::SkipAsked { duty, round, leader, cause: duty::SkipCause::ViewsDiffer }),
+            Output::Event(EngineEvent::Protocol(duty::ClusterProtocol::default())),
+            Output::Event(EngineEvent::SkipAsked {
+                duty,
+                round,
+                leader,
+                cause: duty::SkipCause::ViewsDiffer,
+            }),
             send(PeerMessage::Skip { duty, round: round.next() }),
-            Output::Notice(decided),
+            Output::Event(decided),
             send(PeerMessage::ValueRequest { duty, hash: value }),
-            Output::Notice(Notice::ValueMissing { duty, value, senders: vec![leader] }),
+            Output::Event(EngineEvent::ValueMissing { duty, value, senders: vec![leader] }),
         ];
         assert_eq!(
             outputs.iter().filter_map(|output| line(output, true)).collect::<Vec<_>>(),

@@ -289,7 +289,7 @@ impl Run {
             let has_slept = self.clock.now_ns() < end_ns;
             self.clock.until(end_ns).await;
             self.measure_delay(slot, end_ns, has_slept, progress);
-            self.nodes.notice_exits(progress);
+            self.nodes.detect_exits(progress);
             self.chain.observe(slot).await;
             if number <= options.slots {
                 if let Some(chain) = self.chain.embedded() {

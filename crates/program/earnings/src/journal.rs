@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{Content, Duty, DutyKind, Input, Notice, Reason, Tally};
+use duty::{Content, Duty, DutyKind, EngineEvent, Input, Reason, Tally};
 use eth::{BuilderBid, Epoch, Slot, Spec, ValidatorIndex};
 use parking_lot::Mutex;
 use qbft::{Hash, PeerIndex};
@@ -102,19 +102,19 @@ impl Seen {
 
 impl Journal {
     /// Takes a notice of the engine.
-    pub fn noticed(&self, notice: &Notice, me: PeerIndex, now: Slot, spec: &Spec) {
-        match notice {
-            Notice::Expected { duty, .. } => self.note(*duty, now, spec, |seen| {
+    pub fn noticed(&self, event: &EngineEvent, me: PeerIndex, now: Slot, spec: &Spec) {
+        match event {
+            EngineEvent::Expected { duty, .. } => self.note(*duty, now, spec, |seen| {
                 seen.present
                     .get_or_insert_with(|| self.connected.lock().iter().copied().chain([me]).collect());
             }),
-            Notice::Decided { duty, value, .. } => {
+            EngineEvent::Decided { duty, value, .. } => {
                 self.note(*duty, now, spec, |seen| seen.decided = Some(*value))
             }
-            Notice::BlockChosen { duty, leader } => {
+            EngineEvent::BlockChosen { duty, leader } => {
                 self.note(*duty, now, spec, |seen| seen.author = Some(*leader))
             }
-            Notice::Over(report) => self.note(report.duty, now, spec, |seen| {
+            EngineEvent::Over(report) => self.note(report.duty, now, spec, |seen| {
                 let miss = report.missed.map(|reason| {
                     let tells = reason.peers_could_sign() && !report.participants.is_empty();
                     Miss { reason, absent: tells.then(|| report.absent.clone()) }
@@ -125,7 +125,7 @@ impl Journal {
                     seen.missed.entry(report.key).or_insert(miss);
                 }
             }),
-            Notice::Closed(tally) => {
+            EngineEvent::Closed(tally) => {
                 if let Some(seen) = self.seen.lock().duties.get_mut(&tally.duty).and_then(Arc::get_mut) {
                     seen.ended.shrink_to_fit();
                 }

@@ -8,7 +8,7 @@ use beacon::api::{Details, Validator, ValidatorStatus};
 use beacon::client::{AttestationReward, AttestationRewards};
 use bls::ShareIndex;
 use cluster::GroupKey;
-use duty::{Duty, DutyKind, DutyReport, Notice, Reason, Tally};
+use duty::{Duty, DutyKind, DutyReport, EngineEvent, Reason, Tally};
 use eth::{Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, Slot, Spec, ValidatorIndex, Version};
 use qbft::{Hash, PeerIndex};
 use tempfile::TempDir;
@@ -70,8 +70,8 @@ fn attest(journal: &Journal, slot: u64, validator: u64, missed: Option<Reason>, 
     let participants = signers.iter().map(|peer| ShareIndex::new(peer + 1).expect("not zero")).collect();
     let absent = (0..4).filter(|peer| !signers.contains(peer)).map(PeerIndex).collect();
     let report = DutyReport { duty, key, missed, refusal: None, participants, absent };
-    for notice in [Notice::Expected { duty, key }, Notice::Over(report)] {
-        journal.noticed(&notice, PeerIndex(0), Slot(slot), &spec());
+    for event in [EngineEvent::Expected { duty, key }, EngineEvent::Over(report)] {
+        journal.noticed(&event, PeerIndex(0), Slot(slot), &spec());
     }
 }
 
@@ -81,7 +81,7 @@ fn signatures(duties: &[&[usize]]) -> Signatures {
         let duty = Duty::new(Slot(40), DutyKind::Attester);
         let tally =
             Tally { duty, expected: 10, done: 0, missed: BTreeSet::new(), partials: partials.to_vec() };
-        journal.noticed(&Notice::Closed(tally), PeerIndex(0), Slot(72), &spec());
+        journal.noticed(&EngineEvent::Closed(tally), PeerIndex(0), Slot(72), &spec());
     }
     journal.take_signatures()
 }
@@ -179,7 +179,7 @@ fn signatures_that_nobody_takes_are_kept_for_the_latest_five_epochs() {
         for slot in (0..count * 32).step_by(16).map(Slot) {
             let (duty, partials) = (Duty::new(slot, DutyKind::Attester), vec![3, 3, 3, 1]);
             let tally = Tally { duty, expected: 3, done: 3, missed: BTreeSet::new(), partials };
-            journal.noticed(&Notice::Closed(tally), PeerIndex(0), slot, &spec());
+            journal.noticed(&EngineEvent::Closed(tally), PeerIndex(0), slot, &spec());
         }
         let expected = (count.saturating_sub(5)..count).map(|epoch| (Epoch(epoch), (6, vec![6, 6, 6, 2])));
         assert_eq!(journal.take_signatures().epochs, BTreeMap::from_iter(expected));

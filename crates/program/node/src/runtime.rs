@@ -116,7 +116,7 @@ pub(crate) struct Runtime {
     common: Option<priorities::Common>,
     /// A head that the engine has just followed. It may complete a proposal, which the engine is told after its step.
     followed: Option<duty::Head>,
-    published: telemetry::notices::PublishedLog,
+    published: telemetry::event_log::PublishedLog,
 }
 
 impl Runtime {
@@ -125,7 +125,7 @@ impl Runtime {
         let stored_exits = parts.exits.load();
         Runtime {
             began: parts.clock.now(),
-            published: telemetry::notices::PublishedLog::new(parts.engine.threshold()),
+            published: telemetry::event_log::PublishedLog::new(parts.engine.threshold()),
             parts,
             waiting: BTreeMap::new(),
             next_request: 0,

@@ -9,7 +9,7 @@ use cluster::{GroupKey, Lock, NodePublicKey};
 use diagnosis::beacon_nodes;
 use diagnosis::protocol::is_fast;
 use duty::{
-    BeaconNodeId, BlockStatus, Config, ConsensusRules, Duty, Engine, Input, JobId, Notice, Output,
+    BeaconNodeId, BlockStatus, Config, ConsensusRules, Duty, Engine, EngineEvent, Input, JobId, Output,
     PeerMessage, PeerStatus, Time, ValidatorConfig,
 };
 use eth::{Address, PublicKeyBytes, Root, Spec};
@@ -231,7 +231,7 @@ impl Actor {
         for output in &outputs {
             match output {
                 Output::Permit { duty, request } => drop(self.requests.insert(*duty, request.clone())),
-                Output::Notice(Notice::Protocol(protocol)) => self.is_fast = is_fast(protocol),
+                Output::Event(EngineEvent::Protocol(protocol)) => self.is_fast = is_fast(protocol),
                 _ => {}
             }
         }

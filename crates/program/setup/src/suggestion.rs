@@ -73,8 +73,9 @@ pub fn details(lock: &Lock, present: &BuilderList, content: &Content) -> Vec<Str
                     shown_address(group.fee_recipient)
                 ));
             }
-            lines
-                .extend(lido::deposit_notice(groups.iter().map(|group| group.withdrawal)).map(str::to_owned));
+            lines.extend(
+                lido::deposit_warning(groups.iter().map(|group| group.withdrawal)).map(str::to_owned),
+            );
             warnings.extend(burn::validator_warnings(chain, &new_addresses(groups)));
             warnings.extend(unknown_withdrawal_addresses(lock, groups));
         }

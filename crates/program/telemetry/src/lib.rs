@@ -21,11 +21,11 @@
 
 pub mod alerts;
 pub mod dashboard;
+pub mod event_log;
 mod health;
 pub mod logging;
 pub mod metrics;
 pub mod monitor;
-pub mod notices;
 pub mod panics;
 pub mod starting;
 pub mod usage;

@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 use cluster::GroupKey;
 use diagnosis::Identity;
 use duty::priority::CommonPriorities;
-use duty::{Duty, DutyKind, Notice, Time};
+use duty::{Duty, DutyKind, EngineEvent, Time};
 use eth::Spec;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -344,63 +344,65 @@ impl Metrics {
     }
 
     /// Counts what the engine noticed.
-    pub fn count(&self, notice: &Notice, now: Time, spec: &Spec) {
-        match notice {
-            Notice::RoundTimeout { .. }
-            | Notice::SkipAsked { .. }
-            | Notice::Undecided(_)
-            | Notice::Decided { .. }
-            | Notice::ValueRefused { .. }
-            | Notice::ValueMissing { .. }
-            | Notice::Protocol(_) => self.consensus.count(notice, now, spec),
+    pub fn count(&self, event: &EngineEvent, now: Time, spec: &Spec) {
+        match event {
+            EngineEvent::RoundTimeout { .. }
+            | EngineEvent::SkipAsked { .. }
+            | EngineEvent::Undecided(_)
+            | EngineEvent::Decided { .. }
+            | EngineEvent::ValueRefused { .. }
+            | EngineEvent::ValueMissing { .. }
+            | EngineEvent::Protocol(_) => self.consensus.count(event, now, spec),
             // Not a refusal: the beacon node may verify the block within the round.
-            Notice::BlockOptimistic { .. }
-            | Notice::OwnValueOptimistic { .. }
-            | Notice::BlockChosen { .. }
-            | Notice::BlockLed { .. }
-            | Notice::BlockCopied { .. }
-            | Notice::DoppelgangerFound { .. }
-            | Notice::DoppelgangerCheckEnded(_) => {}
+            EngineEvent::BlockOptimistic { .. }
+            | EngineEvent::OwnValueOptimistic { .. }
+            | EngineEvent::BlockChosen { .. }
+            | EngineEvent::BlockLed { .. }
+            | EngineEvent::BlockCopied { .. }
+            | EngineEvent::DoppelgangerFound { .. }
+            | EngineEvent::DoppelgangerCheckEnded(_) => {}
             // The readiness shows it.
-            Notice::Brake(_) => {}
-            Notice::SigningRefused { duty, refusal, .. } => {
+            EngineEvent::Brake(_) => {}
+            EngineEvent::SigningRefused { duty, refusal, .. } => {
                 let label = OfReason { duty: duty.kind.name(), reason: refusal.code() };
                 self.refusals.get_or_create(&label).inc();
             }
-            Notice::Fault { peer, duty, .. } => {
+            EngineEvent::Fault { peer, duty, .. } => {
                 self.faults.get_or_create(&self.of_peer(*duty, usize::from(peer.0))).inc();
             }
-            Notice::PartialsStored { duty, share, count } => {
+            EngineEvent::PartialsStored { duty, share, count } => {
                 let peer_idx = (share.number() - 1).to_string();
                 let label = OfPeerIndex { duty: duty.kind.name(), peer_idx };
                 let stored = self.stored.get_or_create(&label);
                 let delay_s = delay_s(spec, *duty, now);
                 (0..*count).for_each(|_| stored.observe(delay_s));
             }
-            Notice::HeadsDiffered { duty, .. } => {
+            EngineEvent::HeadsDiffered { duty, .. } => {
                 self.heads_differed.get_or_create(&of(*duty)).inc();
             }
-            Notice::Aggregated { duty, duration_ns, .. } => {
+            EngineEvent::Aggregated { duty, duration_ns, .. } => {
                 self.aggregated.get_or_create(&of(*duty)).observe(*duration_ns as f64 / 1e9);
             }
-            Notice::Expected { duty, .. } if duty.kind.has_consensus() => {
+            EngineEvent::Expected { duty, .. } if duty.kind.has_consensus() => {
                 self.duties.get_or_create(&of(*duty)).inc();
             }
-            Notice::ExitSigned(key, ..) => {
+            EngineEvent::ExitSigned(key, ..) => {
                 let pubkey = validators::short(&key.to_string());
                 self.exits.get_or_create(&OfKey { pubkey }).inc();
             }
-            Notice::PrioritiesAgreed { common, .. } => self.priorities.show(common),
-            Notice::BeaconNodes(overview) => self.beacon_nodes.show(overview, &self.peers),
-            Notice::BeaconNode { .. } | Notice::Split(_) | Notice::Exposure(_) => {}
-            Notice::Closed(tally) => self.tracker.closed(tally),
-            Notice::Started(_) | Notice::Expected { .. } | Notice::Over(_) => {}
-            Notice::LedgerTrusted(_)
-            | Notice::LedgerBehind { .. }
-            | Notice::FalseWatermarks(_)
-            | Notice::RunsTwice { .. }
-            | Notice::PeerRunsTwice { .. }
-            | Notice::PeerRunsOnce(_) => self.rollback.count(notice, |peer| self.name(usize::from(peer.0))),
+            EngineEvent::PrioritiesAgreed { common, .. } => self.priorities.show(common),
+            EngineEvent::BeaconNodes(overview) => self.beacon_nodes.show(overview, &self.peers),
+            EngineEvent::BeaconNode { .. } | EngineEvent::Split(_) | EngineEvent::Exposure(_) => {}
+            EngineEvent::Closed(tally) => self.tracker.closed(tally),
+            EngineEvent::Started(_) | EngineEvent::Expected { .. } | EngineEvent::Over(_) => {}
+            EngineEvent::LedgerTrusted(_)
+            | EngineEvent::LedgerBehind { .. }
+            | EngineEvent::FalseWatermarks(_)
+            | EngineEvent::RunsTwice { .. }
+            | EngineEvent::PeerRunsTwice { .. }
+            | EngineEvent::PeerRunsOnce(_) => {
+                self.rollback.count(event, |peer| self.name(usize::from(peer.0)))
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use duty::{Duty, DutyKind, Notice, Output, PeerMessage, Time, To};
+use duty::{Duty, DutyKind, EngineEvent, Output, PeerMessage, Time, To};
 use eth::Spec;
 
 use super::invariant::{Invariant, Verdict, ensure};
@@ -45,12 +45,12 @@ impl Lifetimes {
             })
         };
         match output {
-            Output::Notice(Notice::Expected { duty, .. }) => {
+            Output::Event(EngineEvent::Expected { duty, .. }) => {
                 let (seats, since) = self.open.entry((node, *duty)).or_default();
                 (*seats, *since) = (*seats + 1, now);
                 Ok(())
             }
-            Output::Notice(Notice::Over(report)) => self.reported(node, report.duty),
+            Output::Event(EngineEvent::Over(report)) => self.reported(node, report.duty),
             // Duties are dropped once a slot, and rounds go on until then.
             Output::Send { duty, .. } => is_in_time(*duty, spec.slot_duration_ns()),
             Output::SendMessage { message: PeerMessage::Skip { duty, .. }, .. } => {
@@ -97,7 +97,7 @@ mod tests {
     fn a_duty_without_a_report_and_one_with_two_are_found() {
         let (world, duty) = (World::new(Settings::default()), proposing(4));
         let mut lifetimes = Lifetimes::default();
-        let expected = Output::Notice(Notice::Expected { duty, key: key(1) });
+        let expected = Output::Event(EngineEvent::Expected { duty, key: key(1) });
         assert_eq!(lifetimes.output(0, &expected, world.at(4, 0), &world.spec), Ok(()));
         let is_overdue = |slot| lifetimes.none_is_overdue(0, world.at(slot, 0), &world.spec).is_err();
         assert_eq!((is_overdue(6), is_overdue(7)), (false, true));

@@ -2,7 +2,7 @@
 
 use duty::Reason;
 
-use super::{Case, Coverage, FaultKind, InputKind, NoticeKind, OutputKind, RefusalKind, ValueKind};
+use super::{Case, Coverage, EventKind, FaultKind, InputKind, OutputKind, RefusalKind, ValueKind};
 
 /// Worlds that a run needs for the comparison.
 pub const ENOUGH_WORLDS: u64 = 10_000;
@@ -57,21 +57,21 @@ pub fn expected(case: Case) -> Expected {
             Expected::Unreached("the nodes of worlds crash, and only scenarios stop one")
         }
         Case::Output(OutputKind::TakeUpWallTime) => FEW,
-        Case::Notice(NoticeKind::DecidedWithoutStart) => {
+        Case::Event(EventKind::DecidedWithoutStart) => {
             Expected::Unreached("no node decides a duty before it has begun it")
         }
-        Case::Notice(
-            NoticeKind::TrustedBeforeGenesis | NoticeKind::TrustedAlone | NoticeKind::TrustedByOperator,
+        Case::Event(
+            EventKind::TrustedBeforeGenesis | EventKind::TrustedAlone | EventKind::TrustedByOperator,
         ) => Expected::Unreached("no notice is given if the ledger is trusted from the start"),
         // Few worlds are long enough for a node that waits because no peer answers.
-        Case::Notice(NoticeKind::TrustedAfterWaiting) => FEW,
+        Case::Event(EventKind::TrustedAfterWaiting) => FEW,
         // Real duplicates count as liars, whose engines are not counted here.
-        Case::Notice(NoticeKind::RunsTwiceAndIsOlder | NoticeKind::RunsTwiceAndIsNewer) => FEW,
+        Case::Event(EventKind::RunsTwiceAndIsOlder | EventKind::RunsTwiceAndIsNewer) => FEW,
         Case::Fault(FaultKind::UnknownPeer) => WIRE,
         Case::Fault(FaultKind::DecidedTwice) => Expected::Unreached("a proof of a decision is not a vote"),
         Case::Fault(FaultKind::TooManyExits) => LONG,
         Case::Fault(FaultKind::TooManyValues | FaultKind::ConflictingDecision) => FEW,
-        Case::Input(_) | Case::Output(_) | Case::Notice(_) | Case::Message(_) | Case::Fault(_) => YES,
+        Case::Input(_) | Case::Output(_) | Case::Event(_) | Case::Message(_) | Case::Fault(_) => YES,
     }
 }
 

@@ -1,7 +1,7 @@
 //! The beacon nodes of a node: their faults, what they report unasked, and which of them get a request that names none.
 
 use duty::beacon_nodes::{BeaconRules, Ranking, Role, SyncStatus};
-use duty::{BeaconNodeId, Duty, Head, Input, Notice, Output, PeerMessage, Time};
+use duty::{BeaconNodeId, Duty, EngineEvent, Head, Input, Output, PeerMessage, Time};
 use eth::{Root, Slot};
 
 use super::beacon::Beacon;
@@ -159,8 +159,11 @@ pub(super) fn is_of_watch(output: &Output) -> bool {
             | Output::RankBeaconNodes(_)
             | Output::FollowHead { .. }
             | Output::SendMessage { message: PeerMessage::BeaconNodes(_), .. }
-            | Output::Notice(
-                Notice::BeaconNodes(_) | Notice::BeaconNode { .. } | Notice::Split(_) | Notice::Exposure(_)
+            | Output::Event(
+                EngineEvent::BeaconNodes(_)
+                    | EngineEvent::BeaconNode { .. }
+                    | EngineEvent::Split(_)
+                    | EngineEvent::Exposure(_)
             )
     )
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use cluster::GroupKey;
-use duty::{Duty, DutyKind, Notice, Reason, Seat, Signed, Time};
+use duty::{Duty, DutyKind, EngineEvent, Reason, Seat, Signed, Time};
 use eth::{AttestationData, Root, Slot};
 use qbft::PeerIndex;
 
@@ -73,7 +73,7 @@ impl World {
 
     fn check_completed(&self, node: usize, duty: Duty, seat: Seat) -> Verdict {
         // Only the node that holds the payload can publish the block. The others must learn that it has.
-        let is_reported = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == duty && report.missed.is_none());
+        let is_reported = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == duty && report.missed.is_none());
         let is_left_to_builder = duty.kind == DutyKind::Proposer
             && !self.chain.is_gloas(duty.slot)
             && self.builder_of(duty.slot).is_some_and(|builder| builder != node);
@@ -127,9 +127,9 @@ impl World {
             || self.has_voted_elsewhere(duty, seat)
             || self.has_lost_its_builder(duty);
         ensure(is_done, Invariant::EveryDutyIsPublished, || {
-            let reports = self.nodes.iter().flat_map(|node| &node.notices);
-            let whys = reports.filter_map(|(_, notice)| match notice {
-                Notice::Over(report) if report.duty == duty && report.key == seat.key => report.missed,
+            let reports = self.nodes.iter().flat_map(|node| &node.events);
+            let whys = reports.filter_map(|(_, event)| match event {
+                EngineEvent::Over(report) if report.duty == duty && report.key == seat.key => report.missed,
                 _ => None,
             });
             let whys = whys.map(Reason::code).collect::<Vec<_>>();
@@ -175,7 +175,7 @@ impl World {
             if self.routine_fault.is_some() { 2 * plain_ms + 5 * self.settings.delay_ms.1 } else { plain_ms };
         let end = Time(self.at(duty.slot.0, length_ms).0 + due_ns);
         let decided =
-            self.when(node, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));
+            self.when(node, |event| matches!(event, EngineEvent::Decided { duty: of, .. } if *of == duty));
         self.may_skip_rounds() && decided.is_some_and(|at| at <= end)
     }
 
@@ -260,15 +260,15 @@ impl World {
 
     /// The round in which a node decided the duty.
     pub fn decided_in(&self, node: usize, duty: Duty) -> Option<u64> {
-        self.nodes[node].notices.iter().find_map(|(_, notice)| match notice {
-            Notice::Decided { duty: decided, round, .. } if *decided == duty => Some(round.number()),
+        self.nodes[node].events.iter().find_map(|(_, event)| match event {
+            EngineEvent::Decided { duty: decided, round, .. } if *decided == duty => Some(round.number()),
             _ => None,
         })
     }
 
     /// The time of a node's first notice that fits.
-    pub fn when(&self, node: usize, fits: impl Fn(&Notice) -> bool) -> Option<Time> {
-        self.nodes[node].notices.iter().find(|(_, notice)| fits(notice)).map(|(at, _)| *at)
+    pub fn when(&self, node: usize, fits: impl Fn(&EngineEvent) -> bool) -> Option<Time> {
+        self.nodes[node].events.iter().find(|(_, event)| fits(event)).map(|(at, _)| *at)
     }
 
     /// Whether the node sent partial signatures for the duty.
@@ -304,20 +304,20 @@ impl World {
 
     /// The reasons for which a node refused values for the duty.
     pub fn refused(&self, node: usize, duty: Duty) -> Vec<Reason> {
-        let reason = |(_, notice): &(Time, Notice)| match notice {
-            Notice::ValueRefused { duty: refused, reason, .. } if *refused == duty => Some(*reason),
+        let reason = |(_, event): &(Time, EngineEvent)| match event {
+            EngineEvent::ValueRefused { duty: refused, reason, .. } if *refused == duty => Some(*reason),
             _ => None,
         };
-        self.nodes[node].notices.iter().filter_map(reason).collect()
+        self.nodes[node].events.iter().filter_map(reason).collect()
     }
 
     /// The faults that a node found in its peers.
     pub fn faults(&self, node: usize) -> Vec<(PeerIndex, duty::DutyFault)> {
-        let fault = |(_, notice): &(Time, Notice)| match notice {
-            Notice::Fault { peer, why, .. } => Some((*peer, *why)),
+        let fault = |(_, event): &(Time, EngineEvent)| match event {
+            EngineEvent::Fault { peer, why, .. } => Some((*peer, *why)),
             _ => None,
         };
-        self.nodes[node].notices.iter().filter_map(fault).collect()
+        self.nodes[node].events.iter().filter_map(fault).collect()
     }
 }
 

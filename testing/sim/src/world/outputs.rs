@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use duty::{
-    ConsensusMessage, Duty, DutyFault, DutyKind, Input, Marker, Notice, Output, PartialSet, PeerMessage,
+    ConsensusMessage, Duty, DutyFault, DutyKind, EngineEvent, Input, Marker, Output, PartialSet, PeerMessage,
     Publication, Seat, To, Value,
 };
 use eth::SignedProposal;
@@ -80,31 +80,31 @@ impl World {
             Output::WatermarkReply { query, reply } => self.reply_watermarks(node, query, reply),
             Output::FastForward(seen) => self.fast_forward(node, &seen),
             Output::StoreWatermarks(memory) => self.nodes[node].rollback_check.memory = memory,
-            Output::Notice(notice) => {
-                if let Notice::Started(duty) = &notice {
+            Output::Event(event) => {
+                if let EngineEvent::Started(duty) = &event {
                     let it = &self.nodes[node];
                     let slot = self.spec.slot_at_ns(it.clock.local(self.now).0);
                     self.checks.began((node, it.restarts), *duty, slot);
                 }
-                if let Notice::LedgerBehind { peers, .. } = &notice
+                if let EngineEvent::LedgerBehind { peers, .. } = &event
                     && peers.iter().all(|peer| self.checks.liars.contains(&usize::from(peer.0)))
                 {
                     self.checks.excluded.insert(self.nodes[node].peer);
                 }
-                if let Notice::Decided { duty, value, .. } = &notice
+                if let EngineEvent::Decided { duty, value, .. } = &event
                     && self.is_honest(node)
                 {
                     self.checks.agreed(self.nodes[node].peer, *duty, *value);
                 }
-                if let Notice::Decided { duty, round, .. } = &notice {
+                if let EngineEvent::Decided { duty, round, .. } = &event {
                     let at = self.moment(*duty);
                     self.meter.decided(node, *duty, *round, at);
                 }
-                if let Notice::Fault {
+                if let EngineEvent::Fault {
                     peer,
                     duty,
                     why: why @ (DutyFault::TooManyValueRequests | DutyFault::WrongPayload),
-                } = &notice
+                } = &event
                 {
                     let is_right =
                         self.checks.liars.contains(&usize::from(peer.0)) || self.checks.has_too_many_liars();
@@ -112,9 +112,9 @@ impl World {
                         format!("node {node} says of {duty} that node {peer} {why}")
                     });
                 }
-                let is_judged = matches!(notice, Notice::Decided { .. } | Notice::Over(_));
+                let is_judged = matches!(event, EngineEvent::Decided { .. } | EngineEvent::Over(_));
                 if is_judged || self.settings.is_observed {
-                    self.nodes[node].notices.push((self.now, notice));
+                    self.nodes[node].events.push((self.now, event));
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Paired worlds that differ in one beacon node of three at each node.
 
 use duty::beacon_nodes::Role;
-use duty::{ConsensusRules, Duty, Notice};
+use duty::{ConsensusRules, Duty, EngineEvent};
 use eth::Slot;
 use sim::world::beacon::Beacon;
 use sim::world::{BeaconSetup, EndpointFault, Settings, World, attesting, proposing};
@@ -33,7 +33,7 @@ fn run(blocks_ms: &[i64], fault: Option<(usize, EndpointFault)>) -> World {
 /// How many milliseconds later than in the other world the first node has decided the duty.
 fn later_ms(world: &World, other: &World, duty: Duty) -> i64 {
     let decided = |world: &World| {
-        let at = world.when(0, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));
+        let at = world.when(0, |event| matches!(event, EngineEvent::Decided { duty: of, .. } if *of == duty));
         at.unwrap_or_else(|| panic!("{duty} is not decided")).0 / 1_000_000
     };
     decided(world) - decided(other)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use duty::beacon_nodes::{
     BeaconReport, ClientCode, Clients, Condition, EndpointReport, Exposure, Harm, Layer, Role,
 };
-use duty::{ConsensusRules, Notice};
+use duty::{ConsensusRules, EngineEvent};
 use eth::Slot;
 use sim::byzantine::Liar;
 use sim::world::fake::Random;
@@ -169,7 +169,8 @@ impl Placement {
                 .any(|it| (0..it.roles.len()).any(|position| (it.faulty >> position & 1 == 1) == is_faulty))
         };
         for node in 0..self.operators.len() {
-            let alarm = world.when(node, |notice| matches!(notice, Notice::Split(sides) if sides.len() == 2));
+            let alarm =
+                world.when(node, |event| matches!(event, EngineEvent::Split(sides) if sides.len() == 2));
             let is_in_time = alarm.map(|at| at < world.at(10, 0));
             assert_eq!(is_in_time, (has(true) && has(false)).then_some(true), "node {node} of {self:?}");
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duty::{Duty, DutyKind, Notice, Signed, Submission};
+use duty::{Duty, DutyKind, EngineEvent, Signed, Submission};
 use eth::{Epoch, PayloadSignature, Root, Slot};
 use sim::world::beacon::SeenBlock;
 use sim::world::client::{Asked, Client};
@@ -108,7 +108,7 @@ pub(crate) fn votes_are_due_earlier_since_the_fork() {
     world.run_until_slot(11);
     let begun = |slot| {
         let voting = of_kind(slot, DutyKind::Attester);
-        let at = world.when(0, |notice| matches!(notice, Notice::Started(duty) if *duty == voting));
+        let at = world.when(0, |event| matches!(event, EngineEvent::Started(duty) if *duty == voting));
         at.map(|at| at.0 - world.at(slot, 0).0)
     };
     assert_eq!(begun(FIRST - 1), Some(3_999_000_000));

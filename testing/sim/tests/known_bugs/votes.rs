@@ -1,6 +1,6 @@
 //! Votes: what counts for a decision, what a justification must have, and that no node votes twice.
 
-use duty::{Notice, Time};
+use duty::{EngineEvent, Time};
 use qbft::{Kind, Message, Output};
 use sim::world::client::Client;
 use sim::world::lies::Lie;
@@ -97,7 +97,8 @@ pub(crate) fn a_node_without_the_proposal_decides_with_the_others() {
     world.run_until_slot(SLOT);
     world.drop_silently(leader, deaf);
     world.run_until_slot(SLOT + 1);
-    let is_decision = |notice: &Notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty());
+    let is_decision =
+        |event: &EngineEvent| matches!(event, EngineEvent::Decided { duty: of, .. } if *of == duty());
     let decided = world.when(deaf, is_decision).expect("it decides in the end");
     assert!(decided < world.at(SLOT, 4_900), "the others' COMMITs are enough, without a proof");
 }

@@ -36,19 +36,19 @@ pub(super) fn slashed(facts: &Facts) -> Option<Finding> {
 
 /// Once the key shares have ended, the node's readiness says the same.
 pub(super) fn shares_end(facts: &Facts) -> Option<Finding> {
-    let notice = facts.shares_notice()?;
-    let level = match notice.urgency {
+    let message = facts.shares_message()?;
+    let level = match message.urgency {
         Urgency::None => return None,
         Urgency::Reminder => Level::Poor,
         Urgency::Alarm => Level::Wrong,
     };
-    let title = capitalized(&notice.advice.cause);
+    let title = capitalized(&message.advice.cause);
     Some(Finding::new(
         Subject::SharesEnd,
         level,
         &title,
         "After that, this node will not sign.",
-        notice.advice.step,
+        message.advice.step,
     ))
 }
 

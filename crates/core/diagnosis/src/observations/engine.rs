@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use duty::{DuplicateStatus, DutyFault, DutyKind, Engine, Input, Notice, PartialSet, Time};
+use duty::{DuplicateStatus, DutyFault, DutyKind, Engine, EngineEvent, Input, PartialSet, Time};
 use eth::Spec;
 use qbft::PeerIndex;
 use slashing::Refusal;
@@ -55,29 +55,31 @@ impl Observations {
     }
 
     /// Takes what the engine has noticed.
-    pub fn note_notice(&mut self, notice: &Notice, me: PeerIndex, now: Time, spec: &Spec) {
-        self.history.noticed(notice, me, now, spec);
+    pub fn note_event(&mut self, event: &EngineEvent, me: PeerIndex, now: Time, spec: &Spec) {
+        self.history.noticed(event, me, now, spec);
         let epoch_ns = spec.slot_duration_ns().saturating_mul(spec.slots_per_epoch as i64);
         let end = Time(now.0.saturating_add(epoch_ns.saturating_mul(SIGN_EPOCHS)));
-        match notice {
-            Notice::ExitSigned(key, share, duty) => {
+        match event {
+            EngineEvent::ExitSigned(key, share, duty) => {
                 self.exits.signed(*key, share.number(), spec.epoch_of(duty.slot))
             }
-            Notice::Brake(slashed) => self.brake.clone_from(slashed),
-            Notice::Protocol(protocol) => self.protocol = Some(protocol.clone()),
-            Notice::BeaconNodes(overview) => self.beacon_overview = Some(Arc::clone(overview)),
+            EngineEvent::Brake(slashed) => self.brake.clone_from(slashed),
+            EngineEvent::Protocol(protocol) => self.protocol = Some(protocol.clone()),
+            EngineEvent::BeaconNodes(overview) => self.beacon_overview = Some(Arc::clone(overview)),
             // The later of two nodes is not ready, and that has a finding of its own.
-            Notice::RunsTwice { status, .. } => {
+            EngineEvent::RunsTwice { status, .. } => {
                 self.note_risk(Risk::SecondNode, *status == DuplicateStatus::Older)
             }
-            Notice::PeerRunsTwice { peer, .. } => self.note_risk(Risk::PeerRunsTwice(peer.0.into()), true),
-            Notice::PeerRunsOnce(peer) => self.note_risk(Risk::PeerRunsTwice(peer.0.into()), false),
+            EngineEvent::PeerRunsTwice { peer, .. } => {
+                self.note_risk(Risk::PeerRunsTwice(peer.0.into()), true)
+            }
+            EngineEvent::PeerRunsOnce(peer) => self.note_risk(Risk::PeerRunsTwice(peer.0.into()), false),
             // After a restore, the attestations on the chain are usually the cluster's own.
-            Notice::DoppelgangerFound { .. } if !self.is_restored => {
+            EngineEvent::DoppelgangerFound { .. } if !self.is_restored => {
                 self.note_risk_until(Risk::OtherClient, end)
             }
-            Notice::DoppelgangerCheckEnded(_) => self.note_risk(Risk::OtherClient, false),
-            Notice::Fault { peer, why: DutyFault::WrongPartial, .. } => {
+            EngineEvent::DoppelgangerCheckEnded(_) => self.note_risk(Risk::OtherClient, false),
+            EngineEvent::Fault { peer, why: DutyFault::WrongPartial, .. } => {
                 self.note_risk_until(Risk::WrongSignatures(peer.0.into()), end);
             }
             _ => {}

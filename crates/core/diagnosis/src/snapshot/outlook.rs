@@ -103,7 +103,7 @@ fn quiet_slots(history: &History, now: Slot, spec: &Spec) -> u64 {
 #[cfg(test)]
 mod tests {
     use cluster::GroupKey;
-    use duty::{Duty, DutyKind, EpochDuties, Input, Notice, PayloadMember, Time};
+    use duty::{Duty, DutyKind, EngineEvent, EpochDuties, Input, PayloadMember, Time};
     use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Version};
 
     use super::*;
@@ -144,7 +144,12 @@ mod tests {
         let needed = Outlook::of(&history.borrow(), Slot(5), &spec, Some(Restart::Stops));
         assert_eq!((needed.quiet_slots, &*needed.lines[1]), (0, "Do not restart: the cluster would stop"));
         let duty = Duty::new(Slot(4), DutyKind::Attester);
-        history.borrow_mut().noticed(&Notice::Expected { duty, key }, qbft::PeerIndex(0), Time(0), &spec);
+        history.borrow_mut().noticed(
+            &EngineEvent::Expected { duty, key },
+            qbft::PeerIndex(0),
+            Time(0),
+            &spec,
+        );
         assert_eq!(at(5).quiet_slots, 0, "the vote of the slot before is not published yet");
     }
 }

@@ -12,7 +12,7 @@ use diagnosis::samples::spec;
 use diagnosis::status::{NodeStatus, Verdict};
 use diagnosis::{Facts, Identity, Observations, diagnose, own_ability, review};
 use duty::beacon_nodes::{Condition, Overview};
-use duty::{ClockSample, DutyKind, Engine, Input, Notice, Output, PeerMessage, Time};
+use duty::{ClockSample, DutyKind, Engine, EngineEvent, Input, Output, PeerMessage, Time};
 use eth::{Slot, Spec};
 use qbft::PeerIndex;
 use sim::world::chain::validator_index;
@@ -115,7 +115,7 @@ impl Observer for Processes {
         let Process { observed, me, books, .. } = processes.get_mut(&node).expect("it has started");
         for output in outputs {
             match output {
-                Output::Notice(notice) => observed.note_notice(notice, *me, now, &self.spec),
+                Output::Event(event) => observed.note_event(event, *me, now, &self.spec),
                 Output::Fetch { duty, source, .. } => observed.note_fetch(*duty, *source, now, &self.spec),
                 Output::Publish { duty, what, .. } if let Some(network) = &self.network => {
                     network.borrow_mut().take(*duty, what, now, &self.spec)
@@ -123,10 +123,10 @@ impl Observer for Processes {
                 Output::SendPartials { set, .. } => observed.note_own_partials(set, &self.spec),
                 _ => {}
             }
-            if let (Output::Notice(notice), Some(books)) = (output, &books) {
-                books.journal.noticed(notice, *me, self.spec.slot_at_ns(now.0), &self.spec);
+            if let (Output::Event(event), Some(books)) = (output, &books) {
+                books.journal.noticed(event, *me, self.spec.slot_at_ns(now.0), &self.spec);
             }
-            if let Output::Notice(Notice::BeaconNodes(overview)) = output {
+            if let Output::Event(EngineEvent::BeaconNodes(overview)) = output {
                 observed.beacon = best_beacon_node(overview);
             }
         }

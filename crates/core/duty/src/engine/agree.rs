@@ -14,7 +14,7 @@ use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
 use crate::{
-    ConsensusMessage, Content, Duty, DutyFault, DutyKind, Lead, Notice, Output, PeerMessage, Reason, To,
+    ConsensusMessage, Content, Duty, DutyFault, DutyKind, EngineEvent, Lead, Output, PeerMessage, Reason, To,
     Value,
 };
 
@@ -41,7 +41,7 @@ impl Engine {
                 Ok(true) => {}
                 // The peer that has delivered the message may have left the values out, so its signer is not blamed.
                 Ok(false) => return,
-                Err((peer, why)) => return out.push(Output::Notice(Notice::Fault { peer, duty, why })),
+                Err((peer, why)) => return out.push(Output::Event(EngineEvent::Fault { peer, duty, why })),
             }
             let now = self.now;
             let agreement = self.agreement(duty);
@@ -179,10 +179,10 @@ impl Engine {
                     && agreement.started == Some(now) => {}
             qbft::Output::RoundTimedOut { round, leader, missing } => {
                 self.agreement(duty).round_timeout.outlast_round();
-                out.push(Output::Notice(Notice::RoundTimeout { duty, round, leader, missing }));
+                out.push(Output::Event(EngineEvent::RoundTimeout { duty, round, leader, missing }));
             }
             qbft::Output::Fault(qbft::Fault { peer, kind }) => {
-                out.push(Output::Notice(Notice::Fault { peer, duty, why: DutyFault::Consensus(kind) }));
+                out.push(Output::Event(EngineEvent::Fault { peer, duty, why: DutyFault::Consensus(kind) }));
             }
             qbft::Output::Decide { value, round, leader } => {
                 self.handle_decision(duty, value, round, leader, out)
@@ -296,7 +296,7 @@ impl Engine {
             let round = agreement.round;
             let is_own = agreement.own_vote == Some(value) && agreement.instance.proposal() != Some(value);
             let leader = if is_own { me } else { agreement.leader() };
-            out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal }));
+            out.push(Output::Event(EngineEvent::ValueRefused { duty, round, leader, reason, refusal }));
         }
         if duty.kind == DutyKind::Proposer {
             self.step_consensus(duty, verdict, out);
@@ -344,16 +344,16 @@ impl Engine {
         self.remember_round_timeout(duty, round);
         if duty.kind == DutyKind::Proposer {
             if let Some(lead) = self.lead_of(duty, value) {
-                out.push(Output::Notice(Notice::BlockLed { duty, lead }));
+                out.push(Output::Event(EngineEvent::BlockLed { duty, lead }));
             }
             if let Some(leader) = self.agreement(duty).values.author(&value) {
-                out.push(Output::Notice(Notice::BlockChosen { duty, leader }));
+                out.push(Output::Event(EngineEvent::BlockChosen { duty, leader }));
             }
         }
         let agreement = self.agreement(duty);
         agreement.decide(value);
         let duration_ns = agreement.started.map(|started| self.now.0 - started.0);
-        out.push(Output::Notice(Notice::Decided { duty, value, round, leader, duration_ns }));
+        out.push(Output::Event(EngineEvent::Decided { duty, value, round, leader, duration_ns }));
         if self.agreement(duty).decision().is_some() {
             return self.act_on_decision(duty, round, leader, out);
         }
@@ -390,15 +390,15 @@ impl Engine {
             Ok(()) if duty.kind.is_slashable() => self.ask_permit(duty, out),
             Ok(()) => self.answer_held_requests(duty, out),
             Err(reason) => {
-                let refused = Notice::ValueRefused { duty, round, leader, reason, refusal: None };
-                out.push(Output::Notice(refused));
+                let refused = EngineEvent::ValueRefused { duty, round, leader, reason, refusal: None };
+                out.push(Output::Event(refused));
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Refused(reason));
                 self.answer_held_requests(duty, out);
             }
         }
         if let Some(Content::Priorities(common)) = self.decision(duty) {
             let common = Arc::clone(common);
-            out.push(Output::Notice(Notice::PrioritiesAgreed { duty, common: Arc::clone(&common) }));
+            out.push(Output::Event(EngineEvent::PrioritiesAgreed { duty, common: Arc::clone(&common) }));
             self.common = Some(common);
         }
         if duty.kind == DutyKind::Proposer {

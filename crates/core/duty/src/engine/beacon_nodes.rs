@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::permit::PermitStatus;
 use crate::state::DutyState;
 use crate::window::Window;
-use crate::{BeaconNodeId, Duty, DutyKind, Head, Notice, Output, PeerMessage, Reason, To, Value};
+use crate::{BeaconNodeId, Duty, DutyKind, EngineEvent, Head, Output, PeerMessage, Reason, To, Value};
 
 /// The beacon nodes, and what has been done about them.
 #[derive(Debug)]
@@ -298,15 +298,15 @@ impl Engine {
             split: cluster.split().to_vec(),
             exposure,
         });
-        out.push(Output::Notice(Notice::BeaconNodes(Arc::clone(&overview))));
+        out.push(Output::Event(EngineEvent::BeaconNodes(Arc::clone(&overview))));
         for (source, condition) in changes {
-            out.push(Output::Notice(Notice::BeaconNode { source, condition }));
+            out.push(Output::Event(EngineEvent::BeaconNode { source, condition }));
         }
         if is_new_split {
-            out.push(Output::Notice(Notice::Split(overview.split.clone())));
+            out.push(Output::Event(EngineEvent::Split(overview.split.clone())));
         }
         if is_new_exposure {
-            out.push(Output::Notice(Notice::Exposure(overview.exposure.clone())));
+            out.push(Output::Event(EngineEvent::Exposure(overview.exposure.clone())));
         }
         self.send_beacon_report(To::All, report, out);
         self.rank_beacon_nodes(out);

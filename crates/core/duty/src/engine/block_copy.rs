@@ -9,7 +9,7 @@ use qbft::{PeerIndex, Time};
 use super::Engine;
 use crate::held_payload::needs_payload;
 use crate::state::PlannedStep;
-use crate::{Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, To};
+use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To};
 
 /// The part of a slot that a signed block gets to reach this node's beacon nodes.
 const SPREADING_PART: i64 = 12;
@@ -61,7 +61,7 @@ impl Engine {
         if is_new_requester && blocks.requesters.len() == needed {
             let message = PeerMessage::WholeBlock(Arc::clone(own));
             out.push(Output::SendMessage { to: To::Peer(from), message });
-            out.push(Output::Notice(Notice::BlockCopied { duty, to: from }));
+            out.push(Output::Event(EngineEvent::BlockCopied { duty, to: from }));
         }
     }
 
@@ -79,7 +79,7 @@ impl Engine {
         }
         let Some(decided) = self.unseen_block(duty) else { return };
         if !decided.is_blinded_form_of(&block) {
-            return out.push(Output::Notice(Notice::Fault {
+            return out.push(Output::Event(EngineEvent::Fault {
                 peer: from,
                 duty,
                 why: DutyFault::WrongPayload,

@@ -6,7 +6,7 @@ use eth::ValidatorIndex;
 use qbft::PeerIndex;
 
 use super::Engine;
-use crate::{BrakeRecord, Notice, Output, PeerMessage, To};
+use crate::{BrakeRecord, EngineEvent, Output, PeerMessage, To};
 
 impl Engine {
     pub(super) fn handle_seen_slashings(&mut self, slashed: BTreeSet<ValidatorIndex>, out: &mut Vec<Output>) {
@@ -42,7 +42,7 @@ impl Engine {
     fn store_and_report_brake(&self, out: &mut Vec<Output>) {
         let record = self.brake.record();
         out.push(Output::StoreBrake(record.clone()));
-        out.push(Output::Notice(Notice::Brake(record.open().collect())));
+        out.push(Output::Event(EngineEvent::Brake(record.open().collect())));
     }
 
     /// Tells peers of the slashings that this node's operator has not acknowledged, if there are any.

@@ -10,8 +10,8 @@ use crate::kinds::steps;
 use crate::state::{DutyState, Phase, PlannedStep};
 use crate::window::Window;
 use crate::{
-    BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EpochDuties, FetchInfo, Head, Notice,
-    Output, Reason, Seat, Value,
+    BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EngineEvent, EpochDuties, FetchInfo,
+    Head, Output, Reason, Seat, Value,
 };
 
 /// How long the exchange of priorities waits for late peers, as in Charon. In short slots it waits half of the slot.
@@ -136,7 +136,7 @@ impl Engine {
 
     fn start_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         self.expect_seats(duty, self.seats(duty), out);
-        out.push(Output::Notice(Notice::Started(duty)));
+        out.push(Output::Event(EngineEvent::Started(duty)));
         let now = self.now;
         let agreement = self.agreement(duty);
         agreement.started = Some(now);
@@ -232,7 +232,7 @@ impl Engine {
             && !self.heads.is_verified(block)
         {
             if self.beacon.local.len() <= 1 {
-                out.push(Output::Notice(Notice::OwnValueOptimistic { duty, block }));
+                out.push(Output::Event(EngineEvent::OwnValueOptimistic { duty, block }));
             }
             return self.finish_fetch(duty, source, None, out);
         }
@@ -365,7 +365,7 @@ impl Engine {
         agreement.own.refused = Some(reason);
         agreement.ask_again(now);
         let round = agreement.round;
-        out.push(Output::Notice(Notice::ValueRefused { duty, round, leader, reason, refusal: None }));
+        out.push(Output::Event(EngineEvent::ValueRefused { duty, round, leader, reason, refusal: None }));
     }
 
     pub(super) fn handle_failed_fetch(&mut self, duty: Duty, out: &mut Vec<Output>) {
@@ -404,7 +404,7 @@ impl Engine {
         agreement.own.positions.insert(block, position);
         let before = agreement.own.blocks.insert(block, Some(status)).flatten();
         if status == BlockStatus::Optimistic && before != Some(status) {
-            out.push(Output::Notice(Notice::BlockOptimistic { duty, block }));
+            out.push(Output::Event(EngineEvent::BlockOptimistic { duty, block }));
         }
         self.judge_open_values(duty, out);
     }

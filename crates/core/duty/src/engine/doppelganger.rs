@@ -10,7 +10,7 @@ use slashing::Refusal;
 use super::{Engine, Job, MAX_JOBS};
 use crate::doppelganger::is_sign_of_life;
 use crate::missed::MissCause;
-use crate::{DoppelgangerEnd, Duty, DutyKind, Marker, Notice, Output, Partial, Reason, Verify};
+use crate::{DoppelgangerEnd, Duty, DutyKind, EngineEvent, Marker, Output, Partial, Reason, Verify};
 
 impl Engine {
     /// Tells the doppelganger check, if there is one, whether the node was restored from a backup.
@@ -59,7 +59,7 @@ impl Engine {
         }
         if let Some(validators) = live.filter(|live| !live.is_empty()) {
             let epochs = self.config.doppelganger_epochs;
-            out.push(Output::Notice(Notice::DoppelgangerFound { epoch, validators, epochs }));
+            out.push(Output::Event(EngineEvent::DoppelgangerFound { epoch, validators, epochs }));
         }
     }
 
@@ -121,7 +121,7 @@ impl Engine {
         let Some(check) = self.doppelganger.take() else { return };
         self.doppelganger_ended = Some((self.window.slot_at(self.now), check.reason()));
         out.push(Output::DeleteMarker(Marker::Doppelganger));
-        out.push(Output::Notice(Notice::DoppelgangerCheckEnded(why)));
+        out.push(Output::Event(EngineEvent::DoppelgangerCheckEnded(why)));
         if check.is_restored {
             self.retry_withheld_permits(out);
         }

@@ -16,7 +16,7 @@ use super::Engine;
 use super::rollback::slashable;
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
-use crate::{Duty, DutyKind, Notice, Output, Reason, Signed};
+use crate::{Duty, DutyKind, EngineEvent, Output, Reason, Signed};
 
 /// Whether the engine may ask the slashing ledger for permission to sign a decided attestation or block.
 enum RequestVerdict {
@@ -154,7 +154,7 @@ impl Engine {
         match &response {
             Ok(permit) => out.extend(signing_refused(duty, permit.refused())),
             Err(refusal) => {
-                out.push(Output::Notice(Notice::SigningRefused {
+                out.push(Output::Event(EngineEvent::SigningRefused {
                     duty,
                     key: None,
                     refusal: refusal.clone(),
@@ -248,10 +248,10 @@ impl Engine {
 }
 
 fn signing_refused(duty: Duty, refused: &[(GroupKey, Refusal)]) -> impl Iterator<Item = Output> {
-    let notice = move |(key, refusal): &(GroupKey, Refusal)| Notice::SigningRefused {
+    let event = move |(key, refusal): &(GroupKey, Refusal)| EngineEvent::SigningRefused {
         duty,
         key: Some(*key),
         refusal: refusal.clone(),
     };
-    refused.iter().map(notice).map(Output::Notice)
+    refused.iter().map(event).map(Output::Event)
 }

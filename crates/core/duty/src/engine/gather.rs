@@ -9,7 +9,9 @@ use super::{Engine, Job, rollback, share_of};
 use crate::kinds::steps;
 use crate::partial::SigningRoots;
 use crate::partials::Added;
-use crate::{Combination, Duty, DutyFault, DutyKind, JobId, Notice, Output, Partial, PartialSet, Seat, To};
+use crate::{
+    Combination, Duty, DutyFault, DutyKind, EngineEvent, JobId, Output, Partial, PartialSet, Seat, To,
+};
 
 impl Engine {
     pub(super) fn handle_peer_partials(&mut self, from: PeerIndex, set: PartialSet, out: &mut Vec<Output>) {
@@ -52,7 +54,7 @@ impl Engine {
                 Added::New => {
                     stored.insert(key);
                     if duty.kind == DutyKind::Exit {
-                        out.push(Output::Notice(Notice::ExitSigned(key, share_of(from), duty)));
+                        out.push(Output::Event(EngineEvent::ExitSigned(key, share_of(from), duty)));
                     }
                 }
                 Added::Known => {}
@@ -64,10 +66,10 @@ impl Engine {
             self.sample_share(from, duty, key, &partial, out);
         }
         // Each kind of fault is reported once, however many entries have it.
-        out.extend(faults.into_iter().map(|why| fault_notice(from, duty, why)));
+        out.extend(faults.into_iter().map(|why| fault_event(from, duty, why)));
         if !stored.is_empty() {
             let count = stored.len();
-            out.push(Output::Notice(Notice::PartialsStored { duty, share: share_of(from), count }));
+            out.push(Output::Event(EngineEvent::PartialsStored { duty, share: share_of(from), count }));
             if !selections.is_empty() {
                 out.push(Output::StoreSelections { from, set: PartialSet { duty, partials: selections } });
             }
@@ -127,10 +129,14 @@ impl Engine {
         if new.is_empty() {
             return;
         }
-        out.push(Output::Notice(Notice::PartialsStored { duty, share: self.my_share(), count: new.len() }));
+        out.push(Output::Event(EngineEvent::PartialsStored {
+            duty,
+            share: self.my_share(),
+            count: new.len(),
+        }));
         for (key, partial) in &new {
             if duty.kind == DutyKind::Exit {
-                out.push(Output::Notice(Notice::ExitSigned(*key, partial.share, duty)));
+                out.push(Output::Event(EngineEvent::ExitSigned(*key, partial.share, duty)));
             }
             if let Some(highest) = rollback::watermark_of(&partial.signed) {
                 self.rollback.note_sent(*key, highest);
@@ -217,7 +223,7 @@ impl Engine {
         for (seat, outcome) in seats.into_iter().zip(outcomes) {
             for culprit in &outcome.culprits {
                 let peer = PeerIndex(culprit.number() - 1);
-                out.push(fault_notice(peer, duty, DutyFault::WrongPartial));
+                out.push(fault_event(peer, duty, DutyFault::WrongPartial));
             }
             if let Some(signature) = state.signatures.combined(seat, outcome) {
                 complete.push((seat, signature));
@@ -225,7 +231,7 @@ impl Engine {
         }
         if !complete.is_empty() {
             let duration_ns = self.now.0 - since.0;
-            out.push(Output::Notice(Notice::Aggregated { duty, count: complete.len(), duration_ns }));
+            out.push(Output::Event(EngineEvent::Aggregated { duty, count: complete.len(), duration_ns }));
             self.publish_signatures(duty, complete, out);
         }
         // If invalid partial signatures were dropped, the remaining ones may still reach the threshold.
@@ -239,6 +245,6 @@ fn note_fault(faults: &mut Vec<DutyFault>, why: DutyFault) {
     }
 }
 
-fn fault_notice(peer: PeerIndex, duty: Duty, why: DutyFault) -> Output {
-    Output::Notice(Notice::Fault { peer, duty, why })
+fn fault_event(peer: PeerIndex, duty: Duty, why: DutyFault) -> Output {
+    Output::Event(EngineEvent::Fault { peer, duty, why })
 }

@@ -7,7 +7,7 @@ use qbft::{Hash, PeerIndex, Round, Time};
 use super::Engine;
 use crate::agreement::{Agreement, ValueStatus};
 use crate::presence::SLOW_ROUND_NS;
-use crate::{Duty, DutyKind, Notice, Output, SkipCause};
+use crate::{Duty, DutyKind, EngineEvent, Output, SkipCause};
 
 /// How long after the start of the slot a leader may take to propose its block, however soon this node has its own.
 const BUILD_BUDGET_MS: i64 = 500;
@@ -109,7 +109,7 @@ impl Engine {
         if cause == SkipCause::TimedOut {
             self.agreement(duty).round_timeout.run_out();
         }
-        out.push(Output::Notice(Notice::SkipAsked { duty, round, leader, cause }));
+        out.push(Output::Event(EngineEvent::SkipAsked { duty, round, leader, cause }));
         self.step_consensus(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
     }
 

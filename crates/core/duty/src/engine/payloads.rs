@@ -10,7 +10,8 @@ use super::Engine;
 use crate::kinds;
 use crate::state::PlannedStep;
 use crate::{
-    Answer, Content, Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, Question, Reason, RequestId, To,
+    Answer, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, Question, Reason,
+    RequestId, To,
 };
 
 /// How long after the decision the envelope waits for this node's signature of the block. Peers' clients may want the envelope before they
@@ -88,7 +89,11 @@ impl Engine {
         self.duties.state(duty).whole_blocks.of_peers.retain(|peer, whole| {
             let fits = decided.is_blinded_form_of(whole);
             if !fits {
-                out.push(Output::Notice(Notice::Fault { peer: *peer, duty, why: DutyFault::WrongPayload }));
+                out.push(Output::Event(EngineEvent::Fault {
+                    peer: *peer,
+                    duty,
+                    why: DutyFault::WrongPayload,
+                }));
             }
             fits
         });

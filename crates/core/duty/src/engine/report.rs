@@ -9,14 +9,14 @@ use crate::config::share_of;
 use crate::kinds::{randao_reveal, steps};
 use crate::missed::{MissCause, Progress, miss_cause};
 use crate::state::DutyState;
-use crate::{Duty, DutyKind, DutyReport, Notice, Output, Reason, Seat, Tally};
+use crate::{Duty, DutyKind, DutyReport, EngineEvent, Output, Reason, Seat, Tally};
 
 impl Engine {
     pub(super) fn report_missed(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get(&duty) else { return };
         let heads = state.signatures.most_roots();
         if duty.kind == DutyKind::SyncMessage && heads > 1 {
-            out.push(Output::Notice(Notice::HeadsDiffered { duty, heads }));
+            out.push(Output::Event(EngineEvent::HeadsDiffered { duty, heads }));
         }
         let mut missed = BTreeSet::new();
         let slashed: BTreeSet<_> =
@@ -30,7 +30,7 @@ impl Engine {
             missed.insert(cause.reason);
             out.push(self.duty_report(duty, state, *seat, Some(cause)));
         }
-        out.push(Output::Notice(Notice::Closed(self.tally(duty, state, missed))));
+        out.push(Output::Event(EngineEvent::Closed(self.tally(duty, state, missed))));
         if let Some(state) = self.duties.get_mut(&duty) {
             state.close();
         }
@@ -64,7 +64,7 @@ impl Engine {
         let absent = absent.filter(is_absent).collect();
         let missed = cause.map(|cause| cause.reason);
         let refusal = cause.and_then(|cause| cause.refusal).cloned();
-        Output::Notice(Notice::Over(DutyReport {
+        Output::Event(EngineEvent::Over(DutyReport {
             duty,
             key: seat.key,
             missed,

@@ -10,7 +10,7 @@ use crate::rollback::trust::{ChainTime, ClusterSize, Found, StartCheck, Trust, T
 use crate::rollback::{InstanceId, PeerMemory, RollbackCheck};
 use crate::window::Window;
 use crate::{
-    Marker, Notice, Output, PeerWatermarks, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    EngineEvent, Marker, Output, PeerWatermarks, Signed, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// The rollback check of a node that starts now.
@@ -95,12 +95,16 @@ impl Engine {
         let known = std::mem::take(&mut self.duplicated_peers);
         for (peer, (older, newer)) in &duplicated {
             if !known.contains(peer) {
-                out.push(Output::Notice(Notice::PeerRunsTwice { peer: *peer, older: *older, newer: *newer }));
+                out.push(Output::Event(EngineEvent::PeerRunsTwice {
+                    peer: *peer,
+                    older: *older,
+                    newer: *newer,
+                }));
             }
         }
         self.duplicated_peers = duplicated.into_keys().collect();
         let over = known.difference(&self.duplicated_peers);
-        out.extend(over.map(|peer| Output::Notice(Notice::PeerRunsOnce(*peer))));
+        out.extend(over.map(|peer| Output::Event(EngineEvent::PeerRunsOnce(*peer))));
     }
 
     pub(super) fn handle_watermark_reply(
@@ -123,7 +127,7 @@ impl Engine {
             let present = self.chain_time_after(1);
             let has_false_claims = self.rollback.take_claims(from, seen, present, self.now);
             if has_false_claims {
-                out.push(Output::Notice(Notice::FalseWatermarks(from)));
+                out.push(Output::Event(EngineEvent::FalseWatermarks(from)));
             }
         }
     }
@@ -156,7 +160,7 @@ impl Engine {
         self.revoke_conflicting_permits(&behind.iter().map(|one| one.key).collect());
         let highest =
             |all: &mut dyn Iterator<Item = Watermark>| all.fold(Watermark::default(), Watermark::raised_to);
-        out.push(Output::Notice(Notice::LedgerBehind {
+        out.push(Output::Event(EngineEvent::LedgerBehind {
             validators: behind.len(),
             ledger: highest(&mut behind.iter().map(|one| one.ledger)),
             seen: highest(&mut behind.iter().map(|one| one.seen)),
@@ -182,7 +186,7 @@ impl Engine {
         let trust = &mut self.rollback.trust;
         if let Some(reason) = trust.settle(&mut self.clocks, now, window) {
             out.push(Output::DeleteMarker(Marker::AfterCharon));
-            out.push(Output::Notice(Notice::LedgerTrusted(reason)));
+            out.push(Output::Event(EngineEvent::LedgerTrusted(reason)));
         }
         // If the local clock were wrong, a Byzantine peer could raise the ledger's floors to a distant epoch, and so stop all signing.
         if self.clocks.is_plausible(qbft::faults(self.config.peers), window)
@@ -207,7 +211,7 @@ impl Engine {
         let Some(status) = self.rollback.own_duplicates.update(self.now) else { return };
         let peers = self.rollback.own_duplicates.reporters();
         let other = self.rollback.own_duplicates.other();
-        out.push(Output::Notice(Notice::RunsTwice { status, peers, other }));
+        out.push(Output::Event(EngineEvent::RunsTwice { status, peers, other }));
         match status {
             // The other process has signed messages that this process's ledger lacks.
             DuplicateStatus::Newer => self.rollback.trust.doubt(self.now),

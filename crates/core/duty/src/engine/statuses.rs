@@ -7,7 +7,7 @@ use super::{Engine, rollback};
 use crate::presence::STATUS_INTERVAL_MS;
 use crate::state::DutyState;
 use crate::timers::take_if_due;
-use crate::{ClusterProtocol, Duty, DutyKind, Notice, Output, PeerMessage, PeerStatus, Protocol, To};
+use crate::{ClusterProtocol, Duty, DutyKind, EngineEvent, Output, PeerMessage, PeerStatus, Protocol, To};
 
 /// What this node has last told its peers and its operator.
 #[derive(Debug, Default)]
@@ -101,7 +101,7 @@ impl Engine {
             !self.connected.is_empty() && self.presence.old(now).count() == protocol.old_peers.len();
         if is_known && self.announced.protocol.as_ref() != Some(&protocol) {
             self.announced.protocol = Some(protocol.clone());
-            out.push(Output::Notice(Notice::Protocol(protocol)));
+            out.push(Output::Event(EngineEvent::Protocol(protocol)));
         }
     }
 

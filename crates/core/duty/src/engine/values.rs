@@ -4,7 +4,7 @@ use qbft::{Draft, Hash, Kind, PeerIndex, Round, Time};
 
 use super::Engine;
 use crate::agreement::{Agreement, Reply, Search};
-use crate::{Duty, DutyFault, DutyKind, Notice, Output, PeerMessage, To, Value};
+use crate::{Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, To, Value};
 
 /// The time for a peer to handle a request, or for the local beacon node to answer, on top of a round trip.
 const HANDLING_MS: i64 = 30;
@@ -71,7 +71,7 @@ impl Engine {
             }
             Search::Unanswered(asked) => {
                 let senders = senders.into_iter().filter(|sender| asked.contains(sender)).collect();
-                out.push(Output::Notice(Notice::ValueMissing { duty, value: hash, senders }));
+                out.push(Output::Event(EngineEvent::ValueMissing { duty, value: hash, senders }));
             }
             Search::Wait => {}
         }
@@ -88,7 +88,7 @@ impl Engine {
             let senders: Vec<PeerIndex> =
                 values.senders(&value).into_iter().filter(|sender| asked.contains(sender)).collect();
             if !senders.is_empty() {
-                out.push(Output::Notice(Notice::ValueMissing { duty, value, senders }));
+                out.push(Output::Event(EngineEvent::ValueMissing { duty, value, senders }));
             }
         }
     }
@@ -109,7 +109,7 @@ impl Engine {
             }),
             Reply::Ignore => {}
             Reply::NameAsFlooding => {
-                out.push(Output::Notice(Notice::Fault {
+                out.push(Output::Event(EngineEvent::Fault {
                     peer: from,
                     duty,
                     why: DutyFault::TooManyValueRequests,
@@ -129,7 +129,7 @@ impl Engine {
         }
         let namer = agreement.values.namer(&value.hash);
         if let Err((peer, why)) = self.duties.keep(&duty, vec![value], |_| namer) {
-            return out.push(Output::Notice(Notice::Fault { peer, duty, why }));
+            return out.push(Output::Event(EngineEvent::Fault { peer, duty, why }));
         }
         self.resend_votes_with_values(duty, out);
         self.judge_open_values(duty, out);

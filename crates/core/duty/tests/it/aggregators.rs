@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{ConsensusMessage, Content, Duty, DutyKind, Notice, Question, Reason};
+use duty::{ConsensusMessage, Content, Duty, DutyKind, EngineEvent, Question, Reason};
 use eth::{CommitteeIndex, Container, Preset, Slot};
 use qbft::{Draft, Kind, Round};
 
@@ -28,11 +28,11 @@ fn aggregating(slot: u64) -> Duty {
 }
 
 fn why(world: &World, node: usize, duty: Duty) -> Vec<Option<Reason>> {
-    let report = |(_, notice): &(_, Notice)| match notice {
-        Notice::Over(report) if report.duty == duty => Some(report.missed),
+    let report = |(_, event): &(_, EngineEvent)| match event {
+        EngineEvent::Over(report) if report.duty == duty => Some(report.missed),
         _ => None,
     };
-    world.nodes[node].notices.iter().filter_map(report).collect()
+    world.nodes[node].events.iter().filter_map(report).collect()
 }
 
 #[test]

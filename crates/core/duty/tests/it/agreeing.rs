@@ -1,8 +1,8 @@
 //! One node's part in an agreement: whom it hears, what it asks its beacon node and when, and what it says to the others.
 
 use duty::{
-    BlockStatus, ConsensusMessage, Content, Duty, DutyFault, DutyKind, Fetch, Input, Notice, Output, Reason,
-    Value,
+    BlockStatus, ConsensusMessage, Content, Duty, DutyFault, DutyKind, EngineEvent, Fetch, Input, Output,
+    Reason, Value,
 };
 use eth::{Fork, Slot};
 use qbft::{Hash, Kind, Message, PeerIndex, Round};
@@ -88,8 +88,8 @@ fn what_the_own_beacon_node_said_before_is_not_proposed_once_its_newer_word_is_r
     });
     let outputs = node.fetched(DUTY, &value(Content::Attester(astray.collect())));
     let is_refused =
-        |notice: &&Notice| matches!(notice, Notice::ValueRefused { reason: Reason::WrongEpoch, .. });
-    assert!(outputs.notices().iter().any(is_refused), "{outputs:?}");
+        |event: &&EngineEvent| matches!(event, EngineEvent::ValueRefused { reason: Reason::WrongEpoch, .. });
+    assert!(outputs.events().iter().any(is_refused), "{outputs:?}");
     for message in round_changes(4) {
         let said = node.receive(DUTY, message, &[]).said(DUTY);
         assert!(
@@ -127,19 +127,20 @@ fn what_the_ledger_refuses_for_good_is_refused_once() {
     let outputs = node.refuse(&proposed, &refusal);
     assert!(outputs.said(DUTY).is_empty());
     let (round, leader, reason) = (Round::FIRST, PeerIndex(1), Reason::LedgerRefusesValue);
-    let refused = Notice::ValueRefused { duty: DUTY, round, leader, reason, refusal: Some(refusal.clone()) };
+    let refused =
+        EngineEvent::ValueRefused { duty: DUTY, round, leader, reason, refusal: Some(refusal.clone()) };
     assert!(outputs.has(&refused), "the operator is told which rule it was: {outputs:?}");
     let head = node.chain.head(Slot(10), &Beacon::default());
     let updates = node.step(sim::world::head_event(head));
     assert!(
-        updates.consulted().is_empty() && updates.notices().is_empty(),
+        updates.consulted().is_empty() && updates.events().is_empty(),
         "no news changes that: {updates:?}"
     );
 
     // Nothing else is decided: that is why the duty is missed.
     let end = node.at(19, 0);
-    let reports = end.notices().into_iter().filter_map(|notice| match notice {
-        Notice::Over(report) if report.duty == DUTY => Some((report.missed, report.refusal.as_ref())),
+    let reports = end.events().into_iter().filter_map(|event| match event {
+        EngineEvent::Over(report) if report.duty == DUTY => Some((report.missed, report.refusal.as_ref())),
         _ => None,
     });
     assert_eq!(reports.collect::<Vec<_>>(), [(Some(reason), Some(&refusal)); 2]);
@@ -150,11 +151,11 @@ fn what_nobody_shows_is_not_decided() {
     let mut node = begun(0);
     for peer in 1..4 {
         let outputs = node.receive(DUTY, said(Kind::Commit, peer, 1, Some(Hash([5; 32]))), &[]);
-        assert!(outputs.notices().is_empty(), "{outputs:?}");
+        assert!(outputs.events().is_empty(), "{outputs:?}");
     }
     let right = node.vote(10, 0);
     assert!(
-        node.decided(DUTY, &right).notices().iter().any(|notice| matches!(notice, Notice::Decided { .. }))
+        node.decided(DUTY, &right).events().iter().any(|event| matches!(event, EngineEvent::Decided { .. }))
     );
 }
 
@@ -164,8 +165,8 @@ fn how_long_a_decision_took_is_counted_from_the_start() {
     node.at(10, 4_700);
     let value = node.vote(10, 0);
     let decided = node.decided(DUTY, &value);
-    let duration = decided.notices().into_iter().find_map(|notice| match notice {
-        Notice::Decided { duration_ns, .. } => Some(*duration_ns),
+    let duration = decided.events().into_iter().find_map(|event| match event {
+        EngineEvent::Decided { duration_ns, .. } => Some(*duration_ns),
         _ => None,
     });
     assert_eq!(duration, Some(Some(700_000_000)));
@@ -190,7 +191,7 @@ fn a_node_that_started_when_others_may_have_voted_only_learns_the_decision() {
     assert!(node.at(10, 4_000).fetched().is_empty(), "what its beacon node says is of no use");
     let value = node.vote(10, 0);
     let proposed = node.proposed(DUTY, 1, &value);
-    assert!(proposed.consulted().is_empty() && proposed.notices().is_empty(), "{proposed:?}");
+    assert!(proposed.consulted().is_empty() && proposed.events().is_empty(), "{proposed:?}");
     for peer in 1..4 {
         let outputs = node.receive(DUTY, said(Kind::Prepare, peer, 1, Some(value.hash)), &[&value]);
         assert!(outputs.said(DUTY).is_empty(), "it says nothing: {outputs:?}");
@@ -298,7 +299,7 @@ fn a_head_that_is_not_verified_is_asked_about_until_it_is_and_no_longer() {
             position: Default::default(),
         })
     };
-    let told = Notice::BlockOptimistic { duty: DUTY, block };
+    let told = EngineEvent::BlockOptimistic { duty: DUTY, block };
     let is_check = |output: &Output| matches!(output, Output::CheckBlock { .. });
     for turn in 0..3 {
         let outputs = checked(&mut node, BlockStatus::Optimistic);
@@ -332,8 +333,8 @@ fn whether_a_head_is_of_the_own_slot_is_told_from_its_announcement() {
         });
         let own = value(Content::Attester(with_payload.collect()));
         let outputs = node.fetched(DUTY, &own);
-        let refused = outputs.notices().into_iter().filter_map(|notice| match notice {
-            Notice::ValueRefused { reason, .. } => Some(*reason),
+        let refused = outputs.events().into_iter().filter_map(|event| match event {
+            EngineEvent::ValueRefused { reason, .. } => Some(*reason),
             _ => None,
         });
         assert_eq!(refused.collect::<Vec<_>>(), expected, "a head of slot {head_slot}");
@@ -411,10 +412,10 @@ fn a_running_node_takes_another_fee_recipient_and_the_former_one_until_its_last_
         node.at(12, 0);
         let value = block(&node);
         let proposed = node.proposed(proposing(12), 1, &value);
-        let is_refusal = |notice: &&Notice| {
-            matches!(notice, Notice::ValueRefused { reason: Reason::WrongFeeRecipient, .. })
+        let is_refusal = |event: &&EngineEvent| {
+            matches!(event, EngineEvent::ValueRefused { reason: Reason::WrongFeeRecipient, .. })
         };
-        assert_eq!(proposed.notices().iter().any(is_refusal), !is_signed, "{proposed:?}");
+        assert_eq!(proposed.events().iter().any(is_refusal), !is_signed, "{proposed:?}");
         assert_eq!(node.decided(proposing(12), &value).permits().len(), usize::from(is_signed));
     }
 }
@@ -448,6 +449,6 @@ fn a_peer_that_breaks_a_rule_is_named() {
     let value = node.vote(10, 0);
     let outputs = node.receive(DUTY, said(Kind::PrePrepare, 3, 1, Some(value.hash)), &[&value]);
     let why = DutyFault::Consensus(qbft::FaultKind::NotLeader);
-    assert!(outputs.has(&Notice::Fault { peer: PeerIndex(3), duty: DUTY, why }), "{outputs:?}");
+    assert!(outputs.has(&EngineEvent::Fault { peer: PeerIndex(3), duty: DUTY, why }), "{outputs:?}");
     assert!(outputs.consulted().is_empty());
 }

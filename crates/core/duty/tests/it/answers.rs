@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use duty::beacon_nodes::Role;
-use duty::{BeaconNodeId, Duty, DutyKind, FetchInfo, Head, Input, Notice, Output, PartialSet, Signed};
+use duty::{BeaconNodeId, Duty, DutyKind, EngineEvent, FetchInfo, Head, Input, Output, PartialSet, Signed};
 use eth::Slot;
 use qbft::PeerIndex;
 use sim::world::beacon::{Beacon, SeenBlock};
@@ -25,10 +25,10 @@ fn a_value_on_an_optimistic_block_is_proposed_only_if_some_beacon_node_has_verif
         });
         node.step(Input::Head { source: BeaconNodeId(0), head: Head { is_optimistic: true, ..head } });
         let (value, info) = (node.vote(slot, 0), FetchInfo { is_optimistic: true, ..FetchInfo::default() });
-        let notice = Notice::OwnValueOptimistic { duty, block: data(&value).beacon_block_root };
+        let event = EngineEvent::OwnValueOptimistic { duty, block: data(&value).beacon_block_root };
         let fetched = node.step(Input::Fetched { duty, value, info });
         assert_eq!(
-            (fetched.said(duty).is_empty(), fetched.has(&notice)),
+            (fetched.said(duty).is_empty(), fetched.has(&event)),
             (!verified_by_fallback, !verified_by_fallback)
         );
         let is_request = |output: &Output| matches!(output, Output::Fetch { duty: of, .. } if *of == duty);
@@ -117,10 +117,9 @@ fn priorities_are_exchanged_once_in_the_last_slot_of_each_epoch() {
 
     let mut world = World::new(Settings::default());
     world.run_until_slot(8);
-    let has_agreed = |(_, notice): &(duty::Time, Notice)| matches!(notice, Notice::PrioritiesAgreed { .. });
-    assert!(
-        world.nodes.iter().all(|node| node.notices.iter().filter(|notice| has_agreed(notice)).count() == 1)
-    );
+    let has_agreed =
+        |(_, event): &(duty::Time, EngineEvent)| matches!(event, EngineEvent::PrioritiesAgreed { .. });
+    assert!(world.nodes.iter().all(|node| node.events.iter().filter(|event| has_agreed(event)).count() == 1));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! What a node asks of its beacon nodes, and what it reports of them.
 
 use duty::beacon_nodes::{BeaconRules, Condition, Role};
-use duty::{BeaconNodeId, DutyKind, Input, Notice, Output};
+use duty::{BeaconNodeId, DutyKind, EngineEvent, Input, Output};
 use eth::{Fork, Slot};
 use sim::faults::Fault;
 use sim::world::beacon::Beacon;
@@ -47,7 +47,7 @@ fn watching_a_single_beacon_node_changes_no_other_output_and_no_time() {
                     output,
                     Output::PollCheckpoints { .. }
                         | Output::FollowHead { .. }
-                        | Output::Notice(Notice::BeaconNodes(_))
+                        | Output::Event(EngineEvent::BeaconNodes(_))
                 )
             };
             timed.extend(
@@ -119,7 +119,7 @@ fn a_late_block_at_the_start_of_an_epoch_is_no_split() {
     world.run_until_slot(9);
     change_all(&mut world, 0, |beacon| beacon.block_ms = None);
     world.run_until_slot(13);
-    assert!((0..4).all(|node| world.when(node, |notice| matches!(notice, Notice::Split(_))).is_none()));
+    assert!((0..4).all(|node| world.when(node, |event| matches!(event, EngineEvent::Split(_))).is_none()));
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_beacon_node_that_stalls_on_the_last_block_of_an_epoch_is_no_split() {
     let mut world = World::new(each_with(THREE));
     break_after(&mut world, 7, 0, EndpointFault::Stale);
     world.run_until_slot(13);
-    assert!((0..4).all(|node| world.when(node, |notice| matches!(notice, Notice::Split(_))).is_none()));
+    assert!((0..4).all(|node| world.when(node, |event| matches!(event, EngineEvent::Split(_))).is_none()));
 }
 
 /// `Node::step` checks after each step that the next wake-up lies ahead.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use duty::chain::block_to_propose;
-use duty::{Content, DutyFault, Notice, Output, PeerMessage, To};
+use duty::{Content, DutyFault, EngineEvent, Output, PeerMessage, To};
 use eth::{Fork, Proposal, Root, SignatureBytes, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::{Builds, value};
@@ -67,7 +67,10 @@ fn the_builder_sends_one_copy_when_f_plus_one_peers_have_requested_its_block() {
         let copy =
             |(to, message): (To, &PeerMessage)| matches!(message, PeerMessage::WholeBlock(_)).then_some(to);
         let copies: Vec<To> = messages(&outputs).into_iter().filter_map(copy).collect();
-        assert_eq!(outputs.has(&Notice::BlockCopied { duty: DUTY, to: PeerIndex(peer) }), !copies.is_empty());
+        assert_eq!(
+            outputs.has(&EngineEvent::BlockCopied { duty: DUTY, to: PeerIndex(peer) }),
+            !copies.is_empty()
+        );
         copies
     };
     assert_eq!([copies(2, Root([9; 32])), copies(3, Root([9; 32]))], [[], []], "another block");
@@ -126,7 +129,11 @@ fn only_the_requested_block_is_published_and_only_once() {
     assert!(has_requested(&node.wake_through(node.time(12, 2_100))));
     let other = PeerMessage::WholeBlock(whole_block(&node, Slot(10)).into());
     let outputs = tell(&mut node, 2, other);
-    assert!(outputs.has(&Notice::Fault { peer: PeerIndex(2), duty: DUTY, why: DutyFault::WrongPayload }));
+    assert!(outputs.has(&EngineEvent::Fault {
+        peer: PeerIndex(2),
+        duty: DUTY,
+        why: DutyFault::WrongPayload
+    }));
     assert_eq!(published(&outputs), [false; 0]);
     assert_eq!(published(&tell(&mut node, 1, copy())), [true]);
     assert_eq!(published(&tell(&mut node, 3, copy())), [false; 0]);

@@ -1,6 +1,6 @@
 //! A leader's block is judged by what the other nodes can see of it, and honest differences between beacon nodes pass.
 
-use duty::{Duty, Notice, Output, Reason};
+use duty::{Duty, EngineEvent, Output, Reason};
 use eth::{Proposal, Slot};
 use qbft::Kind;
 use sim::world::beacon::{Beacon, Builds, PAYLOAD_GWEI, SeenBlock, value};
@@ -107,9 +107,10 @@ fn rounds_that_a_node_passes_alone_are_no_turns_of_their_leaders() {
     let justification = (1..8).map(|peer| said(Kind::RoundChange, peer, 7, None)).collect();
     let proposal = said(Kind::PrePrepare, leader(duty, 7, 10) as u8, 7, Some(fewer.hash));
     let outputs = node.receive(duty, qbft::Message { justification, ..proposal }, &[&fewer]);
-    let is_refusal =
-        |notice: &&Notice| matches!(notice, Notice::ValueRefused { reason: Reason::OmitsValidators, .. });
-    assert!(outputs.notices().iter().any(is_refusal), "{outputs:?}");
+    let is_refusal = |event: &&EngineEvent| {
+        matches!(event, EngineEvent::ValueRefused { reason: Reason::OmitsValidators, .. })
+    };
+    assert!(outputs.events().iter().any(is_refusal), "{outputs:?}");
 }
 
 #[test]
@@ -241,7 +242,7 @@ fn a_block_that_all_beacon_nodes_build_wrongly_is_missed_for_that_reason() {
     let mut world = world(4, false, false);
     world.nodes.iter_mut().for_each(|node| node.beacon.fee_recipient = eth::Address([9; 20]));
     world.run_until_slot(SLOT + 3);
-    let is_told = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == proposing(SLOT) && report.missed == Some(Reason::WrongFeeRecipient));
+    let is_told = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == proposing(SLOT) && report.missed == Some(Reason::WrongFeeRecipient));
     assert!((0..4).all(|node| world.when(node, is_told).is_some()));
 }
 

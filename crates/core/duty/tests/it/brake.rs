@@ -1,6 +1,6 @@
 //! One slashing stops the attestations and blocks of all validators, until enough operators have acknowledged it.
 
-use duty::{ConsensusRules, Duty, DutyKind, Input, Notice, PeerMessage, Reason};
+use duty::{ConsensusRules, Duty, DutyKind, EngineEvent, Input, PeerMessage, Reason};
 use eth::Slot;
 use sim::world::chain::validator_index;
 use sim::world::{Settings, World, attesting, index, proposing};
@@ -70,7 +70,7 @@ fn the_brake_outlasts_the_reports_and_restarts_until_a_threshold_has_acknowledge
         !world.checks.published_seats(Duty::new(Slot(slot), DutyKind::SyncMessage)).is_empty()
     };
     assert!(has_sync_messages(&world, 7) && !has_sync_messages(&world, 33));
-    let names_brake = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == attesting(20) && report.missed == Some(Reason::Brake));
+    let names_brake = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == attesting(20) && report.missed == Some(Reason::Brake));
     assert!(world.when(0, names_brake).is_some());
 
     (0..2).for_each(|node| world.acknowledge_slashing(node));
@@ -107,6 +107,6 @@ fn what_a_slashed_validator_misses_has_that_one_reason() {
     (1..4).for_each(|node| world.crash(node));
     world.inject(0, Input::Slashed((0..16).map(validator_index).collect()));
     world.run_until_slot(11);
-    let is_slashed = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == proposing(8) && report.missed == Some(Reason::ValidatorSlashed));
+    let is_slashed = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == proposing(8) && report.missed == Some(Reason::ValidatorSlashed));
     assert!(world.when(0, is_slashed).is_some());
 }

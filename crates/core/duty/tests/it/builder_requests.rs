@@ -1,7 +1,7 @@
 //! What a proposer shows to builders that it asks for a payload.
 
 use cluster::GroupKey;
-use duty::{Duty, DutyFault, DutyKind, Notice, Output, Publication, Reason, Signed, Submission};
+use duty::{Duty, DutyFault, DutyKind, EngineEvent, Output, Publication, Reason, Signed, Submission};
 use eth::{BuilderRequestAuth, Fork, SignedBuilderRequestAuth, Slot};
 use sim::world::fake::group_sign;
 
@@ -83,7 +83,7 @@ fn a_peer_cannot_fill_the_memory_with_builders() {
     for number in 0..100 {
         let message = request(format!("{number}.example").as_bytes());
         let outputs = node.signed(1, ASKING, key, Signed::BuilderRequest(message));
-        faults.push(outputs.has(&Notice::Fault {
+        faults.push(outputs.has(&EngineEvent::Fault {
             peer: qbft::PeerIndex(1),
             duty: ASKING,
             why: DutyFault::OtherDuty,

@@ -182,8 +182,8 @@ fn every_kind_of_duty_knows_whether_it_was_missed() {
     world.nodes.iter_mut().for_each(|node| node.client = Client::Absent);
     world.run_until_slot(20);
     let why = |duty: Duty| {
-        world.nodes[0].notices.iter().find_map(|(_, notice)| match notice {
-            duty::Notice::Over(report) if report.duty == duty => Some(report.missed),
+        world.nodes[0].events.iter().find_map(|(_, event)| match event {
+            duty::EngineEvent::Over(report) if report.duty == duty => Some(report.missed),
             _ => None,
         })
     };

@@ -1,7 +1,9 @@
 //! A duty whose time ran out is missed for what took the time, and not for the step that came next.
 
 use cluster::GroupKey;
-use duty::{Content, Duty, DutyKind, DutyReport, Head, Input, Notice, Reason, Signed, Submission, Value};
+use duty::{
+    Content, Duty, DutyKind, DutyReport, EngineEvent, Head, Input, Reason, Signed, Submission, Value,
+};
 use eth::{Epoch, Proposal, Slot};
 use qbft::PeerIndex;
 
@@ -39,8 +41,8 @@ fn decide_and_sign(node: &mut Node, key: GroupKey, block: &Value) -> Signed {
 }
 
 fn report(outputs: &Outputs) -> Option<DutyReport> {
-    outputs.notices().into_iter().find_map(|notice| match notice {
-        Notice::Over(report) if report.duty == DUTY => Some(report.clone()),
+    outputs.events().into_iter().find_map(|event| match event {
+        EngineEvent::Over(report) if report.duty == DUTY => Some(report.clone()),
         _ => None,
     })
 }

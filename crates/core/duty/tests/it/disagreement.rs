@@ -1,7 +1,7 @@
 //! Honest beacon nodes that keep disagreeing, in every way and split. Every kind of duty ends: it is published, or where that must
 //! not be, every node reports it as missed.
 
-use duty::{DutyKind, Notice};
+use duty::{DutyKind, EngineEvent};
 use eth::Fork;
 use qbft::Kind;
 use sim::world::beacon::{Beacon, SeenBlock};
@@ -90,8 +90,10 @@ fn check(disagreement: &Disagreement, is_gloas: bool, sides: [usize; 4]) {
             disagreement.may_miss.contains(&duty.kind) && !is_a_quorum_healthy,
             "{what}: {duty} is missed"
         );
-        let is_reported = |notice: &Notice| match notice {
-            Notice::Over(report) => (report.duty, report.key) == (duty, seat.key) && report.missed.is_some(),
+        let is_reported = |event: &EngineEvent| match event {
+            EngineEvent::Over(report) => {
+                (report.duty, report.key) == (duty, seat.key) && report.missed.is_some()
+            }
             _ => false,
         };
         // A node without a block expects no vote on its payload, unless a peer has begun one.

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use duty::{
-    Content, DoppelgangerEnd, Duty, DutyKind, Input, Marker, Notice, OpenDuty, Output, PartialSet, Reason,
+    Content, DoppelgangerEnd, Duty, DutyKind, EngineEvent, Input, Marker, OpenDuty, Output, PartialSet,
+    Reason,
 };
 use eth::{Epoch, Root, Slot};
 use qbft::PeerIndex;
@@ -25,11 +26,11 @@ fn refusals(node: &mut Node, slot: u64) -> BTreeSet<&'static str> {
     node.at(slot, 4_000);
     node.resolve(slot / 8);
     let decided = node.decided(attesting(slot), &node.vote(slot, 0));
-    let code = |notice: &Notice| match notice {
-        Notice::SigningRefused { refusal, .. } => Some(refusal.code()),
+    let code = |event: &EngineEvent| match event {
+        EngineEvent::SigningRefused { refusal, .. } => Some(refusal.code()),
         _ => None,
     };
-    let codes: BTreeSet<_> = decided.notices().into_iter().filter_map(code).collect();
+    let codes: BTreeSet<_> = decided.events().into_iter().filter_map(code).collect();
     assert_eq!(codes.is_empty(), decided.permits().len() == 1, "{decided:?}");
     codes
 }
@@ -56,7 +57,9 @@ fn the_node_signs_when_two_epochs_were_quiet() {
     assert_eq!(refusals(&mut node, 26), ["keys_watched"].into());
     assert!(node.engine.is_checking_for_doppelgangers());
     let ended = report(&mut node, 3, Some(false));
-    assert!(deletes_marker(&ended) && ended.has(&Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet)));
+    assert!(
+        deletes_marker(&ended) && ended.has(&EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet))
+    );
     assert!(!node.engine.is_checking_for_doppelgangers());
     assert_eq!(refusals(&mut node, 34), [].into());
 }
@@ -66,9 +69,10 @@ fn the_node_keeps_still_while_another_client_attests() {
     let mut node = checking();
     report(&mut node, 2, Some(false));
     let found = report(&mut node, 3, Some(true));
-    let is_named =
-        |notice: &Notice| matches!(notice, Notice::DoppelgangerFound { epoch: Epoch(3), epochs: 2, .. });
-    assert!(found.notices().into_iter().any(is_named) && !deletes_marker(&found), "{found:?}");
+    let is_named = |event: &EngineEvent| {
+        matches!(event, EngineEvent::DoppelgangerFound { epoch: Epoch(3), epochs: 2, .. })
+    };
+    assert!(found.events().into_iter().any(is_named) && !deletes_marker(&found), "{found:?}");
     assert_eq!(refusals(&mut node, 34), ["signed_elsewhere"].into());
     assert!(!deletes_marker(&report(&mut node, 4, Some(false))), "the quiet epoch before does not count");
     assert!(deletes_marker(&report(&mut node, 5, Some(false))));
@@ -148,8 +152,8 @@ fn the_clusters_own_messages_do_not_prolong_the_check_and_no_client_is_blamed_fo
         assert!((25..36).any(|slot| is_published(slot, kind)), "{kind:?} after it");
     }
     let mut watched = BTreeSet::new();
-    for (_, notice) in &world.nodes[0].notices {
-        let Notice::Over(report) = notice else { continue };
+    for (_, event) in &world.nodes[0].events {
+        let EngineEvent::Over(report) = event else { continue };
         if matches!(report.duty.kind, Aggregator | SyncMessage | SyncContribution | PayloadAttestation) {
             assert_ne!(report.missed, Some(Reason::ValidatorClientSilent), "{report:?}");
         }
@@ -185,8 +189,8 @@ fn a_restored_node_signs_the_duty_that_a_threshold_of_peers_signs_with_its_share
     let mut node = restored();
     node.at(10, 4_000);
     let decided = node.decided(attesting(10), &node.vote(10, 0));
-    let is_refusal = |notice: &Notice| matches!(notice, Notice::SigningRefused { .. });
-    assert!(decided.permits().is_empty() && !decided.notices().into_iter().any(is_refusal));
+    let is_refusal = |event: &EngineEvent| matches!(event, EngineEvent::SigningRefused { .. });
+    assert!(decided.permits().is_empty() && !decided.events().into_iter().any(is_refusal));
     for peer in [1, 2] {
         assert!(!deletes_marker(&attests(&mut node, peer, 10, true)), "these may have expired shares too");
     }

@@ -1,6 +1,6 @@
 //! Two live nodes with one identity: everybody notices, and the newer one keeps still.
 
-use duty::{DuplicateStatus, Notice, Reason, Time};
+use duty::{DuplicateStatus, EngineEvent, Reason, Time};
 use eth::Slot;
 use sim::world::{Settings, World};
 
@@ -17,8 +17,8 @@ fn with_duplicate(seed: u64) -> (World, usize) {
 }
 
 fn status(world: &World, node: usize) -> Option<DuplicateStatus> {
-    world.nodes[node].notices.iter().rev().find_map(|(_, notice)| match notice {
-        Notice::RunsTwice { status, .. } => Some(*status),
+    world.nodes[node].events.iter().rev().find_map(|(_, event)| match event {
+        EngineEvent::RunsTwice { status, .. } => Some(*status),
         _ => None,
     })
 }
@@ -27,8 +27,8 @@ fn withholds(world: &World, node: usize) -> Option<Reason> {
     world.nodes[node].engine.as_ref().and_then(|engine| engine.withholds())
 }
 
-fn is_double(notice: &Notice) -> bool {
-    matches!(notice, Notice::PeerRunsTwice { peer, .. } if usize::from(peer.0) == OLDER)
+fn is_double(event: &EngineEvent) -> bool {
+    matches!(event, EngineEvent::PeerRunsTwice { peer, .. } if usize::from(peer.0) == OLDER)
 }
 
 #[test]
@@ -66,8 +66,7 @@ fn the_warning_ends_slots_after_the_other_is_gone_and_the_newer_takes_over() {
     world.run_until_slot(18);
     assert_eq!((status(&world, newer), withholds(&world, newer)), (Some(DuplicateStatus::Single), None));
     for witness in [0, 1, 3] {
-        let is_over =
-            |notice: &Notice| matches!(notice, Notice::PeerRunsOnce(peer) if usize::from(peer.0) == OLDER);
+        let is_over = |event: &EngineEvent| matches!(event, EngineEvent::PeerRunsOnce(peer) if usize::from(peer.0) == OLDER);
         assert!(world.when(witness, is_over).is_some(), "node {witness}");
     }
     let sent = world.nodes[newer].sent_partials.len();

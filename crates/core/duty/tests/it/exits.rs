@@ -1,6 +1,6 @@
 //! Voluntary exits: no consensus, no deadline; whoever has a share signs when its operator wants it.
 
-use duty::{Duty, DutyFault, DutyKind, Input, Notice, Partial, PartialSet, Reason, Signed, To};
+use duty::{Duty, DutyFault, DutyKind, EngineEvent, Input, Partial, PartialSet, Reason, Signed, To};
 use eth::{Epoch, VoluntaryExit};
 
 use sim::world::chain::validator_index;
@@ -145,9 +145,9 @@ fn each_operator_who_signs_an_exit_is_told_of_once() {
     world.run_until_slot(10);
     for node in &world.nodes {
         let signed = node
-            .notices
+            .events
             .iter()
-            .filter(|(_, notice)| matches!(notice, Notice::ExitSigned(of, ..) if *of == key(0)));
+            .filter(|(_, event)| matches!(event, EngineEvent::ExitSigned(of, ..) if *of == key(0)));
         assert_eq!(signed.count(), 2);
     }
 }

@@ -1,6 +1,6 @@
 //! Peers that misuse the fast protocol are named, and cost no more than docs/protocol/fast-protocol.md says.
 
-use duty::{Duty, DutyFault, DutyKind, Notice, PeerMessage, Reason, To};
+use duty::{Duty, DutyFault, DutyKind, EngineEvent, PeerMessage, Reason, To};
 use eth::Fork;
 use qbft::{Hash, Kind, Message};
 use sim::byzantine::Liar;
@@ -52,8 +52,9 @@ fn a_peer_that_floods_requests_gets_three_copies_and_is_named_once_for_a_value()
             && matches!(message, PeerMessage::Value { duty, .. } if *duty == proposing(2))
     });
     assert_eq!(copies.count(), 3);
-    let named = Notice::Fault { peer: index(LIAR), duty: proposing(2), why: DutyFault::TooManyValueRequests };
-    assert_eq!(world.nodes[1].notices.iter().filter(|(_, notice)| *notice == named).count(), 1);
+    let named =
+        EngineEvent::Fault { peer: index(LIAR), duty: proposing(2), why: DutyFault::TooManyValueRequests };
+    assert_eq!(world.nodes[1].events.iter().filter(|(_, event)| *event == named).count(), 1);
 }
 
 #[test]
@@ -62,8 +63,8 @@ fn a_leader_that_withholds_its_block_is_named_and_loses_its_round() {
     assert_eq!(world.builder_of(duty.slot), Some(leader(duty, 2, 4)));
     assert!(completed_ms(&world, 1, duty) <= 1_000, "{} ms", completed_ms(&world, 1, duty));
     assert_eq!(SLOTS.map(|slot| world.decided_in(1, attesting(slot))).collect::<Vec<_>>(), [Some(1); 4]);
-    let is_named = |notice: &Notice| match notice {
-        Notice::ValueMissing { duty: of, senders, .. } => *of == duty && *senders == [index(LIAR)],
+    let is_named = |event: &EngineEvent| match event {
+        EngineEvent::ValueMissing { duty: of, senders, .. } => *of == duty && *senders == [index(LIAR)],
         _ => false,
     };
     assert!((1..4).all(|node| world.when(node, is_named).is_some()));
@@ -94,7 +95,7 @@ fn a_peer_that_poses_as_old_to_some_is_named_by_these_and_delays_a_split_slot_by
                 "{liar:?}: {done_ms} ms into slot {slot}"
             );
         }
-        let names_liar = |notice: &Notice| matches!(notice, Notice::Protocol(protocol) if protocol.old_peers == [index(LIAR)]);
+        let names_liar = |event: &EngineEvent| matches!(event, EngineEvent::Protocol(protocol) if protocol.old_peers == [index(LIAR)]);
         let is_named = [1, 2].map(|node| world.when(node, names_liar).is_some());
         assert_eq!(is_named, [liar == Liar::OldImpostor, false]);
     }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use duty::chain::block_to_propose;
-use duty::{Content, Duty, DutyKind, FetchInfo, Input, Notice, Output, Publication, Reason, Signed, Value};
+use duty::{
+    Content, Duty, DutyKind, EngineEvent, FetchInfo, Input, Output, Publication, Reason, Signed, Value,
+};
 use eth::{Address, Epoch, Fork, Slot};
 use qbft::Kind;
 use sim::world::beacon::value;
@@ -72,11 +74,11 @@ fn signatures_of_a_bare_root_show_the_decision() {
 /// What each running node has reported of the duty.
 pub(crate) fn reports(world: &World, duty: Duty) -> Vec<Option<Reason>> {
     let running = world.nodes.iter().filter(|node| node.engine.is_some());
-    let report = |(_, notice): &(_, Notice)| match notice {
-        Notice::Over(report) if report.duty == duty => Some(report.missed),
+    let report = |(_, event): &(_, EngineEvent)| match event {
+        EngineEvent::Over(report) if report.duty == duty => Some(report.missed),
         _ => None,
     };
-    running.flat_map(|node| node.notices.iter().filter_map(report)).collect()
+    running.flat_map(|node| node.events.iter().filter_map(report)).collect()
 }
 
 #[test]
@@ -170,8 +172,8 @@ fn a_node_with_the_duties_of_a_stalled_beacon_node_does_not_blame_the_leader() {
     world.run_until_slot(32);
     // A real beacon node knows the right duties of the epoch in which it stalls.
     let is_later = |duty: Duty| duty.kind == DutyKind::Attester && duty.slot >= Slot(8);
-    let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
-        Notice::Over(report) if is_later(report.duty) => report.missed,
+    let missed = world.nodes[0].events.iter().filter_map(|(_, event)| match event {
+        EngineEvent::Over(report) if is_later(report.duty) => report.missed,
         _ => None,
     });
     let missed: Vec<Reason> = missed.collect();
@@ -199,10 +201,12 @@ fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
         let (world, duty) = (with_wrong_duties(gloas_from, behind_ms), proposing(26));
         let proposer = world.chain.proposer(duty.slot).expect("one proposes in every slot").key;
         let (mut expected, mut outcomes) = (0, Vec::new());
-        for (_, notice) in &world.nodes[0].notices {
-            match notice {
-                Notice::Expected { duty: of, .. } if *of == duty => expected += 1,
-                Notice::Over(report) if report.duty == duty => outcomes.push((report.key, report.missed)),
+        for (_, event) in &world.nodes[0].events {
+            match event {
+                EngineEvent::Expected { duty: of, .. } if *of == duty => expected += 1,
+                EngineEvent::Over(report) if report.duty == duty => {
+                    outcomes.push((report.key, report.missed))
+                }
                 _ => {}
             }
         }
@@ -215,8 +219,10 @@ fn a_block_is_expected_once_and_reported_for_its_true_proposer() {
 fn what_only_a_stalled_beacon_node_has_given_to_a_validator_is_neither_done_nor_the_fault_of_peers() {
     let world = with_wrong_duties(Some(0), 0);
     for kind in [DutyKind::ProposerPreferences, DutyKind::PayloadAttestation] {
-        let missed = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
-            Notice::Over(report) if report.duty.kind == kind && report.duty.slot >= Slot(16) => report.missed,
+        let missed = world.nodes[0].events.iter().filter_map(|(_, event)| match event {
+            EngineEvent::Over(report) if report.duty.kind == kind && report.duty.slot >= Slot(16) => {
+                report.missed
+            }
             _ => None,
         });
         assert_eq!(missed.collect::<BTreeSet<_>>(), [Reason::DutiesUnknown].into(), "{kind}");
@@ -246,8 +252,8 @@ fn the_envelope_leaves_even_if_no_client_signs_the_block() {
     world.run_until_slot(5);
     let payload = Duty::new(eth::Slot(2), duty::DutyKind::Payload);
     for node in 0..4 {
-        let reason = world.nodes[node].notices.iter().find_map(|(_, notice)| match notice {
-            duty::Notice::Over(report) if report.duty == payload => report.missed,
+        let reason = world.nodes[node].events.iter().find_map(|(_, event)| match event {
+            duty::EngineEvent::Over(report) if report.duty == payload => report.missed,
             _ => None,
         });
         assert_eq!(reason, Some(duty::Reason::ValidatorClientSilent), "node {node} has the envelope");

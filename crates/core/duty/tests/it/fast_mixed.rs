@@ -1,6 +1,6 @@
 //! Clusters of old and new nodes, and nodes that change their release.
 
-use duty::{ClusterProtocol, ConsensusRules, Notice, PeerMessage};
+use duty::{ClusterProtocol, ConsensusRules, EngineEvent, PeerMessage};
 use eth::Slot;
 use qbft::PeerIndex;
 use sim::world::beacon::Builds;
@@ -71,8 +71,8 @@ fn a_node_reports_who_keeps_the_cluster_on_the_old_protocol_once_for_each_change
         world.change_release(2);
     }
     world.run_until_slot(7);
-    let reports = world.nodes[0].notices.iter().filter_map(|(_, notice)| match notice {
-        Notice::Protocol(protocol) => Some(protocol.clone()),
+    let reports = world.nodes[0].events.iter().filter_map(|(_, event)| match event {
+        EngineEvent::Protocol(protocol) => Some(protocol.clone()),
         _ => None,
     });
     let with = |old_peers| ClusterProtocol { old_peers, full_block_nodes: vec![PeerIndex(1)] };

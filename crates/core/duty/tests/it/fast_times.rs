@@ -1,6 +1,6 @@
 //! How long duties take under the fast protocol, and how many bytes. The time is simulated, so the bounds are exact.
 
-use duty::{ConsensusRules, Duty, DutyKind, Notice, Question, SkipCause};
+use duty::{ConsensusRules, Duty, DutyKind, EngineEvent, Question, SkipCause};
 use eth::Slot;
 use sim::world::beacon::Builds;
 use sim::world::client::Asked;
@@ -81,7 +81,7 @@ fn a_block_with_21_blobs_takes_two_round_trips_whoever_leads() {
 }
 
 fn has_skipped(world: &World, duty: Duty, why: SkipCause) -> bool {
-    let fits = |notice: &Notice| matches!(notice, Notice::SkipAsked { duty: of, cause, .. } if (*of, *cause) == (duty, why));
+    let fits = |event: &EngineEvent| matches!(event, EngineEvent::SkipAsked { duty: of, cause, .. } if (*of, *cause) == (duty, why));
     (0..world.nodes.len()).any(|node| world.when(node, fits).is_some())
 }
 
@@ -120,7 +120,7 @@ fn split_views_cost_an_attestation_one_round_and_no_timeout() {
     assert!(has_skipped(&world, duty, SkipCause::ViewsDiffer));
     for node in 0..4 {
         let decided =
-            world.when(node, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));
+            world.when(node, |event| matches!(event, EngineEvent::Decided { duty: of, .. } if *of == duty));
         let took_ms = ms_into(&world, duty, decided.expect("it is decided")) - 1_000;
         assert!(took_ms <= 3 * ROUND_TRIP_MS + HANDLING_MS, "{took_ms} ms");
         assert_eq!(world.decided_in(node, duty), Some(2));

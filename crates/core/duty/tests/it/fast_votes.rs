@@ -1,7 +1,7 @@
 //! The first round without a leader, skipped rounds, and votes without their values.
 
 use duty::beacon_nodes::Role;
-use duty::{Content, Duty, Input, Notice, PeerMessage, Reason, SkipCause, To, Value};
+use duty::{Content, Duty, EngineEvent, Input, PeerMessage, Reason, SkipCause, To, Value};
 use eth::Fork;
 use qbft::{Hash, Kind, PeerIndex, Round};
 use sim::world::beacon::{Beacon, value};
@@ -59,7 +59,7 @@ fn prepares_whose_values_are_missing_show_that_no_quorum_is_possible() {
     assert_eq!(skips(&receive(1, 1)), []);
     let split = receive(2, 2);
     assert_eq!(skips(&split), [(To::All, 2)]);
-    assert!(split.has(&Notice::SkipAsked {
+    assert!(split.has(&EngineEvent::SkipAsked {
         duty,
         round: Round::FIRST,
         leader: PeerIndex(1),
@@ -113,7 +113,7 @@ fn the_leader_is_not_blamed_for_an_own_value_that_the_ledger_refuses() {
     let (reason, refusal) = (Reason::LedgerUnavailable, Some(Refusal::LedgerClosed));
     let refused = node.refuse(&fetched, &Refusal::LedgerClosed);
     assert!(
-        refused.has(&Notice::ValueRefused { duty, round: Round::FIRST, leader: ME, reason, refusal }),
+        refused.has(&EngineEvent::ValueRefused { duty, round: Round::FIRST, leader: ME, reason, refusal }),
         "{refused:?}"
     );
 }

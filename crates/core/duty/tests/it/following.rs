@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{Content, Duty, DutyKind, Notice, Output, Signed, Value};
+use duty::{Content, Duty, DutyKind, EngineEvent, Output, Signed, Value};
 use eth::Slot;
 use qbft::{Hash, Kind};
 
@@ -40,8 +40,8 @@ fn sign(node: &mut Node, peers: &[u8], vote: &Value, validators: usize) {
 }
 
 fn decision(outputs: &Outputs) -> Option<Hash> {
-    outputs.notices().into_iter().find_map(|notice| match notice {
-        Notice::Decided { value, .. } => Some(*value),
+    outputs.events().into_iter().find_map(|event| match event {
+        EngineEvent::Decided { value, .. } => Some(*value),
         _ => None,
     })
 }

@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use duty::{
-    Duty, DutyFault, DutyKind, Input, Notice, Output, PartialSet, Question, Reason, Seat, Signed, To,
+    Duty, DutyFault, DutyKind, EngineEvent, Input, Output, PartialSet, Question, Reason, Seat, Signed, To,
 };
 use eth::{
     AttestationData, Epoch, Slot, SubcommitteeIndex, SyncAggregatorSelectionData, SyncCommitteeSelection,
@@ -27,8 +27,9 @@ fn node() -> (Node, GroupKey, Signed) {
 }
 
 fn faults(outputs: &Outputs) -> Vec<DutyFault> {
-    let fault = |notice: &Notice| if let Notice::Fault { why, .. } = notice { Some(*why) } else { None };
-    outputs.notices().into_iter().filter_map(fault).collect()
+    let fault =
+        |event: &EngineEvent| if let EngineEvent::Fault { why, .. } = event { Some(*why) } else { None };
+    outputs.events().into_iter().filter_map(fault).collect()
 }
 
 #[test]
@@ -237,7 +238,7 @@ fn a_complete_signature_is_published_and_reported_once() {
     node.now = node.now.plus_ms(30);
     let complete = node.carry_out(&Outputs(sent));
     assert!(
-        complete.has(&Notice::Aggregated { duty: DUTY, count: 1, duration_ns: 30_000_000 }),
+        complete.has(&EngineEvent::Aggregated { duty: DUTY, count: 1, duration_ns: 30_000_000 }),
         "{complete:?}"
     );
     let published = complete.0.iter().filter(|output| matches!(output, Output::Publish { duty: DUTY, .. }));
@@ -245,11 +246,11 @@ fn a_complete_signature_is_published_and_reported_once() {
     let taken = |accepted| Input::Published { duty: DUTY, seats: vec![Seat::from(key)], accepted };
     assert!(node.step(taken(false)).reported(DUTY).is_empty(), "the beacon node did not take it");
     let outputs = node.step(taken(true));
-    let [Notice::Over(report)] = outputs.notices()[..] else { panic!("{outputs:?}") };
+    let [EngineEvent::Over(report)] = outputs.events()[..] else { panic!("{outputs:?}") };
     assert_eq!((report.duty, report.key, report.missed), (DUTY, key, None));
     assert_eq!(report.participants.iter().map(|share| share.number()).collect::<Vec<_>>(), [2, 3, 4]);
     assert_eq!(report.absent, [PeerIndex(0)], "the own client has not signed");
-    assert!(node.step(taken(true)).notices().is_empty());
+    assert!(node.step(taken(true)).events().is_empty());
 }
 
 #[test]
@@ -284,7 +285,7 @@ fn a_wrong_share_is_named_and_the_others_are_combined_without_it() {
     let ready = node.signed(3, DUTY, key, vote.clone());
     let combined = node.carry_out(&ready);
     let why = DutyFault::WrongPartial;
-    assert!(combined.has(&Notice::Fault { peer: PeerIndex(1), duty: DUTY, why }), "{combined:?}");
+    assert!(combined.has(&EngineEvent::Fault { peer: PeerIndex(1), duty: DUTY, why }), "{combined:?}");
     assert!(combined.combined().is_empty());
     let right = node.signed(1, DUTY, key, vote);
     assert_eq!(faults(&right), [DutyFault::ConflictingPartial], "it had its chance");
@@ -324,7 +325,7 @@ fn votes_of_a_slot_whose_duties_are_not_known_are_refused_with_that_reason() {
     node.at(10, 5_000);
     let votes = node.attestations(data(&node.vote(10, 0)));
     assert_eq!(node.submit(votes.clone()).received(), [Err(Reason::DutiesUnknown); 2]);
-    assert!(node.resolve(1).has(&Notice::Started(DUTY)), "late, but not too late");
+    assert!(node.resolve(1).has(&EngineEvent::Started(DUTY)), "late, but not too late");
     assert_eq!(node.submit(votes).received(), [Err(Reason::NotTheDecidedValue); 2], "they are on duty");
     let duty::Submission::Attestations(mut items) = node.attestations(data(&node.vote(10, 0))) else {
         panic!("votes")

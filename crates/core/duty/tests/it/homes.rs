@@ -1,6 +1,6 @@
 //! Nodes of the fast protocol for tests: a cluster in several homes, and one engine whose peers are all ready.
 
-use duty::{Config, ConsensusRules, Duty, Input, Notice, Output, PeerMessage, PeerStatus, Time, To};
+use duty::{Config, ConsensusRules, Duty, EngineEvent, Input, Output, PeerMessage, PeerStatus, Time, To};
 use eth::{Fork, Slot};
 use qbft::PeerIndex;
 use sim::world::{Settings, World};
@@ -33,7 +33,8 @@ pub(crate) fn running(settings: Settings, dead: usize) -> World {
 
 /// How many milliseconds into its slot the node has completed the duty's signature.
 pub(crate) fn completed_ms(world: &World, node: usize, duty: Duty) -> i64 {
-    let at = world.when(node, |notice| matches!(notice, Notice::Aggregated { duty: of, .. } if *of == duty));
+    let at =
+        world.when(node, |event| matches!(event, EngineEvent::Aggregated { duty: of, .. } if *of == duty));
     ms_into(world, duty, at.unwrap_or_else(|| panic!("node {node} has not completed {duty}")))
 }
 

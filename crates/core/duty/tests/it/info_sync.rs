@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use duty::priority::{BUILDER, CommonPriorities, PROPOSALS, PeerPriorities, SignedPriorities, Topic, score};
-use duty::{Content, Duty, DutyKind, Fetch, Notice, Reason, Value};
+use duty::{Content, Duty, DutyKind, EngineEvent, Fetch, Reason, Value};
 use eth::Slot;
 use qbft::{Kind, PeerIndex};
 use sim::world::beacon::value;
@@ -66,10 +66,10 @@ fn another_result_is_accepted_if_it_is_right() {
         let proposed = agreed_on(proposed);
         let outputs = node.proposed(OF_A_PEER, 1, &proposed);
         let prepared = outputs.said(OF_A_PEER).contains(&(Kind::Prepare, Some(proposed.hash)));
-        let is_refused = outputs.notices().into_iter().any(|notice| {
+        let is_refused = outputs.events().into_iter().any(|event| {
             matches!(
-                notice,
-                Notice::ValueRefused { reason: Reason::WrongPriorities, leader: PeerIndex(1), .. }
+                event,
+                EngineEvent::ValueRefused { reason: Reason::WrongPriorities, leader: PeerIndex(1), .. }
             )
         });
         assert_eq!((prepared, is_refused), (is_right, !is_right), "{outputs:?}");
@@ -82,10 +82,13 @@ fn a_late_beginning_is_not_told_as_timeouts() {
     let mut node = Node::before(10);
     node.at(10, 6_100);
     let begun = node.fetched(OWN, &agreed_on(common(OWN, &ALIKE[..3])));
-    assert!(!begun.notices().iter().any(|notice| matches!(notice, Notice::RoundTimeout { .. })), "{begun:?}");
+    assert!(
+        !begun.events().iter().any(|event| matches!(event, EngineEvent::RoundTimeout { .. })),
+        "{begun:?}"
+    );
     let later = node.at(10, 9_000);
     assert!(
-        later.notices().iter().any(|notice| matches!(notice, Notice::RoundTimeout { duty: OWN, .. })),
+        later.events().iter().any(|event| matches!(event, EngineEvent::RoundTimeout { duty: OWN, .. })),
         "{later:?}"
     );
 }
@@ -108,10 +111,11 @@ fn builders_are_asked_only_if_enough_nodes_take_their_blocks() {
         let common = common(OF_A_PEER, &nodes);
         let decided = node.decided(OF_A_PEER, &agreed_on(common.clone()));
         assert!(
-            !decided.has(&Notice::PrioritiesAgreed { duty: OF_A_PEER, common: Arc::new(common.clone()) })
+            !decided
+                .has(&EngineEvent::PrioritiesAgreed { duty: OF_A_PEER, common: Arc::new(common.clone()) })
         );
         let begun = node.fetched(OF_A_PEER, &agreed_on(common.clone()));
-        assert!(begun.has(&Notice::PrioritiesAgreed { duty: OF_A_PEER, common: Arc::new(common) }));
+        assert!(begun.has(&EngineEvent::PrioritiesAgreed { duty: OF_A_PEER, common: Arc::new(common) }));
         let proposer = node.chain.proposer(Slot(12)).expect("one of ours").key;
         let reveal = duty::Signed::Randao { epoch: eth::Epoch(1) };
         node.completed(Duty::new(Slot(12), DutyKind::Randao), proposer, &reveal);

@@ -1,6 +1,6 @@
 //! Every kind of duty against its times, to the nanosecond: when it begins, from when on it is heard, and until when it can be done.
 
-use duty::{Config, DutyKind, Notice, Output, Time};
+use duty::{Config, DutyKind, EngineEvent, Output, Time};
 use eth::{Epoch, Fork};
 
 use crate::node::spec;
@@ -55,7 +55,7 @@ fn every_kind_begins_when_the_specification_says_on_both_sides_of_a_fork() {
         let sample = Sample::new(&scene.node, slot, kind);
         scene.wake_through(just_before(scene.node.time(slot, 0)));
         scene.prepare_for(&sample);
-        let expected = Notice::Expected { duty: sample.duty, key: sample.signed[0].0 };
+        let expected = EngineEvent::Expected { duty: sample.duty, key: sample.signed[0].0 };
         let due = scene.node.time(slot, due_ms(fork, kind));
         scene.wake_through(just_before(due));
         assert!(!scene.log.has(&expected), "{fork} {kind} begins early");

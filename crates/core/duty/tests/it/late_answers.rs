@@ -4,7 +4,7 @@
 //! complete; the third one saw that vote and comes back half a slot later. By then the ledger has a new record for the same
 //! target.
 
-use duty::{AttestationEpochs, Input, Notice, Reason, Watermark, WatermarkReply};
+use duty::{AttestationEpochs, EngineEvent, Input, Reason, Watermark, WatermarkReply};
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
 use sim::world::client::{Asked, Client};
@@ -36,9 +36,10 @@ fn what_a_late_peer_has_seen_is_not_signed_again() {
     let healed = world.now;
     world.run_until_slot(23);
     let again = world.nodes[NODE].sent_partials[sent..].iter().filter(|(_, set)| set.duty == attesting(21));
-    let is_alarm =
-        |(at, notice): &&(duty::Time, Notice)| *at > healed && matches!(notice, Notice::LedgerBehind { .. });
-    let alarms = world.nodes[NODE].notices.iter().filter(is_alarm).count();
+    let is_alarm = |(at, event): &&(duty::Time, EngineEvent)| {
+        *at > healed && matches!(event, EngineEvent::LedgerBehind { .. })
+    };
+    let alarms = world.nodes[NODE].events.iter().filter(is_alarm).count();
     assert_eq!((again.count(), alarms), (0, 1), "signed again, and alarms after the third peer came");
 }
 

@@ -134,10 +134,10 @@ fn the_former_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_own_
             Message { justification, ..said(Kind::PrePrepare, 1, 3, Some(old.hash)) },
             &[&old],
         );
-        let is_refused = |notice: &&duty::Notice| {
-            matches!(notice, duty::Notice::ValueRefused { reason: Reason::CheckpointsDiffer, .. })
+        let is_refused = |event: &&duty::EngineEvent| {
+            matches!(event, duty::EngineEvent::ValueRefused { reason: Reason::CheckpointsDiffer, .. })
         };
-        assert_eq!(proposed.notices().iter().any(is_refused), !is_accepted, "{supporters} {proposed:?}");
+        assert_eq!(proposed.events().iter().any(is_refused), !is_accepted, "{supporters} {proposed:?}");
         assert_eq!(proposed.consulted().len(), usize::from(is_accepted));
     }
 }

@@ -1,6 +1,6 @@
 //! No operator leads more blocks than it has turns, and the nodes say so if one does.
 
-use duty::{Duty, DutyKind, LeaderShare, Notice, PeerMessage};
+use duty::{Duty, DutyKind, EngineEvent, LeaderShare, PeerMessage};
 use eth::Slot;
 use qbft::{Kind, Round};
 use sim::byzantine::{Context, Delivery, Program};
@@ -58,8 +58,8 @@ fn blocks_by_builder(world: &mut World) -> Vec<usize> {
 fn warnings(world: &World, node: usize) -> Vec<LeaderShare> {
     let mut leads = Vec::new();
     let mut warnings = Vec::new();
-    for (_, notice) in &world.nodes[node].notices {
-        if let Notice::BlockLed { lead, .. } = notice {
+    for (_, event) in &world.nodes[node].events {
+        if let EngineEvent::BlockLed { lead, .. } = event {
             leads.insert(0, *lead);
             warnings.extend(LeaderShare::if_skewed(&leads));
         }

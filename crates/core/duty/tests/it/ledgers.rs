@@ -52,8 +52,8 @@ fn a_history_of_one_validator_costs_the_others_nothing() {
     world.run_until_slot(11);
     assert!(!world.checks.is_published(first.0, first.1), "it would be slashed");
     assert!(world.checks.is_published(second.0, second.1));
-    let missed = world.nodes[0].notices.iter().any(|(_, notice)| {
-        matches!(notice, duty::Notice::SigningRefused { key: Some(key), .. } if *key == first.1.key)
+    let missed = world.nodes[0].events.iter().any(|(_, event)| {
+        matches!(event, duty::EngineEvent::SigningRefused { key: Some(key), .. } if *key == first.1.key)
     });
     assert!(missed, "the refusal names the validator");
 }

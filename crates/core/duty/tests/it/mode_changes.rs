@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duty::{Input, Notice, Output, PeerMessage, To};
+use duty::{EngineEvent, Input, Output, PeerMessage, To};
 use eth::Fork;
 use qbft::{Kind, PeerIndex, Round};
 use sim::world::{Settings, attesting};
@@ -78,7 +78,7 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
 }
 
 fn has_asked_to_skip(outputs: &Outputs) -> bool {
-    outputs.notices().iter().any(|notice| matches!(notice, Notice::SkipAsked { .. }))
+    outputs.events().iter().any(|event| matches!(event, EngineEvent::SkipAsked { .. }))
 }
 
 /// A node beside an old peer, at the moment at which the attestation is due.
@@ -122,7 +122,7 @@ fn beside_an_old_peer_the_timer_ends_round_1_on_slow_lines_too() {
     let mut node = beside_an_old_peer(2_000);
     node.fetched(attesting(SLOT), &node.vote(SLOT, 0));
     node.wake_until(node.time(SLOT + 1, 0), |output| {
-        matches!(output, Output::Notice(Notice::RoundTimeout { .. }))
+        matches!(output, Output::Event(EngineEvent::RoundTimeout { .. }))
     });
     assert_eq!(node.now, node.time(SLOT, 4_999));
 }

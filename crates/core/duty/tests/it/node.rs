@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, Config, ConsensusMessage, Content, Duty, Engine, Fetch, Input, JobId, Notice, Output, Partial,
-    PartialSet, Question, Reason, RequestId, Signed, Submission, Time, To, ValidatorConfig, Value, Verify,
+    Answer, Config, ConsensusMessage, Content, Duty, Engine, EngineEvent, Fetch, Input, JobId, Output,
+    Partial, PartialSet, Question, Reason, RequestId, Signed, Submission, Time, To, ValidatorConfig, Value,
+    Verify,
 };
 use eth::{AttestationData, Epoch, Fork, Genesis, Preset, Root, SingleAttestation, Slot, Spec, Version};
 use qbft::{Hash, Kind, Message, PeerIndex, Round};
@@ -310,12 +311,12 @@ impl Outputs {
         self.0.iter().filter_map(pick).collect()
     }
 
-    pub(crate) fn notices(&self) -> Vec<&Notice> {
-        self.all(|output| if let Output::Notice(notice) = output { Some(notice) } else { None })
+    pub(crate) fn events(&self) -> Vec<&EngineEvent> {
+        self.all(|output| if let Output::Event(event) = output { Some(event) } else { None })
     }
 
-    pub(crate) fn has(&self, notice: &Notice) -> bool {
-        self.notices().contains(&notice)
+    pub(crate) fn has(&self, event: &EngineEvent) -> bool {
+        self.events().contains(&event)
     }
 
     pub(crate) fn answers(&self) -> Vec<&Answer> {
@@ -395,8 +396,8 @@ impl Outputs {
 
     /// What became of the duty, by validator: none where it was done.
     pub(crate) fn reported(&self, of: Duty) -> BTreeMap<GroupKey, Option<Reason>> {
-        let reports = self.notices().into_iter().filter_map(|notice| match notice {
-            Notice::Over(report) if report.duty == of => Some((report.key, report.missed)),
+        let reports = self.events().into_iter().filter_map(|event| match event {
+            EngineEvent::Over(report) if report.duty == of => Some((report.key, report.missed)),
             _ => None,
         });
         reports.collect()

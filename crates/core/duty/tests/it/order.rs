@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, AttestationEpochs, Input, Notice, PartialSet, Question, Reason, Submission, Value, Watermark,
+    Answer, AttestationEpochs, EngineEvent, Input, PartialSet, Question, Reason, Submission, Value, Watermark,
 };
 use eth::{AttestationData, CommitteeIndex, Epoch, Root, Slot};
 use qbft::PeerIndex;
@@ -160,9 +160,9 @@ fn a_block_that_the_ledger_refuses_is_not_shown() {
     let decided = node.decided(proposing(12), &value);
     let permitted = node.carry_out(&decided);
     assert_eq!(permitted.refusals(), [Reason::LedgerRefused]);
-    assert!(permitted.notices().iter().any(|notice| matches!(
-        notice,
-        Notice::SigningRefused { key: Some(of), refusal: Refusal::ConflictingBlock { .. }, .. } if *of == key
+    assert!(permitted.events().iter().any(|event| matches!(
+        event,
+        EngineEvent::SigningRefused { key: Some(of), refusal: Refusal::ConflictingBlock { .. }, .. } if *of == key
     )));
     let again = node.ask(question);
     assert_eq!(node.carry_out(&again).refusals(), [Reason::LedgerRefused]);
@@ -215,7 +215,7 @@ fn a_permit_that_was_taken_back_is_used_for_nothing() {
     let signed = node.submit(node.attestations(data(&value)));
     let alarm = taken_back(&mut node, [keys[1]]);
     assert!(
-        alarm.notices().iter().any(|notice| matches!(notice, Notice::LedgerBehind { validators: 1, .. }))
+        alarm.events().iter().any(|event| matches!(event, EngineEvent::LedgerBehind { validators: 1, .. }))
     );
     // The signatures were being verified when the permit was taken back.
     let verified = node.carry_out(&signed);

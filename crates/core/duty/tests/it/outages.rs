@@ -1,7 +1,7 @@
 //! Long outages, for every kind of duty in every stage in which it can be stuck. `Node::step` checks after each step that the next
 //! wake-up lies ahead.
 
-use duty::{AttestationEpochs, DutyKind, Input, Notice, Output, Reason, Watermark, Watermarks};
+use duty::{AttestationEpochs, DutyKind, EngineEvent, Input, Output, Reason, Watermark, Watermarks};
 use eth::{Epoch, Fork, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::Beacon;
@@ -67,8 +67,8 @@ fn assert_all_has_ended(scene: &Scene, sample: &Sample, what: &str) {
     for output in scene.outputs() {
         match output {
             Output::Answer { request, .. } => answered.push(request.0),
-            Output::Notice(Notice::Expected { duty, .. }) if *duty == sample.duty => expected += 1,
-            Output::Notice(Notice::Over(report)) if report.duty == sample.duty => reported += 1,
+            Output::Event(EngineEvent::Expected { duty, .. }) if *duty == sample.duty => expected += 1,
+            Output::Event(EngineEvent::Over(report)) if report.duty == sample.duty => reported += 1,
             _ => {}
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, Content, Duty, DutyKind, Fetch, Input, Notice, Output, PayloadMember, Publication, Question,
+    Answer, Content, Duty, DutyKind, EngineEvent, Fetch, Input, Output, PayloadMember, Publication, Question,
     Reason, Signed, Submission, Value,
 };
 use eth::{Epoch, Fork, PayloadAttestationData, PayloadAttestationMessage, Root, Slot, ValidatorIndex};
@@ -65,7 +65,7 @@ fn what_was_decided_is_answered_signed_and_published() {
     assert_eq!(asked(&node.at(12, 6_000)), 1);
     let own = votes(&members, SEEN);
     let fetched = node.fetched(VOTING, &own);
-    assert!(fetched.has(&Notice::Expected { duty: VOTING, key: members[0].0 }), "{fetched:?}");
+    assert!(fetched.has(&EngineEvent::Expected { duty: VOTING, key: members[0].0 }), "{fetched:?}");
     let decided = node.decided(VOTING, &own);
     assert!(matches!(decided.answers()[..], [Answer::PayloadAttestationData(SEEN)]), "{decided:?}");
 
@@ -97,13 +97,13 @@ fn nobody_votes_and_nobody_misses_a_duty_where_there_is_no_block() {
     let (mut node, _) = before();
     node.ask(Question::PayloadAttestationData { slot: SLOT });
     let begun = node.at(12, 6_000);
-    assert!(!begun.notices().iter().any(|notice| matches!(notice, Notice::Expected { duty: VOTING, .. })));
+    assert!(!begun.events().iter().any(|event| matches!(event, EngineEvent::Expected { duty: VOTING, .. })));
     node.at(12, 9_500);
     assert_eq!(node.step(Input::FetchFailed { duty: VOTING, source: None }).refusals(), [Reason::NoBlock]);
     assert_eq!(node.ask(Question::PayloadAttestationData { slot: SLOT }).refusals(), [Reason::NoBlock]);
     let end = node.time(15, 0);
     let over = node.wake_through(end);
-    assert!(over.reported(VOTING).is_empty() && !over.has(&Notice::Undecided(VOTING)), "{over:?}");
+    assert!(over.reported(VOTING).is_empty() && !over.has(&EngineEvent::Undecided(VOTING)), "{over:?}");
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn the_data_is_requested_until_it_is_final_or_the_attestations_are_due() {
                 Some(data) => node.fetched(VOTING, &votes(&members, data)),
                 None => node.step(Input::FetchFailed { duty: VOTING, source: None }),
             };
-            (made, has_begun) = (made + 1, answered.has(&Notice::Started(VOTING)));
+            (made, has_begun) = (made + 1, answered.has(&EngineEvent::Started(VOTING)));
             outputs = node
                 .wake_until(node.time(13, 0), |output| matches!(output, Output::Fetch { duty: VOTING, .. }));
         }
@@ -163,8 +163,8 @@ fn a_vote_is_prepared_if_the_own_beacon_node_says_the_same() {
         let value = votes(&members, proposed);
         let outputs = node.proposed(VOTING, 1, &value);
         let prepared = outputs.said(VOTING).contains(&(Kind::Prepare, Some(value.hash)));
-        let reasons = outputs.notices().into_iter().filter_map(|notice| match notice {
-            Notice::ValueRefused { reason, .. } => Some(*reason),
+        let reasons = outputs.events().into_iter().filter_map(|event| match event {
+            EngineEvent::ValueRefused { reason, .. } => Some(*reason),
             _ => None,
         });
         assert_eq!(

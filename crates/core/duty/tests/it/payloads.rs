@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use duty::{
-    Answer, Content, Duty, DutyFault, DutyKind, Notice, Output, Publication, Question, Reason, Signed,
+    Answer, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, Publication, Question, Reason, Signed,
     Submission, Value,
 };
 use eth::containers::gloas::SELF_BUILD;
@@ -72,7 +72,7 @@ fn the_decided_payload_is_signed_by_a_threshold_and_published_with_its_blobs() {
     assert_eq!(hand_in(&mut node, root).received(), [Err(Reason::NotTheDecidedValue)], "nothing is decided");
 
     let decided = node.decided(proposing(12), &block(key, &proposal));
-    assert!(decided.has(&Notice::Expected { duty: PAYLOAD, key }), "{decided:?}");
+    assert!(decided.has(&EngineEvent::Expected { duty: PAYLOAD, key }), "{decided:?}");
     assert_eq!(hand_in(&mut node, root).received(), [Err(Reason::Undecided)], "the block has no permit yet");
     node.carry_out(&decided);
     assert_eq!(hand_in(&mut node, Root([9; 32])).received(), [Err(Reason::NotTheDecidedValue)]);
@@ -83,9 +83,9 @@ fn the_decided_payload_is_signed_by_a_threshold_and_published_with_its_blobs() {
     let astray = node.signed(1, PAYLOAD, key, Signed::Payload { slot: SLOT, root: Root([9; 32]) });
     assert!(
         astray
-            .notices()
+            .events()
             .iter()
-            .any(|notice| matches!(notice, Notice::Fault { why: DutyFault::OtherDuty, .. })),
+            .any(|event| matches!(event, EngineEvent::Fault { why: DutyFault::OtherDuty, .. })),
         "{astray:?}"
     );
     let complete = node.completed(PAYLOAD, key, &signed);
@@ -157,5 +157,5 @@ fn nobody_signs_the_payload_of_a_builder() {
     (bid.builder_index, bid.fee_recipient) = (3, FEE_RECIPIENT);
     let proposal = Proposal::new(Fork::Gloas, &alone).expect("Gloas has such blocks");
     let decided = node.decided(proposing(12), &block(key, &proposal));
-    assert!(!decided.has(&Notice::Expected { duty: PAYLOAD, key }), "{decided:?}");
+    assert!(!decided.has(&EngineEvent::Expected { duty: PAYLOAD, key }), "{decided:?}");
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    AttesterDatum, ConsensusMessage, Content, Duty, DutyFault, DutyKind, Input, MOST_NAMED_BYTES, Notice,
-    Partial, PartialSet, Signed, Value,
+    AttesterDatum, ConsensusMessage, Content, Duty, DutyFault, DutyKind, EngineEvent, Input,
+    MOST_NAMED_BYTES, Partial, PartialSet, Signed, Value,
 };
 use eth::containers::minimal::fulu::{BlockContents, CellProofs};
 use eth::{Container, Fork, KzgProof, Proposal, Slot};
@@ -293,8 +293,8 @@ fn who_signs_after_the_threshold_has_taken_part() {
     world.nodes[3].client = Client::Absent;
     world.run_until_slot(20);
     let tallies = |duty| {
-        world.nodes[0].notices.iter().filter_map(move |(_, notice)| match notice {
-            Notice::Closed(tally) if tally.duty == duty => Some(tally),
+        world.nodes[0].events.iter().filter_map(move |(_, event)| match event {
+            EngineEvent::Closed(tally) if tally.duty == duty => Some(tally),
             _ => None,
         })
     };

@@ -1,7 +1,7 @@
 //! What proposers ask of builders: signed ahead of the slot, and again when a reorganisation changes what it depends on.
 
 use cluster::GroupKey;
-use duty::{Duty, DutyKind, Notice, Output, Publication, Reason, Signed, Submission};
+use duty::{Duty, DutyKind, EngineEvent, Output, Publication, Reason, Signed, Submission};
 use eth::{Address, Fork, ProposerPreferences, Root, SignedProposerPreferences, Slot};
 use sim::world::chain::FEE_RECIPIENT;
 use sim::world::fake::group_sign;
@@ -80,7 +80,7 @@ fn a_proposer_without_preferences_is_reported() {
         let (begin, end) = (node.time(12, 0), node.time(15, 0));
         node.wake_through(begin);
         let over = node.wake_through(end);
-        assert!(over.has(&Notice::Expected { duty: ASKING, key }));
+        assert!(over.has(&EngineEvent::Expected { duty: ASKING, key }));
         assert_eq!(over.reported(ASKING), [(key, missed)].into());
     }
 }

@@ -1,6 +1,6 @@
 //! What a node tells its operator of each duty: who had it, what became of it, and how much is held meanwhile.
 
-use duty::{Duty, DutyKind, Holdings, Notice, Question, Reason, Tally};
+use duty::{Duty, DutyKind, EngineEvent, Holdings, Question, Reason, Tally};
 use eth::{CommitteeIndex, Slot};
 
 use sim::world::{attesting, of_kind};
@@ -10,8 +10,8 @@ use crate::node::{Node, Outputs, data, settings, vote_of};
 const DUTY: Duty = Duty::new(Slot(10), DutyKind::Attester);
 
 fn closed(outputs: &Outputs) -> Vec<&Tally> {
-    let tallies = outputs.notices().into_iter().filter_map(|notice| match notice {
-        Notice::Closed(tally) => Some(tally),
+    let tallies = outputs.events().into_iter().filter_map(|event| match event {
+        EngineEvent::Closed(tally) => Some(tally),
         _ => None,
     });
     tallies.collect()
@@ -23,8 +23,9 @@ fn a_duty_is_expected_of_each_validator_once_and_ends_with_its_reason() {
     let begun = node.at(10, 4_000);
     let keys: Vec<_> =
         node.chain.attesters(Slot(10)).iter().map(|duty| cluster::GroupKey(duty.pubkey)).collect();
-    let is_expected =
-        |outputs: &Outputs| keys.iter().all(|key| outputs.has(&Notice::Expected { duty: DUTY, key: *key }));
+    let is_expected = |outputs: &Outputs| {
+        keys.iter().all(|key| outputs.has(&EngineEvent::Expected { duty: DUTY, key: *key }))
+    };
     assert!(is_expected(&begun));
     // The own beacon node says nothing, and no peer speaks.
     let all = node.wake_through(node.time(19, 0));
@@ -36,20 +37,20 @@ fn a_duty_is_expected_of_each_validator_once_and_ends_with_its_reason() {
     let tallies = closed(&end);
     let tally = tallies.iter().find(|tally| tally.duty == DUTY).expect("the duty is closed");
     assert_eq!((tally.expected, tally.done, &tally.missed), (2, 0, &[Reason::BeaconNodeSilent].into()));
-    assert!(end.has(&Notice::Undecided(DUTY)));
+    assert!(end.has(&EngineEvent::Undecided(DUTY)));
     assert!(
         closed(&all).iter().chain(&tallies).all(|tally| tally.expected > 0),
         "of what nobody has, nothing is told"
     );
     let later = node.wake_through(node.time(24, 0));
-    assert!(!later.has(&Notice::Undecided(DUTY)) && later.reported(DUTY).is_empty(), "it is told once");
+    assert!(!later.has(&EngineEvent::Undecided(DUTY)) && later.reported(DUTY).is_empty(), "it is told once");
 }
 
 #[test]
 fn what_is_undecided_is_told_when_nothing_can_come_of_it_any_more() {
     let mut node = Node::before(10);
     node.at(10, 4_000);
-    let undecided = |outputs: &Outputs| outputs.has(&Notice::Undecided(DUTY));
+    let undecided = |outputs: &Outputs| outputs.has(&EngineEvent::Undecided(DUTY));
     let told: Vec<u64> = (11..22).filter(|slot| undecided(&node.at(*slot, 0))).collect();
     assert_eq!(told, [19], "an epoch and a twelfth of a slot later");
 }
@@ -81,8 +82,8 @@ fn a_validator_that_the_ledger_refuses_misses_its_duty_for_that_and_the_other_fo
     let end = node.at(19, 0);
     let whys = [(first, Some(Reason::LedgerRefused)), (second, Some(Reason::ValidatorClientSilent))];
     assert_eq!(end.reported(DUTY), whys.into());
-    let refusals = end.notices().into_iter().filter_map(|notice| match notice {
-        Notice::Over(report) if report.duty == DUTY => {
+    let refusals = end.events().into_iter().filter_map(|event| match event {
+        EngineEvent::Over(report) if report.duty == DUTY => {
             report.refusal.as_ref().map(|why| (report.key, why.code()))
         }
         _ => None,
@@ -143,8 +144,8 @@ fn a_round_of_an_attestation_that_is_over_when_the_node_wakes_is_told_as_a_timeo
     let mut node = Node::before(10);
     node.at(10, 10);
     let begun = node.at(10, 5_500);
-    let is_timeout = |notice: &&Notice| matches!(notice, Notice::RoundTimeout { duty: DUTY, .. });
-    assert!(begun.has(&Notice::Started(DUTY)) && begun.notices().iter().any(is_timeout), "{begun:?}");
+    let is_timeout = |event: &&EngineEvent| matches!(event, EngineEvent::RoundTimeout { duty: DUTY, .. });
+    assert!(begun.has(&EngineEvent::Started(DUTY)) && begun.events().iter().any(is_timeout), "{begun:?}");
 }
 
 #[test]
@@ -152,5 +153,5 @@ fn a_node_that_wakes_late_begins_all_the_same() {
     let mut node = Node::before(10);
     node.at(10, 10);
     let begun = node.at(10, 4_321);
-    assert!(begun.has(&Notice::Started(DUTY)), "322 milliseconds late: {begun:?}");
+    assert!(begun.has(&EngineEvent::Started(DUTY)), "322 milliseconds late: {begun:?}");
 }

@@ -1,6 +1,6 @@
 //! Nodes that die and come back with their disk and nothing else, and nodes that were away.
 
-use duty::{DutyKind, Notice, Reason};
+use duty::{DutyKind, EngineEvent, Reason};
 use qbft::Kind;
 
 use sim::world::client::Asked;
@@ -61,7 +61,7 @@ fn what_a_restarted_node_published_before_the_duty_was_due_counts_as_done() {
         assert_eq!(world.checks.publishers(duty, seat), 4, "{duty}: it learned all of it from its peers");
         let missed = world.when(
             2,
-            |notice| matches!(notice, Notice::Over(report) if report.duty == duty && report.missed.is_some()),
+            |event| matches!(event, EngineEvent::Over(report) if report.duty == duty && report.missed.is_some()),
         );
         assert_eq!(missed, None, "{duty}");
     }

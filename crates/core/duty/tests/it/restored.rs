@@ -1,6 +1,6 @@
 //! Restored nodes that too few peers can help: they sign above all that can have been signed, and are not silent for long.
 
-use duty::{Duty, Notice, Reason, TrustReason, Watermarks};
+use duty::{Duty, EngineEvent, Reason, TrustReason, Watermarks};
 use eth::{Epoch, Slot};
 use sim::checker::Invariant;
 use sim::faults::Fault;
@@ -70,7 +70,7 @@ fn among_charon_nodes_blocks_go_on_in_the_next_slots_and_votes_in_the_next_epoch
         assert_eq!(blocks[..3], [19, 20, 21], "seed {seed}");
         assert_eq!(votes.first(), Some(&24), "seed {seed}");
         assert_eq!(withholds(&world), None);
-        let is_trusted = |notice: &Notice| *notice == Notice::LedgerTrusted(TrustReason::Waited);
+        let is_trusted = |event: &EngineEvent| *event == EngineEvent::LedgerTrusted(TrustReason::Waited);
         assert!(world.when(NODE, is_trusted) >= Some(world.at(33, 0)), "seed {seed}");
         world.assert_nothing_missed(20..34);
     }

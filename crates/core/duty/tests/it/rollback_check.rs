@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use duty::{
-    AttestationEpochs, DuplicateStatus, Duty, DutyKind, Input, InstanceId, Notice, Output, PeerMemory,
+    AttestationEpochs, DuplicateStatus, Duty, DutyKind, EngineEvent, Input, InstanceId, Output, PeerMemory,
     PeerWatermarks, Reason, Time, TrustReason, Watermark, WatermarkQuery, WatermarkQueryId, WatermarkReply,
     Watermarks,
 };
@@ -102,7 +102,7 @@ fn a_peer_cannot_have_seen_more_than_the_next_slot() {
         node.at(15, 1_000);
         let seen = Watermark { block: Some(Slot(block)), ..voted(target) };
         let told = tells(&mut node, 1, [(key(1), seen)]);
-        let is_blamed = told.has(&Notice::FalseWatermarks(PeerIndex(1)));
+        let is_blamed = told.has(&EngineEvent::FalseWatermarks(PeerIndex(1)));
         assert_eq!(is_blamed, is_false, "target {target}, slot {block}: {told:?}");
     }
 }
@@ -117,10 +117,10 @@ fn nothing_is_signed_before_peers_have_told_what_they_saw() {
     assert!(node.decided(DUTY, &value).permits().is_empty());
     let votes = node.attestations(data(&value));
     assert_eq!(node.submit(votes).received(), [Err(Reason::LedgerUnwitnessed); 2]);
-    assert!(tells(&mut node, 1, NOTHING).notices().is_empty(), "one of them may lie");
+    assert!(tells(&mut node, 1, NOTHING).events().is_empty(), "one of them may lie");
     let trusted = tells(&mut node, 2, [(key(1), voted(1))]);
     let peers = [1, 2].map(PeerIndex).to_vec();
-    assert!(trusted.has(&Notice::LedgerTrusted(TrustReason::Peers(peers.clone()))), "{trusted:?}");
+    assert!(trusted.has(&EngineEvent::LedgerTrusted(TrustReason::Peers(peers.clone()))), "{trusted:?}");
     assert!(raises_floors(&trusted) && trusted.permits().is_empty(), "the ledger learns of it first");
     assert_eq!((node.engine.answered_by(), node.engine.start_check()), (peers, None));
     assert_eq!(node.step(Input::FastForwarded(Ok(vec![]))).permits().len(), 1);
@@ -171,7 +171,7 @@ fn a_peer_that_cannot_tell_is_neither_waited_for_nor_asked_again_until_it_reconn
     let is_query = |output: &Output| matches!(output, Output::WatermarkQuery { .. });
     let again = node.wake_until(node.time(10, 0), is_query).expect("the first has not answered");
     assert_eq!(queried(&again), [1]);
-    assert!(tells(&mut node, 1, NOTHING).notices().is_empty(), "the only one that can tell may lie");
+    assert!(tells(&mut node, 1, NOTHING).events().is_empty(), "the only one that can tell may lie");
     node.step(Input::Disconnected(PeerIndex(3)));
     assert_eq!(queried(&node.step(Input::Connected(PeerIndex(3)))), [3]);
 }
@@ -242,10 +242,11 @@ fn asks(node: &mut Node, peer: u8, number: u8, echo: Option<Time>) -> Outputs {
 fn a_peer_that_runs_twice_is_told_of_once_and_so_is_its_end() {
     let mut node = Node::before(10);
     let is_told = |outputs: &Outputs| {
-        let notices = outputs.notices();
-        let twice = |notice: &&&Notice| matches!(notice, Notice::PeerRunsTwice { peer: PeerIndex(2), .. });
-        let once = |notice: &&&Notice| matches!(notice, Notice::PeerRunsOnce(PeerIndex(2)));
-        (notices.iter().filter(twice).count(), notices.iter().filter(once).count())
+        let events = outputs.events();
+        let twice =
+            |event: &&&EngineEvent| matches!(event, EngineEvent::PeerRunsTwice { peer: PeerIndex(2), .. });
+        let once = |event: &&&EngineEvent| matches!(event, EngineEvent::PeerRunsOnce(PeerIndex(2)));
+        (events.iter().filter(twice).count(), events.iter().filter(once).count())
     };
     let mut told = vec![];
     let mut echoes = [None, None];
@@ -271,12 +272,12 @@ fn a_node_that_runs_twice_names_who_says_so_and_the_other_process() {
         let reply = reply(&node, None, Some(older));
         node.step(Input::WatermarkReply { from: PeerIndex(peer), reply })
     };
-    let runs_twice = |status, peers: &[u8]| Notice::RunsTwice {
+    let runs_twice = |status, peers: &[u8]| EngineEvent::RunsTwice {
         status,
         peers: peers.iter().copied().map(PeerIndex).collect(),
         other: Some(older),
     };
-    assert!(told(0).notices().is_empty() && told(4).notices().is_empty(), "they are no peers");
+    assert!(told(0).events().is_empty() && told(4).events().is_empty(), "they are no peers");
     assert!(told(1).has(&runs_twice(DuplicateStatus::Unconfirmed, &[1])));
     assert!(told(3).has(&runs_twice(DuplicateStatus::Newer, &[1, 3])));
     assert_eq!(node.engine.withholds(), Some(Reason::RunTwice));

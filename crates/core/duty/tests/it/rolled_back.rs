@@ -1,6 +1,6 @@
 //! A node whose ledger is not the one it wrote last: its peers know better, and it signs nothing they have seen.
 
-use duty::{AttestationEpochs, Notice, PartialSet, Reason, TrustReason, Watermark, Watermarks};
+use duty::{AttestationEpochs, EngineEvent, PartialSet, Reason, TrustReason, Watermark, Watermarks};
 use eth::{Epoch, Slot};
 use sim::byzantine::{Context, Delivery, Program};
 use sim::world::network::Packet;
@@ -23,8 +23,8 @@ fn comes_back_with(world: &mut World, disk: MemoryStore) {
 }
 
 fn behind(world: &World, node: usize) -> Option<(usize, Watermark, Vec<u8>)> {
-    world.nodes[node].notices.iter().find_map(|(_, notice)| match notice {
-        Notice::LedgerBehind { validators, seen, peers, .. } => {
+    world.nodes[node].events.iter().find_map(|(_, event)| match event {
+        EngineEvent::LedgerBehind { validators, seen, peers, .. } => {
             Some((*validators, *seen, peers.iter().map(|peer| peer.0).collect()))
         }
         _ => None,
@@ -32,8 +32,8 @@ fn behind(world: &World, node: usize) -> Option<(usize, Watermark, Vec<u8>)> {
 }
 
 fn ground(world: &World, node: usize) -> Option<TrustReason> {
-    world.nodes[node].notices.iter().rev().find_map(|(_, notice)| match notice {
-        Notice::LedgerTrusted(ground) => Some(ground.clone()),
+    world.nodes[node].events.iter().rev().find_map(|(_, event)| match event {
+        EngineEvent::LedgerTrusted(ground) => Some(ground.clone()),
         _ => None,
     })
 }
@@ -102,8 +102,8 @@ fn a_clean_restart_is_trusted_within_a_second_and_never_an_alarm() {
             world.start(node);
             let started = world.now;
             world.run_until(world.now.plus_ms(1_900));
-            let trusted = world.nodes[node].notices.iter().rev().find_map(|(at, notice)| {
-                matches!(notice, Notice::LedgerTrusted(TrustReason::Peers(_))).then_some(*at)
+            let trusted = world.nodes[node].events.iter().rev().find_map(|(at, event)| {
+                matches!(event, EngineEvent::LedgerTrusted(TrustReason::Peers(_))).then_some(*at)
             });
             if seed % 2 == 1 {
                 let waited_ms = trusted.map(|at| (at.0 - started.0) / 1_000_000);
@@ -113,13 +113,13 @@ fn a_clean_restart_is_trusted_within_a_second_and_never_an_alarm() {
         world.run_until_slot(30);
         for node in 0..4 {
             assert_eq!(world.nodes[node].engine.as_ref().and_then(|engine| engine.withholds()), None);
-            let alarm = |notice: &Notice| {
+            let alarm = |event: &EngineEvent| {
                 matches!(
-                    notice,
-                    Notice::LedgerBehind { .. }
-                        | Notice::RunsTwice { .. }
-                        | Notice::PeerRunsTwice { .. }
-                        | Notice::FalseWatermarks(_)
+                    event,
+                    EngineEvent::LedgerBehind { .. }
+                        | EngineEvent::RunsTwice { .. }
+                        | EngineEvent::PeerRunsTwice { .. }
+                        | EngineEvent::FalseWatermarks(_)
                 )
             };
             assert_eq!(world.when(node, alarm), None, "seed {seed}: a false alarm of node {node}");
@@ -225,7 +225,7 @@ fn a_liar_among_the_witnesses_cannot_silence_a_node_beyond_the_running_epoch() {
     comes_back_with(&mut world, copy);
     world.run_until_slot(34);
     assert_eq!(behind(&world, NODE).map(|(.., peers)| peers), Some(vec![0]), "it is told who claims that");
-    let is_false = |notice: &Notice| matches!(notice, Notice::FalseWatermarks(peer) if peer.0 == 0);
+    let is_false = |event: &EngineEvent| matches!(event, EngineEvent::FalseWatermarks(peer) if peer.0 == 0);
     assert!(world.when(NODE, is_false).is_some());
     for slot in 24..32 {
         assert!(world.has_signed(NODE, attesting(slot)), "slot {slot}");

@@ -1,6 +1,6 @@
 //! Other rules of consensus than Charon's: votes without their values, shorter rounds, another order of leaders.
 
-use duty::{ConsensusRules, Duty, DutyFault, Input, Notice, Output, Reason, Value};
+use duty::{ConsensusRules, Duty, DutyFault, EngineEvent, Input, Output, Reason, Value};
 use qbft::{Hash, Kind, LeaderOrder, PeerIndex};
 use sim::world::{Settings, World, attesting, leader};
 
@@ -31,7 +31,7 @@ fn a_decision_waits_for_its_value_and_names_the_peers_that_voted_for_it() {
     senders.iter().for_each(|peer| _ = node.step(Input::Connected(*peer)));
     assert!(committed(&mut node, duty, value.hash).permits().is_empty());
     let searched = node.wake_through(node.time(SLOT, 6_000));
-    assert!(searched.has(&Notice::ValueMissing { duty, value: value.hash, senders }), "{searched:?}");
+    assert!(searched.has(&EngineEvent::ValueMissing { duty, value: value.hash, senders }), "{searched:?}");
     let other = node.vote(SLOT, 1);
     assert!(
         node.proposed(duty, 1, &other).permits().is_empty()
@@ -77,7 +77,7 @@ fn by_charons_rules_a_vote_without_its_value_does_not_count() {
 #[test]
 fn a_peer_cannot_name_missing_values_without_end() {
     let (mut node, duty, _) = when_due(ConsensusRules::FAST);
-    let fault = Notice::Fault { peer: PeerIndex(2), duty, why: DutyFault::TooManyValues };
+    let fault = EngineEvent::Fault { peer: PeerIndex(2), duty, why: DutyFault::TooManyValues };
     let mut is_refused = |round: u8| {
         node.receive(duty, said(Kind::Prepare, 2, round.into(), Some(Hash([round; 32]))), &[]).has(&fault)
     };
@@ -93,7 +93,7 @@ fn rounds_and_leaders_follow_the_rules() {
     };
     let (mut node, duty, _) = when_due(rules);
     let timed_out = |output: &Output| match output {
-        Output::Notice(Notice::RoundTimeout { duty: of, leader, .. }) if *of == duty => {
+        Output::Event(EngineEvent::RoundTimeout { duty: of, leader, .. }) if *of == duty => {
             Some(usize::from(leader.0))
         }
         _ => None,

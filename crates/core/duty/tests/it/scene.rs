@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use duty::{
-    Answer, Config, Duty, DutyKind, Input, Notice, Output, PartialSet, Question, Signed, Submission, Time,
-    Value, WatermarkReply, Watermarks,
+    Answer, Config, Duty, DutyKind, EngineEvent, Input, Output, PartialSet, Question, Signed, Submission,
+    Time, Value, WatermarkReply, Watermarks,
 };
 use eth::{
     BeaconCommitteeSelection, Fork, PayloadAttestationMessage, PayloadSignature, SignatureBytes,
@@ -309,8 +309,8 @@ impl Scene {
     }
 
     pub(crate) fn decision(&self, of: Duty) -> Option<Hash> {
-        self.log.notices().into_iter().find_map(|notice| match notice {
-            Notice::Decided { duty, value, .. } if *duty == of => Some(*value),
+        self.log.events().into_iter().find_map(|event| match event {
+            EngineEvent::Decided { duty, value, .. } if *duty == of => Some(*value),
             _ => None,
         })
     }
@@ -338,7 +338,7 @@ impl Scene {
         );
         let seats = self.log.0.iter().map(|output| match output {
             Output::Publish { duty, seats, .. } if *duty == of => seats.len(),
-            Output::Notice(Notice::Aggregated { duty, count, .. }) if *duty == of && serves => *count,
+            Output::Event(EngineEvent::Aggregated { duty, count, .. }) if *duty == of && serves => *count,
             _ => 0,
         });
         seats.sum()

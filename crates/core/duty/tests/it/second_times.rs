@@ -2,8 +2,8 @@
 //! count for a later one, and peers take their time.
 
 use duty::{
-    AttestationEpochs, DuplicateStatus, DutyKind, Input, InstanceId, Notice, Output, Reason, Time, Watermark,
-    WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
+    AttestationEpochs, DuplicateStatus, DutyKind, EngineEvent, Input, InstanceId, Output, Reason, Time,
+    Watermark, WatermarkQuery, WatermarkQueryId, WatermarkReply, Watermarks,
 };
 use eth::{Epoch, Fork};
 use qbft::PeerIndex;
@@ -188,7 +188,10 @@ fn the_reports_of_single_peers_at_different_times_do_not_add_up() {
         scene.log.0.clear();
         report(&mut scene, &[peer, peer], Some(OLDER));
         let (status, peers) = (DuplicateStatus::Unconfirmed, vec![PeerIndex(peer)]);
-        assert!(scene.log.has(&Notice::RunsTwice { status, peers, other: Some(OLDER) }), "epoch {epoch}");
+        assert!(
+            scene.log.has(&EngineEvent::RunsTwice { status, peers, other: Some(OLDER) }),
+            "epoch {epoch}"
+        );
         assert!(signs(&mut scene, DutyKind::Attester), "epoch {epoch}");
     }
 }
@@ -210,7 +213,7 @@ fn a_peer_that_runs_twice_again_is_told_again_and_one_that_restarts_never() {
             echo = Some(scene.node.now);
         }
         let is_told = |output: &Output| matches!(output, Output::WatermarkReply { reply, .. } if reply.duplicate.is_some());
-        let is_logged = |output: &Output| matches!(output, Output::Notice(Notice::PeerRunsTwice { .. }));
+        let is_logged = |output: &Output| matches!(output, Output::Event(EngineEvent::PeerRunsTwice { .. }));
         (scene.outputs().any(is_told), scene.outputs().filter(|output| is_logged(output)).count())
     };
     for first in [1, 11, 21] {
@@ -219,6 +222,6 @@ fn a_peer_that_runs_twice_again_is_told_again_and_one_that_restarts_never() {
         }
         assert_eq!(run(&mut scene, &[first + 4, first + 5]), (true, 1), "process {first}");
         scene.wait(36_000);
-        assert!(scene.log.has(&Notice::PeerRunsOnce(PeerIndex(2))), "process {first}");
+        assert!(scene.log.has(&EngineEvent::PeerRunsOnce(PeerIndex(2))), "process {first}");
     }
 }

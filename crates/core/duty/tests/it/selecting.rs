@@ -2,7 +2,8 @@
 
 use cluster::GroupKey;
 use duty::{
-    Duty, DutyKind, Fetch, Input, Notice, Output, Question, Reason, Signed, Submission, WantedContribution,
+    Duty, DutyKind, EngineEvent, Fetch, Input, Output, Question, Reason, Signed, Submission,
+    WantedContribution,
 };
 use eth::{
     AttesterDuty, BeaconCommitteeSelection, CommitteeIndex, Container, Slot, SubcommitteeIndex,
@@ -35,8 +36,8 @@ fn subscribed(outputs: &Outputs) -> Vec<&AttesterDuty> {
 }
 
 fn expected(outputs: &Outputs, of: Duty) -> Vec<GroupKey> {
-    let expected = outputs.notices().into_iter().filter_map(|notice| match notice {
-        Notice::Expected { duty, key } if *duty == of => Some(*key),
+    let expected = outputs.events().into_iter().filter_map(|event| match event {
+        EngineEvent::Expected { duty, key } if *duty == of => Some(*key),
         _ => None,
     });
     expected.collect()
@@ -52,7 +53,7 @@ fn aggregates_are_fetched_for_the_selected_once_the_votes_are_decided() {
     assert!(expected(&proved, AGGREGATING).is_empty(), "it is not time");
 
     let begun = node.at(10, 8_000);
-    assert!(begun.has(&Notice::Started(AGGREGATING)));
+    assert!(begun.has(&EngineEvent::Started(AGGREGATING)));
     assert_eq!(expected(&begun, AGGREGATING), [GroupKey(first.pubkey)]);
     let proved = prove(&mut node, &second);
     assert_eq!(expected(&proved, AGGREGATING), [GroupKey(second.pubkey)], "the other proof was late");
@@ -77,7 +78,7 @@ fn aggregating_begins_with_the_first_proof_as_long_as_a_client_waits() {
         (11..=slot).for_each(|slot| _ = node.at(slot, 0));
         node.at(slot, ms);
         let proved = prove(&mut node, &first);
-        assert_eq!(proved.has(&Notice::Started(AGGREGATING)), begins, "slot {slot}");
+        assert_eq!(proved.has(&EngineEvent::Started(AGGREGATING)), begins, "slot {slot}");
     }
 }
 
@@ -236,7 +237,7 @@ fn a_proof_of_another_slot_proves_nothing() {
     let proved =
         node.completed(of_kind(10, DutyKind::PrepareAggregator), GroupKey(first.pubkey), &selection(&other));
     assert!(subscribed(&proved).is_empty(), "{proved:?}");
-    assert!(!node.at(10, 8_000).has(&Notice::Started(AGGREGATING)));
+    assert!(!node.at(10, 8_000).has(&EngineEvent::Started(AGGREGATING)));
     // The own client signs the proof of slot 11 and says that it is of slot 10.
     let signature = node.partial(0, &GroupKey(first.pubkey), selection(&other)).signature;
     let (validator_index, slot) = (first.validator_index, Slot(10));

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use duty::beacon_nodes::{Condition, Role};
-use duty::{ConsensusRules, Notice, Reason};
+use duty::{ConsensusRules, EngineEvent, Reason};
 use eth::Slot;
 use sim::world::beacon::Beacon;
 use sim::world::{BeaconSetup, EndpointFault, Settings, World, attesting};
@@ -50,23 +50,23 @@ pub(crate) fn assert_right_votes(world: &World, slots: Range<u64>, what: &str) {
 /// How many milliseconds into the slot the first node has decided its attestation.
 pub(crate) fn decided_ms(world: &World, slot: u64) -> i64 {
     let duty = attesting(slot);
-    let at = world.when(0, |notice| matches!(notice, Notice::Decided { duty: of, .. } if *of == duty));
+    let at = world.when(0, |event| matches!(event, EngineEvent::Decided { duty: of, .. } if *of == duty));
     ms_into(world, duty, at.unwrap_or_else(|| panic!("{duty} is not decided")))
 }
 
 /// The conditions that the first node has reported of its beacon node at that position.
 pub(crate) fn conditions(world: &World, position: u8) -> Vec<Condition> {
-    let condition = |(_, notice): &(_, Notice)| match notice {
-        Notice::BeaconNode { source, condition } if source.0 == position => Some(*condition),
+    let condition = |(_, event): &(_, EngineEvent)| match event {
+        EngineEvent::BeaconNode { source, condition } if source.0 == position => Some(*condition),
         _ => None,
     };
-    world.nodes[0].notices.iter().filter_map(condition).collect()
+    world.nodes[0].events.iter().filter_map(condition).collect()
 }
 
 /// Why the node has missed the attestation of the slot.
 pub(crate) fn missed(world: &World, node: usize, slot: u64) -> Option<Reason> {
-    world.nodes[node].notices.iter().find_map(|(_, notice)| match notice {
-        Notice::Over(report) if report.duty == attesting(slot) => report.missed,
+    world.nodes[node].events.iter().find_map(|(_, event)| match event {
+        EngineEvent::Over(report) if report.duty == attesting(slot) => report.missed,
         _ => None,
     })
 }

@@ -1,7 +1,7 @@
 //! All beacon nodes are slow together, refuse each request once, or change the duties within a slot. A solo validator that waits patiently
 //! for such a beacon node makes every attestation, and so must the cluster.
 
-use duty::{DutyKind, Input, Notice, Output};
+use duty::{DutyKind, EngineEvent, Input, Output};
 use eth::{Epoch, Slot};
 use sim::world::{Settings, World, attesting};
 
@@ -10,7 +10,7 @@ use crate::node::Node;
 /// Asserts that every attestation of these slots is published.
 fn assert_attests_like_a_solo_validator(world: &World, slots: std::ops::Range<u64>) {
     for (duty, seat) in world.expected(slots) {
-        let is_done = |notice: &Notice| matches!(notice, Notice::Over(report) if report.duty == duty && report.missed.is_none());
+        let is_done = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == duty && report.missed.is_none());
         let is_missed = duty.kind == DutyKind::Attester && world.when(0, is_done).is_none();
         assert!(!is_missed, "seed {}: {duty} of {seat:?}", world.settings.seed);
     }
@@ -49,7 +49,7 @@ fn attesters_that_a_head_has_outdated_wait_for_the_new_ones() {
     world.run_until(world.at(8, 11_900));
     world.chain.reorganise(Epoch(1), 7);
     world.run_until_slot(12);
-    let started = world.when(0, |notice| *notice == Notice::Started(attesting(9))).expect("it has begun");
+    let started = world.when(0, |event| *event == EngineEvent::Started(attesting(9))).expect("it has begun");
     assert!((world.at(9, 6_000)..world.at(9, 8_000)).contains(&started), "{started:?}");
     assert_attests_like_a_solo_validator(&world, 9..10);
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use duty::beacon_nodes::Role;
 use duty::{
-    Answer, BeaconNodeId, Content, Duty, DutyKind, Head, Input, Notice, Output, PayloadMember, Question,
+    Answer, BeaconNodeId, Content, Duty, DutyKind, EngineEvent, Head, Input, Output, PayloadMember, Question,
 };
 use eth::{Epoch, Fork, PayloadAttestationData, Root, Slot};
 use sim::world::beacon::{Beacon, value};
@@ -150,7 +150,7 @@ fn a_payload_vote_for_the_block_before_the_head_is_not_proposed() {
             blob_data_available: true,
         };
         let votes = value(Content::PayloadAttestation(Arc::new([(key, data)].into())));
-        node.fetched(voting, &votes).has(&Notice::Started(voting))
+        node.fetched(voting, &votes).has(&EngineEvent::Started(voting))
     };
     assert_eq!([10, 11].map(&mut begins_with), [false, true]);
 }

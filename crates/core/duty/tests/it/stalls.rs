@@ -1,6 +1,6 @@
 //! Parts of a node that pause while time goes on, and then answer in any order.
 
-use duty::{DutyKind, Notice, Time};
+use duty::{DutyKind, EngineEvent, Time};
 use qbft::Kind;
 use sim::world::beacon::Beacon;
 use sim::world::fake::Random;
@@ -15,8 +15,8 @@ const RESPONDERS: [Responder; 4] =
 
 /// What the node has reported of the sample's duty, one entry for each report: whether it was done.
 fn outcomes(scene: &Scene, sample: &Sample) -> Vec<bool> {
-    let reports = scene.log.notices().into_iter().filter_map(|notice| match notice {
-        Notice::Over(report) if report.duty == sample.duty => Some(report.missed.is_none()),
+    let reports = scene.log.events().into_iter().filter_map(|event| match event {
+        EngineEvent::Over(report) if report.duty == sample.duty => Some(report.missed.is_none()),
         _ => None,
     });
     reports.collect()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duty::{Duty, DutyKind, Notice, Question, Reason, Seat, Signed, Submission, SyncMember};
+use duty::{Duty, DutyKind, EngineEvent, Question, Reason, Seat, Signed, Submission, SyncMember};
 use eth::{
     Epoch, Slot, SubcommitteeIndex, SyncAggregatorSelectionData, SyncCommitteeMessage, SyncCommitteeSelection,
 };
@@ -23,16 +23,16 @@ fn contributing(slot: u64) -> Duty {
 
 /// Why a node missed the duty, for each seat.
 fn missed(world: &World, node: usize, duty: Duty) -> Vec<Reason> {
-    let report = |(_, notice): &(_, Notice)| match notice {
-        Notice::Over(report) if report.duty == duty => report.missed,
+    let report = |(_, event): &(_, EngineEvent)| match event {
+        EngineEvent::Over(report) if report.duty == duty => report.missed,
         _ => None,
     };
-    world.nodes[node].notices.iter().filter_map(report).collect()
+    world.nodes[node].events.iter().filter_map(report).collect()
 }
 
 fn heads_differed(world: &World, node: usize, duty: Duty) -> Option<usize> {
-    world.nodes[node].notices.iter().find_map(|(_, notice)| match notice {
-        Notice::HeadsDiffered { duty: of, heads } if *of == duty => Some(*heads),
+    world.nodes[node].events.iter().find_map(|(_, event)| match event {
+        EngineEvent::HeadsDiffered { duty: of, heads } if *of == duty => Some(*heads),
         _ => None,
     })
 }

@@ -3,8 +3,8 @@
 use duty::beacon_nodes::Role::Main;
 use duty::chain::block_to_propose;
 use duty::{
-    BeaconNodeId, Config, Content, Duty, DutyKind, FetchInfo, Input, Notice, Output, PeerMessage, PeerStatus,
-    Signed, SkipCause, Time, Value,
+    BeaconNodeId, Config, Content, Duty, DutyKind, EngineEvent, FetchInfo, Input, Output, PeerMessage,
+    PeerStatus, Signed, SkipCause, Time, Value,
 };
 use eth::{Epoch, Fork, Slot};
 use qbft::{Hash, Kind};
@@ -40,7 +40,7 @@ fn first(node: &mut Node, round_trips_ms: [i64; 3], is_meant: impl Fn(&Output) -
 }
 
 fn is_skip_on_timeout(output: &Output) -> bool {
-    matches!(output, Output::Notice(Notice::SkipAsked { cause: SkipCause::TimedOut, .. }))
+    matches!(output, Output::Event(EngineEvent::SkipAsked { cause: SkipCause::TimedOut, .. }))
 }
 
 /// The time in which a value travels to three peers at 25 Mbit/s.
@@ -87,7 +87,7 @@ fn a_leader_has_half_a_second_for_its_block_and_the_timers_whole_round_with_buil
         let mut node = building(NEAR, |config| config.takes_builders = takes_builders);
         node.fetched(proposing(BLOCK), &block(&node, Builds::Payload(None)));
         let is_over = |output: &Output| {
-            is_skip_on_timeout(output) || matches!(output, Output::Notice(Notice::RoundTimeout { .. }))
+            is_skip_on_timeout(output) || matches!(output, Output::Event(EngineEvent::RoundTimeout { .. }))
         };
         assert_eq!(first(&mut node, NEAR, is_over), node.time(BLOCK, budget_ms));
     }
@@ -153,7 +153,7 @@ fn a_node_with_quick_lines_follows_two_slow_peers_and_not_one() {
             let status = PeerStatus { has_slow_lines: true, ..ready(&node, 80) };
             tell(&mut node, peer, PeerMessage::Status(status));
         }
-        let is_timeout = |output: &Output| matches!(output, Output::Notice(Notice::RoundTimeout { .. }));
+        let is_timeout = |output: &Output| matches!(output, Output::Event(EngineEvent::RoundTimeout { .. }));
         assert_eq!(node.wake_until(node.time(VOTE, 5_500), is_timeout).is_some(), times_out, "{slow_peers}");
     }
 }
@@ -179,7 +179,7 @@ fn the_timer_is_slow_beyond_a_round_trip_of_800_ms() {
     for (round_trips_ms, first_round_ms) in [([800; 3], 1_000), ([801; 3], 13_000), ([80, 80, 3_000], 1_000)]
     {
         let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), round_trips_ms, |_| {});
-        let is_timeout = |output: &Output| matches!(output, Output::Notice(Notice::RoundTimeout { .. }));
+        let is_timeout = |output: &Output| matches!(output, Output::Event(EngineEvent::RoundTimeout { .. }));
         assert_eq!(first(&mut node, round_trips_ms, is_timeout), node.time(VOTE, 3_999 + first_round_ms));
     }
 }

@@ -1,6 +1,6 @@
 //! When things begin and end.
 
-use duty::{Duty, DutyKind, Notice};
+use duty::{Duty, DutyKind, EngineEvent};
 use eth::{Epoch, Slot};
 
 use sim::world::{Settings, World, attesting, leader, proposing};
@@ -8,8 +8,8 @@ use sim::world::{Settings, World, attesting, leader, proposing};
 /// When the attestation of a slot is due: a third of the slot, in whole basis points.
 const DUE_MS: i64 = 3_999;
 
-fn is_start(duty: Duty) -> impl Fn(&Notice) -> bool {
-    move |notice| *notice == Notice::Started(duty)
+fn is_start(duty: Duty) -> impl Fn(&EngineEvent) -> bool {
+    move |event| *event == EngineEvent::Started(duty)
 }
 
 #[test]
@@ -57,7 +57,8 @@ fn rounds_stay_anchored_at_the_due_time() {
     world.run_until_slot(10);
     world.crash(leader(duty, 1, 4));
     world.run_until_slot(11);
-    let is_timeout = |notice: &Notice| matches!(notice, Notice::RoundTimeout { duty: of, .. } if *of == duty);
+    let is_timeout =
+        |event: &EngineEvent| matches!(event, EngineEvent::RoundTimeout { duty: of, .. } if *of == duty);
     for node in (0..4).filter(|node| *node != leader(duty, 1, 4)) {
         let ended = world.when(node, is_timeout);
         assert_eq!(ended, Some(world.at(10, DUE_MS + 1_000)), "however early the head made it start");
@@ -114,7 +115,7 @@ fn the_same_seed_is_the_same_world() {
     let history = |seed| {
         let mut world = World::new(Settings { seed, lost: 10, duplicated: 100, ..Settings::default() });
         world.run_until_slot(9);
-        format!("{:?}", world.nodes.iter().map(|node| &node.notices).collect::<Vec<_>>())
+        format!("{:?}", world.nodes.iter().map(|node| &node.events).collect::<Vec<_>>())
     };
     assert_eq!(history(5), history(5));
     assert_ne!(history(5), history(6));

@@ -100,6 +100,6 @@ fn before_genesis_the_duties_of_the_first_epoch_are_asked_for_once_a_slot() {
     node.resolve(0);
     // A head event of the genesis hurries nobody.
     let head = node.chain.head(Slot(0), &Default::default());
-    assert!(node.step(sim::world::head_event(head)).notices().is_empty());
-    assert!(node.at(0, 0).notices().iter().any(|notice| **notice == duty::Notice::Started(attesting(0))));
+    assert!(node.step(sim::world::head_event(head)).events().is_empty());
+    assert!(node.at(0, 0).events().iter().any(|event| **event == duty::EngineEvent::Started(attesting(0))));
 }

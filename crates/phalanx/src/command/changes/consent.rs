@@ -277,7 +277,7 @@ impl CheckedChange {
         if !withdrawals.clone().all(lido::is_vault) {
             self.notes.push("Do not deposit until `phalanx deposit check` tells you to.".to_owned());
         }
-        self.notes.extend(lido::deposit_notice(withdrawals).map(str::to_owned));
+        self.notes.extend(lido::deposit_warning(withdrawals).map(str::to_owned));
         Ok(())
     }
 

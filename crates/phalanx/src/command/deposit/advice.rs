@@ -41,13 +41,13 @@ pub(in crate::command) fn not_yet(definition: &Definition) -> String {
     } else {
         "Do not deposit yet. Once the nodes are running, `phalanx deposit check` will check the chain and tell you what to deposit."
     };
-    with_lido_notice(definition, text.to_owned())
+    with_lido_warning(definition, text.to_owned())
 }
 
 /// Keeps a text about deposits in general from being applied to the cluster's Lido validators.
-pub(in crate::command) fn with_lido_notice(definition: &Definition, text: String) -> String {
-    match lido::deposit_notice(lido::withdrawal_addresses(definition)) {
-        Some(notice) => format!("{text}\n{notice}"),
+pub(in crate::command) fn with_lido_warning(definition: &Definition, text: String) -> String {
+    match lido::deposit_warning(lido::withdrawal_addresses(definition)) {
+        Some(warning) => format!("{text}\n{warning}"),
         None => text,
     }
 }
@@ -114,7 +114,7 @@ pub(in crate::command) fn advice_text(
         lines.extend(uploads(&split, lock, data)?);
         lines.push("The other operators do not need to do anything.".to_owned());
     }
-    Ok(with_lido_notice(&lock.definition, lines.join("\n")))
+    Ok(with_lido_warning(&lock.definition, lines.join("\n")))
 }
 
 fn stranded(split: &Split) -> Vec<String> {
@@ -453,7 +453,7 @@ pub(in crate::command) fn blocker_text(
         }
         Blocker::NoDeposit(advice) => no_deposit_text(&Split::of(advice, lock), nodes, problems),
     };
-    with_lido_notice(&lock.definition, text)
+    with_lido_warning(&lock.definition, text)
 }
 
 fn recipient(credentials: &Hash32) -> String {

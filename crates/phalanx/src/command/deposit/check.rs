@@ -56,7 +56,7 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
     if let Some(text) = withheld
         && !arguments.without_backups
     {
-        say(&advice::with_lido_notice(&lock.definition, text))?;
+        say(&advice::with_lido_warning(&lock.definition, text))?;
         return Ok(ExitCode::FAILURE);
     }
     let text = match &advised {

@@ -56,7 +56,7 @@ fn before_paying(lock: &Lock, deposits: &[DepositData]) -> String {
     }
     let withdrawals =
         signed.iter().map(|(_, credentials)| cluster::withdrawal_address(credentials).unwrap_or_default());
-    lines.extend(lido::deposit_notice(withdrawals.clone()).map(str::to_owned));
+    lines.extend(lido::deposit_warning(withdrawals.clone()).map(str::to_owned));
     if withdrawals.clone().all(lido::is_vault) {
         return lines.join("\n");
     }

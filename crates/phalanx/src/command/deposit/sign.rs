@@ -58,8 +58,8 @@ fn deposit_messages(arguments: &DepositSign, lock: &Lock) -> anyhow::Result<Vec<
     let stake_recipients = withdrawals.iter().map(|address| (Money::Stake, *address));
     let warnings = burn::check(lock.definition.fork_version, stake_recipients)?;
     terminal::warn(warnings);
-    if let Some(notice) = lido::deposit_notice(withdrawals.iter().copied()) {
-        eprintln!("{notice}");
+    if let Some(warning) = lido::deposit_warning(withdrawals.iter().copied()) {
+        eprintln!("{warning}");
     }
     let amounts_in_eth: Vec<String> =
         amounts.iter().map(|gwei| format!("{} ETH", cluster::words::eth(*gwei))).collect();

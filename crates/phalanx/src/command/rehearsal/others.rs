@@ -59,7 +59,7 @@ impl Others {
         }
         self.looked_at = Some(Instant::now());
         for (position, machine) in scene.machines.iter_mut().enumerate() {
-            self.notice_end(machine)?;
+            self.detect_exit(machine)?;
             if position > 0 {
                 self.updates.extend(self.operators.entry(position).or_default().act(machine)?);
             }
@@ -73,7 +73,7 @@ impl Others {
         Ok(())
     }
 
-    fn notice_end(&mut self, machine: &mut Machine) -> anyhow::Result<()> {
+    fn detect_exit(&mut self, machine: &mut Machine) -> anyhow::Result<()> {
         if machine.node.take_if(|node| node.ended().is_some()).is_none() {
             return Ok(());
         }

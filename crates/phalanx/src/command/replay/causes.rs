@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{Duty, DutyKind, DutyReport, Notice, Output, Reason};
+use duty::{Duty, DutyKind, DutyReport, EngineEvent, Output, Reason};
 use eth::Slot;
 use qbft::PeerIndex;
 use recording::replay::Step;
@@ -27,7 +27,7 @@ impl Causes {
     pub(super) fn note(&mut self, step: &Step<'_>) {
         self.unrecorded += step.lost;
         for output in step.outputs {
-            if let Output::Notice(Notice::Over(report)) = output {
+            if let Output::Event(EngineEvent::Over(report)) = output {
                 self.add(report);
             }
         }

@@ -84,7 +84,7 @@ fn wait_for_advice(
         let chain = runtime.block_on(view.observe_chain(endpoints, &lock));
         let advised = funding::advise(&lock, &nodes, &chain.observations);
         if let Some(text) = advice::backups_first(&advised, &nodes, &lacking) {
-            terminal::say(&advice::with_lido_notice(&lock.definition, text))?;
+            terminal::say(&advice::with_lido_warning(&lock.definition, text))?;
             waits_for_backups = true;
             continue;
         }

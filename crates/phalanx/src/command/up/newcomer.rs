@@ -214,7 +214,7 @@ fn params(admission: &Admission, entry: &Entry) -> anyhow::Result<String> {
         burn::warnings(after.fork_version, stakes.chain(fees.keys().map(|address| (Money::Fees, *address))));
     warnings.extend(Payouts::new(lock, &registrations).warnings());
     lines.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
-    lines.extend(lido::deposit_notice(lido::withdrawal_addresses(&after)).map(str::to_owned));
+    lines.extend(lido::deposit_warning(lido::withdrawal_addresses(&after)).map(str::to_owned));
     Ok(lines.join("\n"))
 }
 

@@ -151,7 +151,7 @@ pub(super) fn agreement(definition: &Definition, number: &str, me: u8) -> String
         recipients(definition),
     ];
     lines.extend(burn::cluster_warnings(definition).iter().map(|warning| format!("WARNING: {warning}")));
-    lines.extend(lido::deposit_notice(lido::withdrawal_addresses(definition)).map(str::to_owned));
+    lines.extend(lido::deposit_warning(lido::withdrawal_addresses(definition)).map(str::to_owned));
     lines.push(format!("\n{END_OF_BLS}"));
     lines.push(format!(
         "\nThis verification code covers the configuration above and every node's key. Compare it with the other\noperators by phone \
@@ -181,7 +181,7 @@ pub(super) fn made(lock: &Lock, place: &Place) -> String {
         "Do not deposit until the node tells you to."
     };
     lines.push(format!("Starting the node. {next}"));
-    lines.extend(lido::deposit_notice(withdrawals()).map(str::to_owned));
+    lines.extend(lido::deposit_warning(withdrawals()).map(str::to_owned));
     lines.join("\n")
 }
 

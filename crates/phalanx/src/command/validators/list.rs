@@ -143,7 +143,7 @@ fn notes(lock: &Lock, facts: &Facts, summaries: &[ValidatorSummary]) -> Vec<Stri
     }
     let unfunded = summaries.iter().filter(|summary| summary.stage <= Stage::Underpaid);
     let unfunded = unfunded.map(|summary| summary.withdrawal_address.unwrap_or_default());
-    notes.extend(lido::deposit_notice(unfunded.clone()).map(str::to_owned));
+    notes.extend(lido::deposit_warning(unfunded.clone()).map(str::to_owned));
     if !unfunded.clone().all(lido::is_vault) {
         notes.push(
             "Before anyone deposits, run `phalanx deposit check` to see whether depositing is safe and which deposits are missing."

@@ -273,7 +273,7 @@ impl Nodes {
     }
 
     /// Reports nodes that exited without a kill.
-    pub fn notice_exits(&mut self, progress: &mut impl FnMut(Progress)) {
+    pub fn detect_exits(&mut self, progress: &mut impl FnMut(Progress)) {
         for (index, node) in self.nodes.iter_mut().enumerate() {
             let Some(status) = node.exited() else { continue };
             let log_end = node.last_log_line();

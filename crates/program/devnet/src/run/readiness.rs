@@ -30,7 +30,7 @@ pub async fn wait(
     let http = http.expect("a client without certificates of its own");
     let begun_ns = clock.now_ns();
     loop {
-        nodes.notice_exits(&mut |_| {});
+        nodes.detect_exits(&mut |_| {});
         if let Some(problem) = nodes.problems().first() {
             return Err(Error::NotReady(problem.clone()));
         }

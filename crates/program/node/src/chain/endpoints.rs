@@ -19,7 +19,7 @@ use diagnosis::risk::Degradation;
 use duty::beacon_nodes::{ClientCode, Clients, Condition, Layer, Overview, Ranking, SyncStatus};
 use duty::{BeaconNodeId, Input};
 use eth::Slot;
-use telemetry::notices;
+use telemetry::event_log;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -213,7 +213,7 @@ impl ChainClient {
     fn log_connected(&self, position: usize, names: Option<&ClientNames>) {
         let is_synced = self.state.endpoints.lock().synced_since.contains_key(&position);
         let client = names.map(|names| names.consensus.name.as_str());
-        notices::log_beacon_node_connected(&self.config.client.endpoints()[position], client, is_synced);
+        event_log::log_beacon_node_connected(&self.config.client.endpoints()[position], client, is_synced);
     }
 
     /// Drops what was polled of a spare that is no longer needed.
@@ -295,7 +295,7 @@ impl ChainClient {
         }
         let detail = findings.overview.local.get(position).copied();
         drop(findings);
-        notices::log_beacon_node(
+        event_log::log_beacon_node(
             &client.endpoints()[position],
             condition,
             detail.as_ref(),
@@ -312,7 +312,7 @@ impl ChainClient {
             outage.logged_at = Instant::now();
             let Outage { since, condition, .. } = *outage;
             drop(findings);
-            notices::log_lasting_problem(
+            event_log::log_lasting_problem(
                 &self.config.client.endpoints()[position],
                 condition,
                 since.elapsed(),

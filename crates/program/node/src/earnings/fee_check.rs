@@ -235,7 +235,7 @@ mod tests {
     use axum::routing::get;
     use axum::{Json, Router};
     use cluster::builders::{Builder, BuilderList};
-    use duty::{Duty, DutyKind, Notice};
+    use duty::{Duty, DutyKind, EngineEvent};
     use eth::containers::gloas::{ExecutionPayloadBid, SELF_BUILD, SignedExecutionPayloadBid};
     use eth::{Container, DomainType, Epoch, Fork, Hash32, PublicKeyBytes, SignatureBytes, signing_root};
     use qbft::PeerIndex;
@@ -317,7 +317,7 @@ mod tests {
         let (check, slot, root) = (fee_check(place.path()).await, Slot(3), Root([1; 32]));
         let (config, chosen) = (
             &check.chain.config,
-            Notice::BlockChosen { duty: Duty::new(slot, DutyKind::Proposer), leader: PeerIndex(1) },
+            EngineEvent::BlockChosen { duty: Duty::new(slot, DutyKind::Proposer), leader: PeerIndex(1) },
         );
         config.status.journal.noticed(&chosen, PeerIndex(0), slot, &config.spec);
         assert!(check.check(slot, Root([7; 32])).await.is_none() && !check.is_checked(slot, root).await);

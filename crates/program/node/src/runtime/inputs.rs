@@ -1,7 +1,7 @@
 //! What happens around the node, as inputs of the engine: job results, validator clients' requests, events of peers.
 
 use duty::{ClockSample, DutyKind, Input, PeerMessage, RequestId, Submission, WatermarkQueryId};
-use telemetry::notices;
+use telemetry::event_log;
 
 use super::{Components, Runtime};
 use crate::backend::EngineRequest;
@@ -127,7 +127,7 @@ impl Runtime {
                 self.parts.peer_reports.take_report(peer, &info);
                 self.parts.status.update(|state| state.peers.insert(peer, &info));
                 let doubt_ns = i64::try_from(round_trip.as_nanos() / 2).unwrap_or(i64::MAX);
-                notices::log_peer_info(&self.parts.host.operator(peer), &info, clock_offset_ns, doubt_ns);
+                event_log::log_peer_info(&self.parts.host.operator(peer), &info, clock_offset_ns, doubt_ns);
                 let wall_ahead_ns = self.parts.clock.behind_ns();
                 let sample = ClockSample {
                     ahead_ns: clock_offset_ns.saturating_add(wall_ahead_ns),
@@ -162,7 +162,7 @@ impl Runtime {
         let connected = host.connected();
         if !connected.contains(&peer) {
             let is_planned = self.leaving_peers.contains(&peer);
-            notices::log_peer_offline(
+            event_log::log_peer_offline(
                 &host.operator(peer),
                 peer,
                 is_planned,

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use duty::{ConsensusMessage, Duty, DutyKind, Input, Marker, Notice, Output, PartialSet, PeerMessage, To};
+use duty::{
+    ConsensusMessage, Duty, DutyKind, EngineEvent, Input, Marker, Output, PartialSet, PeerMessage, To,
+};
 use store::ledger_setup;
-use telemetry::notices;
+use telemetry::event_log;
 use tokio::time::Instant;
 
 use super::Runtime;
@@ -109,11 +111,11 @@ impl Runtime {
                 self.end_restore();
             }
             Output::DeleteMarker(Marker::Doppelganger) => self.end_doppelganger_check(),
-            Output::Notice(notice) => {
-                let notice = notices::since_start(notice, self.began, &self.parts.spec);
+            Output::Event(event) => {
+                let event = event_log::since_start(event, self.began, &self.parts.spec);
                 let slots = &self.parts.chain.state.without_preferences;
-                let notice = notices::without_preferences(notice, |slot| slots.lock().contains(&slot));
-                self.report_notice(&notices::at_switch(notice, self.parts.new_shares_begin));
+                let event = event_log::without_preferences(event, |slot| slots.lock().contains(&slot));
+                self.report_event(&event_log::at_switch(event, self.parts.new_shares_begin));
             }
         }
     }
@@ -169,33 +171,35 @@ impl Runtime {
     }
 
     /// Logs and counts what the engine noticed.
-    fn report_notice(&mut self, notice: &Notice) {
+    fn report_event(&mut self, event: &EngineEvent) {
         let now = self.parts.clock.now();
-        self.parts.metrics.count(notice, now, &self.parts.spec);
+        self.parts.metrics.count(event, now, &self.parts.spec);
         let spec = &self.parts.spec;
-        self.parts.status.journal.noticed(notice, self.parts.me, spec.slot_at_ns(now.0), spec);
-        self.parts.status.update(|state| state.note_notice(notice, self.parts.me, now, spec));
-        if let Notice::Fault { peer, .. } = notice
+        self.parts.status.journal.noticed(event, self.parts.me, spec.slot_at_ns(now.0), spec);
+        self.parts.status.update(|state| state.note_event(event, self.parts.me, now, spec));
+        if let EngineEvent::Fault { peer, .. } = event
             && !self.may_log_fault(*peer)
         {
             return;
         }
-        match notice {
-            Notice::PrioritiesAgreed { common, .. } => self.log_priorities(common),
-            Notice::PartialsStored { duty, share, .. } if duty.kind == DutyKind::Attester => {
+        match event {
+            EngineEvent::PrioritiesAgreed { common, .. } => self.log_priorities(common),
+            EngineEvent::PartialsStored { duty, share, .. } if duty.kind == DutyKind::Attester => {
                 let epoch = Some(self.parts.spec.epoch_of(duty.slot));
                 self.parts.peer_reports.update(qbft::PeerIndex(share.number() - 1), |signer| {
                     signer.attested_in = signer.attested_in.max(epoch)
                 });
             }
-            Notice::BeaconNodes(overview) => self.parts.chain.note_overview(overview),
-            Notice::BeaconNode { source, condition } => self.parts.chain.note_condition(*source, *condition),
+            EngineEvent::BeaconNodes(overview) => self.parts.chain.note_overview(overview),
+            EngineEvent::BeaconNode { source, condition } => {
+                self.parts.chain.note_condition(*source, *condition)
+            }
             _ => {}
         }
-        self.published.note(notice, now, &self.parts.spec, |key| self.parts.chain.known_index(key));
+        self.published.note(event, now, &self.parts.spec, |key| self.parts.chain.known_index(key));
         let host = &self.parts.host;
         let is_connected = |peer| peer == self.parts.me || host.connected().contains(&peer);
-        notices::log(notice, &self.parts.status.observations, |peer| host.operator(peer), is_connected);
+        event_log::log(event, &self.parts.status.observations, |peer| host.operator(peer), is_connected);
     }
 
     /// Whether the log may name another fault of this peer now. The metrics count all of them; a peer must not fill the disk.

@@ -10,7 +10,7 @@ use diagnosis::samples::healthy;
 use diagnosis::status::Level;
 use diagnosis::{Facts, Identity, Observations};
 use duty::beacon_nodes::Condition;
-use duty::{Duty, DutyKind, DutyReport, Input, Notice, Reason, Time};
+use duty::{Duty, DutyKind, DutyReport, EngineEvent, Input, Reason, Time};
 use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, Slot, Spec, Version};
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
@@ -69,12 +69,12 @@ impl Node {
         for _ in 0..slots {
             let (duty, now, history) =
                 (Duty::new(Slot(self.slot), kind), self.now(), &mut self.status.history);
-            history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
+            history.noticed(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             if let Fate::Missed(reason) = fate {
                 let (participants, absent) = (Vec::new(), Vec::new());
                 let report =
                     DutyReport { duty, key: KEY, missed: Some(reason), refusal: None, participants, absent };
-                history.noticed(&Notice::Over(report), PeerIndex(0), now, &self.spec);
+                history.noticed(&EngineEvent::Over(report), PeerIndex(0), now, &self.spec);
             } else {
                 history.happened(
                     &Input::Published { duty, seats: vec![KEY.into()], accepted: true },
@@ -90,7 +90,7 @@ impl Node {
         if matches!(kind, DutyKind::Attester | DutyKind::SyncMessage) && fate == Fate::LeftOut {
             let (duty, history) = (Duty::new(Slot(self.slot), kind), &mut self.status.history);
             let now = Time(self.spec.slot_start_ns(duty.slot));
-            history.noticed(&Notice::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
+            history.noticed(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             history.happened(
                 &Input::Published { duty, seats: vec![KEY.into()], accepted: true },
                 now,

@@ -1,7 +1,7 @@
 //! Metrics of consensus instances, and of the protocol that the cluster uses.
 
 use diagnosis::protocol::{is_fast, leader_of};
-use duty::{ClusterProtocol, Duty, DutyKind, Notice, Time};
+use duty::{ClusterProtocol, Duty, DutyKind, EngineEvent, Time};
 use eth::Spec;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -124,19 +124,19 @@ impl ConsensusMetrics {
         metrics
     }
 
-    pub(super) fn count(&self, notice: &Notice, now: Time, spec: &Spec) {
+    pub(super) fn count(&self, event: &EngineEvent, now: Time, spec: &Spec) {
         let is_fast = self.is_fast.get() == 1;
-        match *notice {
-            Notice::RoundTimeout { duty, .. } => {
+        match *event {
+            EngineEvent::RoundTimeout { duty, .. } => {
                 self.round_timeouts.get_or_create(&of(duty)).inc();
             }
-            Notice::SkipAsked { duty, cause, .. } => {
+            EngineEvent::SkipAsked { duty, cause, .. } => {
                 self.skips.get_or_create(&OfCause { duty: duty.kind.name(), cause: cause.name() }).inc();
             }
-            Notice::Undecided(duty) => {
+            EngineEvent::Undecided(duty) => {
                 self.undecided.get_or_create(&timer(duty)).inc();
             }
-            Notice::Decided { duty, round, leader, duration_ns, .. } => {
+            EngineEvent::Decided { duty, round, leader, duration_ns, .. } => {
                 self.decided_rounds.get_or_create(&timer(duty)).set(round.number() as i64);
                 let leader =
                     leader_of(duty, round, leader, is_fast).map_or(NO_LEADER, |leader| leader.0.into());
@@ -149,19 +149,19 @@ impl ConsensusMetrics {
                 let costly = if is_prompt { Round::FIRST } else { round };
                 self.costly_rounds.get_or_create(&of(duty)).set(costly.number() as i64);
             }
-            Notice::ValueRefused { duty, round, leader, reason, .. } => {
+            EngineEvent::ValueRefused { duty, round, leader, reason, .. } => {
                 let leader = leader_of(duty, round, leader, is_fast);
                 let leader = leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
                 let label = OfValueRefused { duty: duty.kind.name(), reason: reason.code(), leader };
                 self.values_refused.get_or_create(&label).inc();
             }
-            Notice::ValueMissing { duty, ref senders, .. } => {
+            EngineEvent::ValueMissing { duty, ref senders, .. } => {
                 for peer in senders.iter().filter_map(|peer| self.peers.get(usize::from(peer.0))) {
                     let label = OfPeer { duty: duty.kind.name(), peer: peer.clone() };
                     self.values_withheld.get_or_create(&label).inc();
                 }
             }
-            Notice::Protocol(ref protocol) => self.show(protocol),
+            EngineEvent::Protocol(ref protocol) => self.show(protocol),
             _ => {}
         }
     }
@@ -209,7 +209,7 @@ mod tests {
     const VOTE: Duty = Duty { slot: Slot(0), kind: DutyKind::Attester };
 
     /// The metrics after these notices, which come so long after the attestations were due, and their lines.
-    fn after(notices: &[Notice], delay_ms: i64) -> (ConsensusMetrics, Vec<String>) {
+    fn after(events: &[EngineEvent], delay_ms: i64) -> (ConsensusMetrics, Vec<String>) {
         let genesis = Genesis {
             genesis_time: 0,
             genesis_validators_root: Root::ZERO,
@@ -218,30 +218,37 @@ mod tests {
         let spec = Spec::local(Preset::Mainnet, genesis, 12_000, Fork::Fulu);
         let (mut registry, mut text) = (Registry::default(), String::new());
         let metrics = ConsensusMetrics::register(&mut registry, ["a", "b"].map(String::from).into());
-        notices.iter().for_each(|notice| metrics.count(notice, Time(0).plus_ms(4_000 + delay_ms), &spec));
+        events.iter().for_each(|event| metrics.count(event, Time(0).plus_ms(4_000 + delay_ms), &spec));
         metrics.count_skewed_share(PeerIndex(1));
         prometheus_client::encoding::text::encode(&mut text, &registry).expect("a string takes all");
         (metrics, text.lines().map(|line| line.replace('"', "")).collect())
     }
 
-    fn protocol(is_fast: bool) -> Notice {
+    fn protocol(is_fast: bool) -> EngineEvent {
         let old_peers = if is_fast { Vec::new() } else { vec![PeerIndex(1)] };
-        Notice::Protocol(ClusterProtocol { old_peers, full_block_nodes: vec![PeerIndex(0)] })
+        EngineEvent::Protocol(ClusterProtocol { old_peers, full_block_nodes: vec![PeerIndex(0)] })
     }
 
-    fn decided(round: Round) -> Notice {
-        Notice::Decided { duty: VOTE, value: Hash([1; 32]), round, leader: PeerIndex(1), duration_ns: None }
+    fn decided(round: Round) -> EngineEvent {
+        EngineEvent::Decided {
+            duty: VOTE,
+            value: Hash([1; 32]),
+            round,
+            leader: PeerIndex(1),
+            duration_ns: None,
+        }
     }
 
     #[test]
     fn skips_withheld_values_and_the_protocol_have_series() {
-        let skip = Notice::SkipAsked {
+        let skip = EngineEvent::SkipAsked {
             duty: VOTE,
             round: Round::FIRST,
             leader: PeerIndex(1),
             cause: SkipCause::ViewsDiffer,
         };
-        let missing = Notice::ValueMissing { duty: VOTE, value: Hash([1; 32]), senders: vec![PeerIndex(1)] };
+        let missing =
+            EngineEvent::ValueMissing { duty: VOTE, value: Hash([1; 32]), senders: vec![PeerIndex(1)] };
         let (_, lines) = after(&[protocol(true), protocol(false), skip, missing], 0);
         for series in [
             "phalanx_blocks_beyond_turns_total{peer=b} 1",

@@ -1,6 +1,6 @@
 //! Metrics of the rollback check.
 
-use duty::{DuplicateStatus, Notice};
+use duty::{DuplicateStatus, EngineEvent};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -47,18 +47,18 @@ impl RollbackMetrics {
         self.votes_from.set(i64::try_from(epoch).unwrap_or(i64::MAX));
     }
 
-    pub(super) fn count(&self, notice: &Notice, name: impl Fn(PeerIndex) -> String) {
+    pub(super) fn count(&self, event: &EngineEvent, name: impl Fn(PeerIndex) -> String) {
         let label = |peer: &PeerIndex| Peer { peer: name(*peer) };
-        match notice {
-            Notice::LedgerBehind { validators, .. } => drop(self.behind.inc_by(*validators as u64)),
-            Notice::RunsTwice { status, .. } => drop(self.runs_twice.set(number(*status))),
-            Notice::PeerRunsTwice { peer, .. } => {
+        match event {
+            EngineEvent::LedgerBehind { validators, .. } => drop(self.behind.inc_by(*validators as u64)),
+            EngineEvent::RunsTwice { status, .. } => drop(self.runs_twice.set(number(*status))),
+            EngineEvent::PeerRunsTwice { peer, .. } => {
                 self.peer_runs_twice.get_or_create(&label(peer)).set(1);
             }
-            Notice::PeerRunsOnce(peer) => {
+            EngineEvent::PeerRunsOnce(peer) => {
                 self.peer_runs_twice.get_or_create(&label(peer)).set(0);
             }
-            Notice::FalseWatermarks(peer) => {
+            EngineEvent::FalseWatermarks(peer) => {
                 self.false_watermarks.get_or_create(&label(peer)).inc();
             }
             _ => {}

@@ -75,7 +75,7 @@ requests! {
         | Output::WatermarkQuery { .. }
         | Output::WatermarkReply { .. }
         | Output::FastForward(_)
-        | Output::Notice(_)
+        | Output::Event(_)
 }
 
 /// What goes wrong with one request.

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::Path;
 use axum::routing::post;
-use duty::{Notice, OpenDuty};
+use duty::{EngineEvent, OpenDuty};
 use prometheus_client::encoding::text::encode;
 use tokio::sync::{Notify, Semaphore};
 
@@ -279,7 +279,7 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
         let (duty, key) = (Duty::new(slot, DutyKind::Proposer), KEYS[0]);
         let status = chain.status();
         status.update(|state| {
-            state.note_notice(&Notice::Expected { duty, key }, qbft::PeerIndex(0), duty::Time(0), &spec)
+            state.note_event(&EngineEvent::Expected { duty, key }, qbft::PeerIndex(0), duty::Time(0), &spec)
         });
         let open = [OpenDuty { duty, keys: [key].into(), decided_block: decided }];
         assert_eq!(

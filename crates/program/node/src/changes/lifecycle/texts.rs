@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::utc_time;
 use diagnosis::findings::backup_advice;
 use diagnosis::risk::{Risk, StoredFile};
-use diagnosis::shares::{NextLockFailure, SharesFacts, SharesNotice, Urgency};
+use diagnosis::shares::{NextLockFailure, SharesFacts, SharesMessage, Urgency};
 use eth::Epoch;
 use qbft::PeerIndex;
 use reconfiguration::BackupNeed;
@@ -177,7 +177,7 @@ impl Texts {
             has_abandoned: is_behind && store::ends::abandoned(&context.config.data).next().is_some(),
             next_lock_failure,
         };
-        self.log_shares(shares.notice(context.epoch(), |peer| context.host.operator(peer)).as_ref());
+        self.log_shares(shares.message(context.epoch(), |peer| context.host.operator(peer)).as_ref());
         context.status.update(|state| {
             state.shares = shares;
             state.last_epoch = last_epoch;
@@ -186,19 +186,19 @@ impl Texts {
     }
 
     /// Logs an urgent notice about the key shares when it is new, and again after each `REMINDER`.
-    fn log_shares(&mut self, notice: Option<&SharesNotice>) {
-        let Some(notice) = notice else { return };
-        if notice.urgency == Urgency::None {
+    fn log_shares(&mut self, message: Option<&SharesMessage>) {
+        let Some(message) = message else { return };
+        if message.urgency == Urgency::None {
             return;
         }
         let is_reminder_due = self.remind_at.is_none_or(|at| Instant::now() >= at);
-        let is_new = self.note_and_check_if_new(&notice.advice.cause);
+        let is_new = self.note_and_check_if_new(&message.advice.cause);
         if is_new || is_reminder_due {
             self.remind_at = Some(Instant::now() + REMINDER);
-            if notice.urgency == Urgency::Alarm {
-                tracing::error!(topic = "change", text = notice.advice.text(), "Key shares need attention");
+            if message.urgency == Urgency::Alarm {
+                tracing::error!(topic = "change", text = message.advice.text(), "Key shares need attention");
             } else {
-                tracing::warn!(topic = "change", text = notice.advice.text(), "Key shares need attention");
+                tracing::warn!(topic = "change", text = message.advice.text(), "Key shares need attention");
             }
         }
     }

@@ -1,27 +1,32 @@
 //! Logs the results of the rollback check: ledgers that are behind, and nodes that run twice.
 
-use duty::{DoppelgangerEnd, DuplicateStatus, InstanceId, Notice, TrustReason, Watermark};
+use duty::{DoppelgangerEnd, DuplicateStatus, EngineEvent, InstanceId, TrustReason, Watermark};
 use qbft::PeerIndex;
 
-pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "telemetry::notices::rollback";
+
+pub(super) fn log(event: &EngineEvent, peer_name: impl Fn(PeerIndex) -> String) {
     let names = |peers: &[PeerIndex]| peers.iter().map(|peer| peer_name(*peer)).collect::<Vec<String>>();
-    match notice {
-        Notice::LedgerTrusted(TrustReason::Peers(peers)) => {
+    match event {
+        EngineEvent::LedgerTrusted(TrustReason::Peers(peers)) => {
             let peers = names(peers);
-            tracing::info!(topic = "witness", ?peers, "Slashing DB confirmed by peers");
+            tracing::info!(target: LOG_TARGET, topic = "witness", ?peers, "Slashing DB confirmed by peers");
         }
-        Notice::LedgerTrusted(reason) => {
+        EngineEvent::LedgerTrusted(reason) => {
             tracing::warn!(
+                target: LOG_TARGET,
                 topic = "witness",
                 ground = ?reason,
                 "Trusting the slashing DB without confirmation: no peer reported this node's latest signatures within two epochs"
             );
         }
-        Notice::LedgerBehind { validators, ledger, seen, peers } => {
+        EngineEvent::LedgerBehind { validators, ledger, seen, peers } => {
             let ledger = shown(ledger);
             let seen = shown(seen);
             let peers = names(peers);
             tracing::error!(
+                target: LOG_TARGET,
                 topic = "witness",
                 validators,
                 ledger,
@@ -31,20 +36,21 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
                 "Slashing DB is missing signatures that peers have seen: it was restored, copied or lost"
             );
         }
-        Notice::FalseWatermarks(peer) => {
+        EngineEvent::FalseWatermarks(peer) => {
             let peer = peer_name(*peer);
-            tracing::warn!(topic = "witness", peer, "Peer reported future-dated signatures from this node");
+            tracing::warn!(target: LOG_TARGET, topic = "witness", peer, "Peer reported future-dated signatures from this node");
         }
-        Notice::RunsTwice { status, peers, other } => {
+        EngineEvent::RunsTwice { status, peers, other } => {
             let peers = names(peers);
             let other = other.map(since);
             runs_twice(*status, &peers, other);
         }
-        Notice::PeerRunsTwice { peer, older, newer } => {
+        EngineEvent::PeerRunsTwice { peer, older, newer } => {
             let peer = peer_name(*peer);
             let older = since(*older);
             let newer = since(*newer);
             tracing::error!(
+                target: LOG_TARGET,
                 topic = "witness",
                 peer,
                 older,
@@ -53,37 +59,41 @@ pub(super) fn log(notice: &Notice, peer_name: impl Fn(PeerIndex) -> String) {
                 "Two nodes are running with this peer's node key"
             );
         }
-        Notice::PeerRunsOnce(peer) => {
+        EngineEvent::PeerRunsOnce(peer) => {
             let peer = peer_name(*peer);
-            tracing::info!(topic = "witness", peer, "Peer's duplicate node has stopped");
+            tracing::info!(target: LOG_TARGET, topic = "witness", peer, "Peer's duplicate node has stopped");
         }
         _ => {}
     }
 }
 
 /// After a restore an old ledger is expected, and the doppelganger check is about other key shares, not about whole keys.
-pub(super) fn log_after_restore(notice: &Notice) {
-    match notice {
-        Notice::LedgerBehind { validators, seen, .. } => tracing::info!(
+pub(super) fn log_after_restore(event: &EngineEvent) {
+    match event {
+        EngineEvent::LedgerBehind { validators, seen, .. } => tracing::info!(
+            target: LOG_TARGET,
             topic = "witness",
             validators,
             seen = shown(seen),
             "Slashing DB caught up from peers after restore"
         ),
-        Notice::DoppelgangerFound { epoch, validators, .. } => tracing::warn!(
+        EngineEvent::DoppelgangerFound { epoch, validators, .. } => tracing::warn!(
+            target: LOG_TARGET,
             topic = "backup", %epoch, validators = validators.len(),
             help = "this is normal just after a restore. If it persists, check the peer connections. If the cluster has reshared since \
                     the backup, stop this node: see docs/operate/restore.md",
             "Restored node is waiting: the validators are active, but too few peers have been seen signing with the same key share set"
         ),
-        Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
+        EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
+                target: LOG_TARGET,
                 topic = "backup",
                 "Restored key shares are current; signing resumes once the slashing DB is confirmed"
             );
         }
-        Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
+        EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
             tracing::info!(
+                target: LOG_TARGET,
                 topic = "backup",
                 "No attestations from newer key shares were seen; signing resumes once the slashing DB is confirmed"
             );
@@ -95,10 +105,11 @@ pub(super) fn log_after_restore(notice: &Notice) {
 fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) {
     match status {
         DuplicateStatus::Single => {
-            tracing::info!(topic = "witness", "Duplicate of this node has stopped")
+            tracing::info!(target: LOG_TARGET, topic = "witness", "Duplicate of this node has stopped")
         }
         DuplicateStatus::Unconfirmed => {
             tracing::warn!(
+                target: LOG_TARGET,
                 topic = "witness",
                 ?peers,
                 other,
@@ -107,6 +118,7 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
         }
         DuplicateStatus::Older => {
             tracing::error!(
+                target: LOG_TARGET,
                 topic = "witness",
                 ?peers,
                 other,
@@ -116,6 +128,7 @@ fn runs_twice(status: DuplicateStatus, peers: &[String], other: Option<String>) 
         }
         DuplicateStatus::Newer => {
             tracing::error!(
+                target: LOG_TARGET,
                 topic = "witness",
                 ?peers,
                 other,

@@ -1,11 +1,11 @@
 //! Names the first cause of a block that is lost under Gloas. A beacon node learns the fee recipient from the proposer preferences, so
 //! without them its block pays another address although no setting is wrong.
 
-use duty::{Duty, DutyKind, Notice, Reason};
+use duty::{Duty, DutyKind, EngineEvent, Reason};
 use eth::Slot;
 
 /// Replaces a wrong fee recipient as the reason for a block whose slot `lacks_preferences`.
-pub fn without_preferences(mut notice: Notice, lacks_preferences: impl Fn(Slot) -> bool) -> Notice {
+pub fn without_preferences(mut event: EngineEvent, lacks_preferences: impl Fn(Slot) -> bool) -> EngineEvent {
     let cause = |duty: Duty, reason: Reason| {
         let is_of_block = matches!(duty.kind, DutyKind::Proposer | DutyKind::Payload);
         if is_of_block && reason == Reason::WrongFeeRecipient && lacks_preferences(duty.slot) {
@@ -14,15 +14,15 @@ pub fn without_preferences(mut notice: Notice, lacks_preferences: impl Fn(Slot) 
             reason
         }
     };
-    match &mut notice {
-        Notice::Over(report) => report.missed = report.missed.map(|reason| cause(report.duty, reason)),
-        Notice::Closed(tally) => {
+    match &mut event {
+        EngineEvent::Over(report) => report.missed = report.missed.map(|reason| cause(report.duty, reason)),
+        EngineEvent::Closed(tally) => {
             tally.missed = tally.missed.iter().map(|reason| cause(tally.duty, *reason)).collect()
         }
-        Notice::ValueRefused { duty, reason, .. } => *reason = cause(*duty, *reason),
+        EngineEvent::ValueRefused { duty, reason, .. } => *reason = cause(*duty, *reason),
         _ => {}
     }
-    notice
+    event
 }
 
 #[cfg(test)]
@@ -39,7 +39,7 @@ mod tests {
         ] {
             let duty = Duty::new(Slot(slot), kind);
             let closed = |reason| {
-                Notice::Closed(duty::Tally {
+                EngineEvent::Closed(duty::Tally {
                     duty,
                     expected: 1,
                     done: 0,

@@ -10,7 +10,7 @@ use cluster::words::count;
 use diagnosis::Observations;
 use diagnosis::observations::BeaconNode;
 use diagnosis::protocol::{self, leader_of};
-use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, Notice, Reason, SkipCause, Step};
+use duty::{DoppelgangerEnd, Duty, DutyKind, DutyReport, EngineEvent, Reason, SkipCause, Step};
 use parking_lot::Mutex;
 pub use preferences::without_preferences;
 pub use published::PublishedLog;
@@ -19,6 +19,9 @@ use slashing::Refusal;
 pub use start::{at_switch, since_start};
 
 pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_problem};
+
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "telemetry::notices";
 
 /// In place of the advice for validator clients, if the node signs itself.
 const OWN_SELECTION_MISSING: &str = "This selection proof was not signed. The node may still have been decrypting its keystores, or a \
@@ -29,7 +32,7 @@ const TOLD_ROUNDS: u64 = 4;
 
 /// Logs a notice. If the leader of a round is not connected, the timeout is expected and not logged as information.
 pub fn log(
-    notice: &Notice,
+    event: &EngineEvent,
     status: &Mutex<Observations>,
     peer_name: impl Fn(PeerIndex) -> String,
     is_connected: impl Fn(PeerIndex) -> bool,
@@ -41,56 +44,60 @@ pub fn log(
     let is_new = |round: &Round, leader: Option<PeerIndex>| {
         round.number() <= TOLD_ROUNDS && leader.is_none_or(&is_connected)
     };
-    match notice {
-        Notice::LedgerBehind { .. }
-        | Notice::DoppelgangerFound { .. }
-        | Notice::DoppelgangerCheckEnded(_)
+    match event {
+        EngineEvent::LedgerBehind { .. }
+        | EngineEvent::DoppelgangerFound { .. }
+        | EngineEvent::DoppelgangerCheckEnded(_)
             if status.lock().is_restored =>
         {
-            rollback::log_after_restore(notice);
+            rollback::log_after_restore(event);
         }
-        Notice::Brake(slashed) if slashed.is_empty() => {
+        EngineEvent::Brake(slashed) if slashed.is_empty() => {
             tracing::info!(
+                target: LOG_TARGET,
                 topic = "ledger",
                 "Slashing brake released: all slashings are acknowledged, so signing can resume"
             );
         }
-        Notice::Brake(slashed) => {
+        EngineEvent::Brake(slashed) => {
             let text = diagnosis::explanation::brake(slashed).text();
             tracing::error!(
+                target: LOG_TARGET,
                 topic = "ledger",
                 text,
                 "Slashing brake engaged: signing halted because a validator was slashed"
             );
         }
         // A slashing is logged once, when the chain shows it.
-        Notice::SigningRefused { duty, refusal: Refusal::ValidatorSlashed, .. }
-        | Notice::ValueRefused { duty, refusal: Some(Refusal::ValidatorSlashed), .. }
-        | Notice::Over(DutyReport { duty, missed: Some(Reason::ValidatorSlashed), .. }) => {
-            tracing::debug!(topic = "ledger", %duty, "Not signing for slashed validator");
+        EngineEvent::SigningRefused { duty, refusal: Refusal::ValidatorSlashed, .. }
+        | EngineEvent::ValueRefused { duty, refusal: Some(Refusal::ValidatorSlashed), .. }
+        | EngineEvent::Over(DutyReport { duty, missed: Some(Reason::ValidatorSlashed), .. }) => {
+            tracing::debug!(target: LOG_TARGET, topic = "ledger", %duty, "Not signing for slashed validator");
         }
         // The outage has its own lines, and this node does not see meanwhile what its peers do without it.
-        Notice::Over(DutyReport { duty, missed: Some(reason), .. })
-        | Notice::ValueRefused { duty, reason, .. }
+        EngineEvent::Over(DutyReport { duty, missed: Some(reason), .. })
+        | EngineEvent::ValueRefused { duty, reason, .. }
             if status.lock().beacon == Some(BeaconNode::Down) && reason.step() != Step::Permit =>
         {
-            tracing::debug!(topic = "tracker", %duty, reason = reason.code(), "Skipped duty: no beacon node available");
+            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, reason = reason.code(), "Skipped duty: no beacon node available");
         }
-        Notice::BlockChosen { duty, leader } => {
-            tracing::debug!(topic = "qbft", %duty, leader = peer_name(*leader), "Cluster agreed on the leader's block");
+        EngineEvent::BlockChosen { duty, leader } => {
+            tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, leader = peer_name(*leader), "Cluster agreed on the leader's block");
         }
-        Notice::Started(duty) => tracing::debug!(topic = "sched", %duty, "Duty started"),
-        Notice::RoundTimeout { duty, round, leader, missing } => {
+        EngineEvent::Started(duty) => {
+            tracing::debug!(target: LOG_TARGET, topic = "sched", %duty, "Duty started")
+        }
+        EngineEvent::RoundTimeout { duty, round, leader, missing } => {
             let leader = true_leader(duty, round, leader);
             let is_new = is_new(round, leader);
             let leader = leader.map(peer_name);
             if is_new {
-                tracing::info!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
+                tracing::info!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             } else {
-                tracing::debug!(topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
+                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             }
         }
-        Notice::SkipAsked { duty, round, leader, cause } => {
+        EngineEvent::SkipAsked { duty, round, leader, cause } => {
             // A dead peer or a late block causes these in slot after slot, and they cost a round trip at most.
             let is_routine = matches!(cause, SkipCause::LeaderAbsent | SkipCause::ViewsDiffer);
             let leader = leader_of(*duty, *round, *leader, true);
@@ -98,21 +105,21 @@ pub fn log(
             let leader = leader.map(peer_name);
             let cause = cause.name();
             if is_new && !is_routine {
-                tracing::info!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
+                tracing::info!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
             } else {
-                tracing::debug!(topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
+                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, cause, "Requested consensus round skip");
             }
         }
-        Notice::Protocol(used) => {
+        EngineEvent::Protocol(used) => {
             let text = Some(protocol::remedies(used, peer_name).join(" ")).filter(|text| !text.is_empty());
-            tracing::info!(topic = "qbft", text, "Cluster is using {}", protocol::title(used));
+            tracing::info!(target: LOG_TARGET, topic = "qbft", text, "Cluster is using {}", protocol::title(used));
         }
-        Notice::Decided { duty, round, leader, duration_ns, .. } => {
+        EngineEvent::Decided { duty, round, leader, duration_ns, .. } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
             let duration_ms = duration_ns.map(|duration| duration / 1_000_000);
-            tracing::debug!(topic = "qbft", %duty, %round, leader, duration_ms, "Consensus reached");
+            tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, duration_ms, "Consensus reached");
         }
-        Notice::ValueRefused { duty, round, leader, reason, refusal } => {
+        EngineEvent::ValueRefused { duty, round, leader, reason, refusal } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
             let what = if leader.is_some() {
                 "the leader's proposal"
@@ -126,38 +133,40 @@ pub fn log(
             let reason = reason.code();
             let (code, refusal) = of_ledger(refusal.as_ref());
             if is_routine {
-                tracing::debug!(topic = "qbft", %duty, %round, leader, reason, text, "Rejected {what}");
+                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, reason, text, "Rejected {what}");
             } else {
-                tracing::warn!(topic = "qbft", %duty, %round, leader, reason, code, refusal, text, "Rejected {what}");
+                tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, reason, code, refusal, text, "Rejected {what}");
             }
         }
-        Notice::BlockOptimistic { duty, block } => {
+        EngineEvent::BlockOptimistic { duty, block } => {
             let reason = Reason::BlockOptimistic.code();
             let text = Reason::BlockOptimistic.text();
-            tracing::warn!(topic = "qbft", %duty, %block, reason, text, "Waiting for the execution client to verify the leader's block");
+            tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, %block, reason, text, "Waiting for the execution client to verify the leader's block");
         }
-        Notice::OwnValueOptimistic { duty, block } => {
+        EngineEvent::OwnValueOptimistic { duty, block } => {
             let error = Reason::BlockOptimistic;
-            tracing::warn!(topic = "fetcher", %duty, %block, %error, "Failed to fetch duty data from beacon node");
+            tracing::warn!(target: LOG_TARGET, topic = "fetcher", %duty, %block, %error, "Failed to fetch duty data from beacon node");
         }
-        Notice::ValueMissing { duty, senders, .. } => {
+        EngineEvent::ValueMissing { duty, senders, .. } => {
             let peers: Vec<String> = senders.iter().map(|peer| peer_name(*peer)).collect();
             if peers.is_empty() {
-                tracing::warn!(topic = "qbft", %duty, "Duty data is missing, and no peer that voted for it is available");
+                tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, "Duty data is missing, and no peer that voted for it is available");
             } else {
                 // That blames nobody: after a start, this node may have asked too late. A duty that is lost has its own line.
-                tracing::debug!(topic = "qbft", %duty, ?peers, "Peer did not send the requested duty data");
+                tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, ?peers, "Peer did not send the requested duty data");
             }
         }
-        Notice::BlockLed { .. } => {}
-        Notice::BlockCopied { duty, to } => tracing::info!(
+        EngineEvent::BlockLed { .. } => {}
+        EngineEvent::BlockCopied { duty, to } => tracing::info!(
+            target: LOG_TARGET,
             topic = "bcast", %duty, peer = %peer_name(*to),
             help = "if this happens often, check the beacon node's peers and your upload bandwidth",
             "Sent block to a peer to publish"
         ),
-        Notice::DoppelgangerFound { epoch, validators, epochs } => {
+        EngineEvent::DoppelgangerFound { epoch, validators, epochs } => {
             let validator = validators.first().map(ToString::to_string);
             tracing::error!(
+                target: LOG_TARGET,
                 topic = "ledger", %epoch, validators = validators.len(), validator,
                 help = format!(
                     "stop the other client permanently. To avoid slashing, this node will not sign for the cluster until it has seen \
@@ -167,43 +176,46 @@ pub fn log(
                 "Doppelganger detected: another client is attesting with the full keys of these validators"
             );
         }
-        Notice::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
-            tracing::info!(topic = "ledger", "Doppelganger check passed, signing enabled");
+        EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet) => {
+            tracing::info!(target: LOG_TARGET, topic = "ledger", "Doppelganger check passed, signing enabled");
         }
-        Notice::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
+        EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::PeersSign) => {
             tracing::info!(
+                target: LOG_TARGET,
                 topic = "ledger",
                 "Doppelganger check ended early: the cluster is already signing"
             );
         }
-        Notice::SigningRefused { duty, key, refusal } => {
+        EngineEvent::SigningRefused { duty, key, refusal } => {
             let key = key.map(|key| key.to_string());
             let code = refusal.code();
-            tracing::error!(topic = "ledger", %duty, key, code, %refusal, "Slashing protection blocked a signature");
+            tracing::error!(target: LOG_TARGET, topic = "ledger", %duty, key, code, %refusal, "Slashing protection blocked a signature");
         }
-        Notice::Fault { peer, duty, why } => {
+        EngineEvent::Fault { peer, duty, why } => {
             let peer = peer_name(*peer);
-            tracing::warn!(topic = "peer", %duty, peer, %why, "Ignored invalid message from peer");
+            tracing::warn!(target: LOG_TARGET, topic = "peer", %duty, peer, %why, "Ignored invalid message from peer");
         }
-        Notice::PartialsStored { duty, share, count } => {
-            tracing::debug!(topic = "parsigdb", %duty, operator = share.number() - 1, count, "Received partial signatures");
+        EngineEvent::PartialsStored { duty, share, count } => {
+            tracing::debug!(target: LOG_TARGET, topic = "parsigdb", %duty, operator = share.number() - 1, count, "Received partial signatures");
         }
-        Notice::HeadsDiffered { duty, heads } => {
-            tracing::debug!(topic = "tracker", %duty, heads, "Nodes signed different head blocks");
+        EngineEvent::HeadsDiffered { duty, heads } => {
+            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, heads, "Nodes signed different head blocks");
         }
-        Notice::Undecided(duty) => {
-            tracing::debug!(topic = "qbft", %duty, "Duty expired without consensus")
+        EngineEvent::Undecided(duty) => {
+            tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, "Duty expired without consensus")
         }
-        Notice::ExitSigned(key, ..) => {
-            tracing::debug!(topic = "parsigdb", %key, "Partial exit signed")
+        EngineEvent::ExitSigned(key, ..) => {
+            tracing::debug!(target: LOG_TARGET, topic = "parsigdb", %key, "Partial exit signed")
         }
         // The runtime logs what is new of these.
-        Notice::PrioritiesAgreed { .. } | Notice::Closed(_) => {}
-        Notice::Aggregated { duty, count, .. } => {
-            tracing::debug!(topic = "sigagg", %duty, count, "Combined signatures");
+        EngineEvent::PrioritiesAgreed { .. } | EngineEvent::Closed(_) => {}
+        EngineEvent::Aggregated { duty, count, .. } => {
+            tracing::debug!(target: LOG_TARGET, topic = "sigagg", %duty, count, "Combined signatures");
         }
-        Notice::Expected { duty, key } => tracing::trace!(topic = "tracker", %duty, %key, "Duty expected"),
-        Notice::Over(report) => {
+        EngineEvent::Expected { duty, key } => {
+            tracing::trace!(target: LOG_TARGET, topic = "tracker", %duty, %key, "Duty expected")
+        }
+        EngineEvent::Over(report) => {
             let absent: Vec<String> = if report.missed.is_none_or(Reason::peers_could_sign) {
                 // If no node has signed, a missing signature blames nobody. Only the nodes that are away then explain the loss.
                 let is_to_blame =
@@ -219,15 +231,15 @@ pub fn log(
             over(report, &absent, leader.map(peer_name), signs_itself);
         }
         // The runtime knows the beacon node's name and its latest problem.
-        Notice::BeaconNodes(_) | Notice::BeaconNode { .. } => {}
-        Notice::Split(sides) => beacon_nodes::log_split(sides, status, peer_name),
-        Notice::Exposure(exposure) => beacon_nodes::log_exposure(exposure, status, peer_name),
-        Notice::LedgerTrusted(_)
-        | Notice::LedgerBehind { .. }
-        | Notice::FalseWatermarks(_)
-        | Notice::RunsTwice { .. }
-        | Notice::PeerRunsTwice { .. }
-        | Notice::PeerRunsOnce(_) => rollback::log(notice, peer_name),
+        EngineEvent::BeaconNodes(_) | EngineEvent::BeaconNode { .. } => {}
+        EngineEvent::Split(sides) => beacon_nodes::log_split(sides, status, peer_name),
+        EngineEvent::Exposure(exposure) => beacon_nodes::log_exposure(exposure, status, peer_name),
+        EngineEvent::LedgerTrusted(_)
+        | EngineEvent::LedgerBehind { .. }
+        | EngineEvent::FalseWatermarks(_)
+        | EngineEvent::RunsTwice { .. }
+        | EngineEvent::PeerRunsTwice { .. }
+        | EngineEvent::PeerRunsOnce(_) => rollback::log(event, peer_name),
     }
 }
 
@@ -248,15 +260,17 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
     }
 
     match missed {
-        None => tracing::debug!(topic = "tracker", %duty, %key, ?operators, "Duty completed"),
+        None => {
+            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, %key, ?operators, "Duty completed")
+        }
         Some(Reason::StartedLate)
             if duty.kind == DutyKind::PrepareAggregator || duty.kind == DutyKind::PrepareSyncContribution =>
         {
-            tracing::debug!(topic = "tracker", %duty, %key, "Selection proof was due before startup");
+            tracing::debug!(target: LOG_TARGET, topic = "tracker", %duty, %key, "Selection proof was due before startup");
         }
         Some(Reason::StartedLate) => {
             let reason = Reason::StartedLate.code();
-            tracing::info!(topic = "tracker", %duty, %key, reason, "Duty outcome unknown: it began before startup");
+            tracing::info!(target: LOG_TARGET, topic = "tracker", %duty, %key, reason, "Duty outcome unknown: it began before startup");
         }
         Some(reason) => {
             let step = reason.step().name();
@@ -270,6 +284,7 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
                     let kind = duty.kind.name();
                     let text = if is_own { OWN_SELECTION_MISSING } else { text };
                     tracing::warn!(
+                        target: LOG_TARGET,
                         topic = "tracker",
                         kind,
                         step,
@@ -282,6 +297,7 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
                 _ => {
                     let (code, refusal) = of_ledger(refusal.as_ref());
                     tracing::warn!(
+                        target: LOG_TARGET,
                         topic = "tracker", %duty, %key, step, reason, code, refusal, text, leader, ?absent, "Duty missed"
                     )
                 }
@@ -293,18 +309,19 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
 /// Logs that the last connection to a peer has closed. `online` includes this node. A planned shutdown is no warning while enough nodes remain.
 pub fn log_peer_offline(peer: &str, index: PeerIndex, is_planned: bool, online: usize, needed: usize) {
     if is_planned && online >= needed {
-        tracing::info!(topic = "p2p", peer, %index, online, needed, "Peer offline");
+        tracing::info!(target: LOG_TARGET, topic = "p2p", peer, %index, online, needed, "Peer offline");
     } else {
-        tracing::warn!(topic = "p2p", peer, %index, online, needed, "Peer offline");
+        tracing::warn!(target: LOG_TARGET, topic = "p2p", peer, %index, online, needed, "Peer offline");
     }
 }
 
 /// Logs what a peer reports about itself. A slow answer leaves the offset of its clock in doubt by `doubt_ns`.
 pub fn log_peer_info(peer: &str, info: &wire::charon::PeerInfo, clock_offset_ns: i64, doubt_ns: i64) {
     let offset_ms = clock_offset_ns / 1_000_000;
-    tracing::debug!(topic = "peerinfo", peer, version = info.version, offset_ms, "Received peer info");
+    tracing::debug!(target: LOG_TARGET, topic = "peerinfo", peer, version = info.version, offset_ms, "Received peer info");
     if offset_ms.abs() - doubt_ns / 1_000_000 > 500 {
         tracing::warn!(
+            target: LOG_TARGET,
             topic = "peerinfo",
             peer,
             offset_ms,
@@ -321,15 +338,13 @@ mod tests {
     use super::*;
 
     /// The lines that the notices cause from the level of information on, in a cluster of that protocol whose nodes are all connected.
-    fn logged(protocol: &ClusterProtocol, notices: &[Notice]) -> Vec<String> {
+    fn logged(protocol: &ClusterProtocol, events: &[EngineEvent]) -> Vec<String> {
         let (status, file) =
             (Mutex::new(Observations::new(0, Time(0))), tempfile::NamedTempFile::new().expect("a file"));
         status.lock().protocol = Some(protocol.clone());
         let lines = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
         tracing::subscriber::with_default(lines.with_writer(file.reopen().expect("a file")).finish(), || {
-            notices
-                .iter()
-                .for_each(|notice| log(notice, &status, |peer| format!("node-{}", peer.0), |_| true));
+            events.iter().for_each(|event| log(event, &status, |peer| format!("node-{}", peer.0), |_| true));
         });
         let text = std::fs::read_to_string(file.path()).expect("text");
         text.lines().map(|line| line.trim().replace('"', "")).collect()
@@ -339,7 +354,7 @@ mod tests {
     fn an_aggregate_that_lacks_votes_is_no_warning_but_an_attestation_that_lacks_validators_is() {
         let level = |kind, reason| {
             let (duty, round, leader) = (Duty::new(eth::Slot(5), kind), Round::FIRST, PeerIndex(2));
-            let refused = Notice::ValueRefused { duty, round, leader, reason, refusal: None };
+            let refused = EngineEvent::ValueRefused { duty, round, leader, reason, refusal: None };
             logged(&ClusterProtocol::default(), &[refused]).first().map(|line| line[..4].to_owned())
         };
         assert_eq!(level(DutyKind::SyncContribution, Reason::ThinAggregate), None);
@@ -367,7 +382,7 @@ mod tests {
             };
             let lines = tracing_subscriber::fmt().with_writer(file.reopen().expect("a file")).finish();
             tracing::subscriber::with_default(lines, || {
-                log(&Notice::Over(over), &status, |_| String::new(), |_| true)
+                log(&EngineEvent::Over(over), &status, |_| String::new(), |_| true)
             });
             std::fs::read_to_string(file.path()).expect("text").lines().count()
         };
@@ -403,18 +418,19 @@ mod tests {
         let [block, vote] =
             [DutyKind::Proposer, DutyKind::Attester].map(|kind| Duty::new(eth::Slot(5), kind));
         let (round, leader) = (Round::FIRST, PeerIndex(2));
-        let skip = |duty, cause| Notice::SkipAsked { duty, round, leader, cause };
-        let timeout = Notice::RoundTimeout { duty: vote, round, leader, missing: qbft::Missing::Prepares };
-        let notices = [
+        let skip = |duty, cause| EngineEvent::SkipAsked { duty, round, leader, cause };
+        let timeout =
+            EngineEvent::RoundTimeout { duty: vote, round, leader, missing: qbft::Missing::Prepares };
+        let events = [
             skip(block, SkipCause::LeaderAbsent),
             skip(vote, SkipCause::ViewsDiffer),
             skip(block, SkipCause::TimedOut),
             timeout.clone(),
-            Notice::ValueMissing { duty: block, value: qbft::Hash([1; 32]), senders: vec![leader] },
-            Notice::BlockCopied { duty: block, to: leader },
+            EngineEvent::ValueMissing { duty: block, value: qbft::Hash([1; 32]), senders: vec![leader] },
+            EngineEvent::BlockCopied { duty: block, to: leader },
         ];
         assert_eq!(
-            logged(&ClusterProtocol::default(), &notices),
+            logged(&ClusterProtocol::default(), &events),
             [
                 "INFO Requested consensus round skip topic=qbft duty=5/proposer round=1 leader=node-2 cause=patience_over",
                 "INFO Consensus round timed out topic=qbft duty=5/attester round=1 missing=Prepares",
@@ -424,7 +440,7 @@ mod tests {
         );
         let mixed = ClusterProtocol { old_peers: vec![PeerIndex(3)], full_block_nodes: Vec::new() };
         assert_eq!(
-            logged(&mixed, &[Notice::Protocol(mixed.clone()), timeout]),
+            logged(&mixed, &[EngineEvent::Protocol(mixed.clone()), timeout]),
             [
                 "INFO Cluster is using Charon's protocol topic=qbft text=Running Charon or an older Phalanx: node-3. Once they upgrade, \
                  the cluster will switch to the fast protocol automatically.",

@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use duty::{DutyKind, DutyReport, Notice, Time};
+use duty::{DutyKind, DutyReport, EngineEvent, Time};
 use eth::{Slot, Spec, ValidatorIndex};
 
 use crate::metrics::delay_ms;
+
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "telemetry::notices::published";
 
 /// An INFO line resets the suppression of repeated warnings in its topic, so these frequent lines have a topic of their own.
 const TOPIC: &str = "duty";
@@ -39,17 +42,17 @@ impl PublishedLog {
     /// Logs a block at once, and the attestations of a slot as soon as all are published.
     pub fn note(
         &mut self,
-        notice: &Notice,
+        event: &EngineEvent,
         now: Time,
         spec: &Spec,
         index_of: impl Fn(&GroupKey) -> Option<ValidatorIndex>,
     ) {
-        match notice {
-            Notice::Expected { duty, .. } if duty.kind == DutyKind::Attester => {
+        match event {
+            EngineEvent::Expected { duty, .. } if duty.kind == DutyKind::Attester => {
                 self.slots.entry(duty.slot).or_default().expected += 1;
             }
             // With fewer partial signatures, this node has only found the peers' attestation on the chain.
-            Notice::Over(report @ DutyReport { duty, missed: None, participants, .. })
+            EngineEvent::Over(report @ DutyReport { duty, missed: None, participants, .. })
                 if duty.kind == DutyKind::Attester && participants.len() >= self.threshold =>
             {
                 let Some(attestations) = self.slots.get_mut(&duty.slot) else { return };
@@ -60,10 +63,11 @@ impl PublishedLog {
                     attestations.log_once(duty.slot);
                 }
             }
-            Notice::Over(report @ DutyReport { duty, key, missed: None, .. })
+            EngineEvent::Over(report @ DutyReport { duty, key, missed: None, .. })
                 if duty.kind == DutyKind::Proposer =>
             {
                 tracing::info!(
+                    target: LOG_TARGET,
                     topic = TOPIC,
                     slot = duty.slot.0,
                     validator = index_of(key).map(|index| index.0),
@@ -74,7 +78,7 @@ impl PublishedLog {
                     "Published block"
                 );
             }
-            Notice::Closed(tally) if tally.duty.kind == DutyKind::Attester => {
+            EngineEvent::Closed(tally) if tally.duty.kind == DutyKind::Attester => {
                 if let Some(mut attestations) = self.slots.remove(&tally.duty.slot) {
                     attestations.log_once(tally.duty.slot);
                 }
@@ -99,6 +103,7 @@ impl Attestations {
 
         self.is_logged = true;
         tracing::info!(
+            target: LOG_TARGET,
             topic = TOPIC,
             slot = slot.0,
             count = self.published,
@@ -134,14 +139,14 @@ mod tests {
     }
 
     impl Scene {
-        fn note(&mut self, notice: &Notice) {
+        fn note(&mut self, event: &EngineEvent) {
             let now = Time(self.spec.slot_start_ns(Slot(5))).plus_ms(4_140);
-            self.log.note(notice, now, &self.spec, |_| Some(ValidatorIndex(42)));
+            self.log.note(event, now, &self.spec, |_| Some(ValidatorIndex(42)));
         }
 
         fn expect(&mut self, validators: usize) {
             for _ in 0..validators {
-                self.note(&Notice::Expected { duty: Duty::new(Slot(5), DutyKind::Attester), key: KEY });
+                self.note(&EngineEvent::Expected { duty: Duty::new(Slot(5), DutyKind::Attester), key: KEY });
             }
         }
 
@@ -149,7 +154,7 @@ mod tests {
             let share = |operator: &u8| bls::ShareIndex::new(operator + 1).expect("not zero");
             let participants = operators.iter().map(share).collect();
             let duty = Duty::new(Slot(5), kind);
-            self.note(&Notice::Over(DutyReport {
+            self.note(&EngineEvent::Over(DutyReport {
                 duty,
                 key: KEY,
                 missed,
@@ -161,7 +166,7 @@ mod tests {
 
         fn close(&mut self) {
             let duty = Duty::new(Slot(5), DutyKind::Attester);
-            self.note(&Notice::Closed(Tally {
+            self.note(&EngineEvent::Closed(Tally {
                 duty,
                 expected: 0,
                 done: 0,

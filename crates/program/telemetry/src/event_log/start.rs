@@ -1,6 +1,6 @@
 //! Keeps the blame off others for duties that began before the node did. It has not seen what they did then.
 
-use duty::{Duty, DutyKind, Notice, Reason, Time};
+use duty::{Duty, DutyKind, EngineEvent, Reason, Time};
 use eth::{Slot, Spec};
 
 /// Reasons that only say that something did not arrive here. Refusals and failures of this node stay what they are.
@@ -22,37 +22,37 @@ const UNSEEN: [Reason; 14] = [
 ];
 
 /// The notice as a node that started at this time can vouch for it.
-pub fn since_start(mut notice: Notice, started: Time, spec: &Spec) -> Notice {
+pub fn since_start(mut event: EngineEvent, started: Time, spec: &Spec) -> EngineEvent {
     let cause = |reason: Reason| if UNSEEN.contains(&reason) { Reason::StartedLate } else { reason };
-    match &mut notice {
-        Notice::Over(report) if began_before(report.duty, started, spec) => {
+    match &mut event {
+        EngineEvent::Over(report) if began_before(report.duty, started, spec) => {
             report.missed = report.missed.map(cause);
             report.absent.clear();
         }
-        Notice::Closed(tally) if began_before(tally.duty, started, spec) => {
+        EngineEvent::Closed(tally) if began_before(tally.duty, started, spec) => {
             tally.missed = tally.missed.iter().copied().map(cause).collect();
             tally.partials.clear();
         }
         _ => {}
     }
-    notice
+    event
 }
 
 /// Names the switch as the reason of what did not arrive in the first slot of new key shares, when all nodes have just started.
-pub fn at_switch(mut notice: Notice, first_slot: Option<Slot>) -> Notice {
+pub fn at_switch(mut event: EngineEvent, first_slot: Option<Slot>) -> EngineEvent {
     let cause = |reason: Reason| {
         if UNSEEN.contains(&reason) || reason == Reason::StartedLate { Reason::Switch } else { reason }
     };
-    match &mut notice {
-        Notice::Over(report) if Some(report.duty.slot) == first_slot => {
+    match &mut event {
+        EngineEvent::Over(report) if Some(report.duty.slot) == first_slot => {
             report.missed = report.missed.map(cause)
         }
-        Notice::Closed(tally) if Some(tally.duty.slot) == first_slot => {
+        EngineEvent::Closed(tally) if Some(tally.duty.slot) == first_slot => {
             tally.missed = tally.missed.iter().copied().map(cause).collect();
         }
         _ => {}
     }
-    notice
+    event
 }
 
 fn began_before(duty: Duty, started: Time, spec: &Spec) -> bool {
@@ -89,7 +89,7 @@ mod tests {
             let (duty, key) = (Duty::new(Slot(slot), kind), cluster::GroupKey(PublicKeyBytes([7; 48])));
             let over = |reason, peers| {
                 let absent = vec![PeerIndex(1); peers];
-                Notice::Over(DutyReport {
+                EngineEvent::Over(DutyReport {
                     duty,
                     key,
                     missed: Some(reason),
@@ -99,7 +99,7 @@ mod tests {
                 })
             };
             let closed = |reason, peers| {
-                Notice::Closed(Tally {
+                EngineEvent::Closed(Tally {
                     duty,
                     expected: 1,
                     done: 0,

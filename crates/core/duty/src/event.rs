@@ -19,7 +19,7 @@ use crate::{
 
 /// An event to count or to log. A notice steers nothing: a caller that drops all notices does its duties just the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Notice {
+pub enum EngineEvent {
     /// The duty's instance began.
     Started(Duty),
     /// A round timed out.
