@@ -183,7 +183,7 @@ impl Checker {
         is_durable: impl Fn(&GroupKey, Root) -> bool,
     ) -> Verdict {
         let mut latest: Option<(AttestationData, Root)> = None;
-        let is_judged = !self.has_too_many_liars() && !self.liars.contains(&node);
+        let is_validated = !self.has_too_many_liars() && !self.liars.contains(&node);
         for (key, partial) in &set.partials {
             // Most validators of a set sign the same data, and hashing is the slowest part.
             let root = match (&partial.signed, latest) {
@@ -194,7 +194,7 @@ impl Checker {
                 && latest.is_none_or(|(known, _)| known != *data)
             {
                 latest = Some((*data, root));
-                if is_judged {
+                if is_validated {
                     self.agreement.attests(node, data)?;
                 }
             }

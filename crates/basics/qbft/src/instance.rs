@@ -141,7 +141,7 @@ impl Instance {
             Input::PrepareOwn(value) => self.own_vote = Some(value),
             Input::Skip { from, round } => self.receive_skip(from, round, out),
             Input::Receive(message) => self.receive(message, out),
-            Input::Verdict { value, accept } => self.judge(value, accept),
+            Input::Verdict { value, accept } => self.set_validity(value, accept),
             Input::Dismiss(value) => _ = self.verdicts.insert(value, Verdict::Dismissed),
             Input::Follow(value) => self.follow(value, out),
             Input::Connected(peer) => self.repeat_to(peer, out),
@@ -205,7 +205,7 @@ impl Instance {
         self.input = Some(value);
     }
 
-    fn judge(&mut self, value: Hash, accept: bool) {
+    fn set_validity(&mut self, value: Hash, accept: bool) {
         let verdict = if accept { Verdict::Accepted } else { Verdict::Rejected };
         self.verdicts.insert(value, verdict);
     }
@@ -239,7 +239,7 @@ impl Instance {
 
     /// Votes are kept without justifications. One that a relay added would make this node's own justifications invalid.
     fn keep(&mut self, message: Message, out: &mut Vec<Output>) -> Result<(), FaultKind> {
-        justification::judge(&self.config, &message)?;
+        justification::validate(&self.config, &message)?;
         match message.kind {
             Kind::PrePrepare => self.keep_pre_prepare(&message),
             Kind::Prepare => self.prepares.keep(message.bare()),

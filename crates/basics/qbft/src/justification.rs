@@ -4,21 +4,21 @@ use crate::quorum::PeerSet;
 use crate::{Config, FaultKind, Hash, Kind, Message, Round, limits};
 
 /// Whether the rules may use `message`.
-pub(crate) fn judge(config: &Config, message: &Message) -> Result<(), FaultKind> {
+pub(crate) fn validate(config: &Config, message: &Message) -> Result<(), FaultKind> {
     if message.justification.len() > limits::max_justifications(config.peers) {
         return Err(FaultKind::TooManyJustifications);
     }
     match message.kind {
-        Kind::PrePrepare => judge_pre_prepare(config, message),
+        Kind::PrePrepare => validate_pre_prepare(config, message),
         Kind::Prepare | Kind::Commit => named_value(message).map(|_| ()),
         Kind::RoundChange => {
             check(justifies_round_change(config, message), FaultKind::UnjustifiedRoundChange)
         }
-        Kind::Decided => judge_decided(config, message),
+        Kind::Decided => validate_decided(config, message),
     }
 }
 
-fn judge_pre_prepare(config: &Config, message: &Message) -> Result<(), FaultKind> {
+fn validate_pre_prepare(config: &Config, message: &Message) -> Result<(), FaultKind> {
     let value = named_value(message)?;
     check(message.source == config.leader(message.round), FaultKind::NotLeader)?;
     check(
@@ -69,7 +69,7 @@ fn is_consistent(round_change: &Message) -> bool {
         && round_change.prepared_value.is_some() == is_prepared
 }
 
-fn judge_decided(config: &Config, message: &Message) -> Result<(), FaultKind> {
+fn validate_decided(config: &Config, message: &Message) -> Result<(), FaultKind> {
     let value = named_value(message)?;
     let is_commit = |entry: &Message| {
         entry.kind == Kind::Commit && entry.round == message.round && entry.value == Some(value)

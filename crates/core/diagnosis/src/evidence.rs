@@ -15,16 +15,16 @@ use crate::status::{NodeState, Subject, Verdict};
 
 /// Whether the node at this position can sign, and has run long enough to know that.
 pub fn is_proven_able(position: usize, facts: &Facts, verdict: &Verdict) -> bool {
-    let Some((node, judged)) = facts.nodes.get(position).zip(verdict.nodes.get(position)) else {
+    let Some((node, assessed)) = facts.nodes.get(position).zip(verdict.nodes.get(position)) else {
         return true;
     };
-    judged.state == NodeState::Able && !node.says_unable && !node.is_waiting && !node.is_too_new_to_judge
+    assessed.state == NodeState::Able && !node.says_unable && !node.is_waiting && !node.is_too_new_to_assess
 }
 
 /// Whether there is evidence that the problem with this subject is over. The caller checks that it has no finding any more.
 pub fn is_proven_over(subject: Subject, facts: &Facts, verdict: &Verdict) -> bool {
     // The brake hides other problems.
-    if facts.nodes[facts.me].is_too_new_to_judge || facts.readiness == Readiness::Brake {
+    if facts.nodes[facts.me].is_too_new_to_assess || facts.readiness == Readiness::Brake {
         return false;
     }
     // So does a present problem with a remembered failure.
@@ -118,10 +118,10 @@ mod tests {
     fn a_problem_is_over_in_a_healthy_cluster_but_not_while_its_evidence_is_missing() {
         let one_offline: Change = |facts| facts.nodes[3].is_connected = false;
         let missing_evidence: [(Subject, &[Change]); 27] = [
-            (Subject::Fork, &[|facts| facts.nodes[0].is_too_new_to_judge = true]),
+            (Subject::Fork, &[|facts| facts.nodes[0].is_too_new_to_assess = true]),
             (Subject::Fork, &[|facts| facts.readiness = Readiness::Brake]),
             (Subject::Loss(DutyKind::Proposer), &[|facts| fail(facts, Fault::Missed(Miss::LeftOut))]),
-            (Subject::Standstill, &[one_offline, |facts| facts.nodes[1].is_too_new_to_judge = true]),
+            (Subject::Standstill, &[one_offline, |facts| facts.nodes[1].is_too_new_to_assess = true]),
             (Subject::Standstill, &[one_offline, |facts| facts.nodes[1].is_waiting = true]),
             (Subject::NotReady, &[|facts| facts.nodes[0].says_unable = true]),
             (Subject::Peer(2), &[CUT_OFF]),

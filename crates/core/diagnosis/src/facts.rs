@@ -289,7 +289,7 @@ pub struct NodeFacts {
     /// Whether it has reported that it cannot sign yet. For this node: whether it is ready, but has yet to show that it can sign.
     pub is_waiting: bool,
     /// Whether it has started so recently that it may not have noticed its own faults.
-    pub is_too_new_to_judge: bool,
+    pub is_too_new_to_assess: bool,
     /// Whether its present process has announced a shutdown.
     pub is_shutting_down: bool,
     /// Whether it has recently announced a shutdown, so that its absence may be a planned restart.

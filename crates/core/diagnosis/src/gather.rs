@@ -190,7 +190,7 @@ impl Moment<'_> {
         };
         if usize::from(peer.0) == self.me {
             node.age = self.own_age();
-            node.is_too_new_to_judge = is_within(seconds_between(observed.started, now), SELF_CHECK_SLOTS);
+            node.is_too_new_to_assess = is_within(seconds_between(observed.started, now), SELF_CHECK_SLOTS);
             node.says_unable = observed.cannot_sign_for_all(validators);
             node.is_waiting = node.age != Age::Settled && observed.is_unproven(validators, now, spec);
             node.last_fork_epoch = Some(spec.last_fork_epoch());
@@ -206,7 +206,7 @@ impl Moment<'_> {
             let claimed_s = unix_time(now, spec).saturating_sub(report.started_s);
             let uptime_s = claimed_s.max(seconds_between(last_break, now));
             node.age = age_after(uptime_s, spec);
-            node.is_too_new_to_judge = is_within(uptime_s, SELF_CHECK_SLOTS);
+            node.is_too_new_to_assess = is_within(uptime_s, SELF_CHECK_SLOTS);
             node.is_waiting = report.ability == Some(Ability::Waits);
 
             let shutdown =

@@ -110,7 +110,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 
 /// The frequent duties that are being lost after this slot, the costliest first. The attempts remember the loss of a rare one.
 pub fn losses(facts: &Facts, after: Slot) -> impl Iterator<Item = Loss> {
-    RULES.iter().filter(|rule| rule.lost > 1).filter_map(move |rule| judge(rule, facts, after))
+    RULES.iter().filter(|rule| rule.lost > 1).filter_map(move |rule| assess(rule, facts, after))
 }
 
 /// What follows from another loss is told with that one.
@@ -118,18 +118,18 @@ pub(crate) fn is_consequence(tally: &Tally) -> bool {
     matches!(tally.reason, Some(Reason::AttestationUndecided | Reason::SyncMessageIncomplete))
 }
 
-fn judge(rule: &'static Rule, facts: &Facts, after: Slot) -> Option<Loss> {
+fn assess(rule: &'static Rule, facts: &Facts, after: Slot) -> Option<Loss> {
     let tallies = facts.tallies(rule.kind);
     let must_be_in_a_row = rule.kind == DutyKind::Attester && facts.earning.epochs >= ENOUGH_EPOCHS;
     let latest = if must_be_in_a_row { rule.lost } else { rule.of };
 
-    let judged = tallies.iter().filter(|tally| {
+    let assessed = tallies.iter().filter(|tally| {
         tally.slot > after && !tally.is_awaited && !tally.is_unknown && !is_consequence(tally)
     });
     // Too few nodes are one trouble, whatever they cost.
     let is_lost = |tally: &Tally| is_missed(tally) && !tally.is_in_outage;
-    let lost: Vec<&Tally> = judged.clone().take(latest).filter(|tally| is_lost(tally)).collect();
-    if lost.len() < rule.lost || !judged.take(rule.recent).any(is_lost) {
+    let lost: Vec<&Tally> = assessed.clone().take(latest).filter(|tally| is_lost(tally)).collect();
+    if lost.len() < rule.lost || !assessed.take(rule.recent).any(is_lost) {
         return None;
     }
     let explained = lost.iter().find(|tally| cause(tally, rule.kind).is_some());

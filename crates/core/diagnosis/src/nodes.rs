@@ -28,13 +28,13 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    pub(crate) fn judge(facts: &Facts) -> Nodes {
+    pub(crate) fn assess(facts: &Facts) -> Nodes {
         let positions = 0..facts.nodes.len();
         let is_reached =
             |at: &usize| *at == facts.me || (facts.nodes[*at].is_connected && !facts.nodes[*at].is_silent);
         let reached = positions.clone().filter(is_reached).count();
         let has_quorum = reached >= facts.needed;
-        let all: Vec<NodeVerdict> = positions.clone().map(|at| judge_node(facts, at, has_quorum)).collect();
+        let all: Vec<NodeVerdict> = positions.clone().map(|at| assess_node(facts, at, has_quorum)).collect();
         let counted = |state| all.iter().filter(|node| node.state == state).count();
         let able = counted(NodeState::Able);
         // A node whose beacon node lags can still sign what others propose, so the duties have the last word.
@@ -67,7 +67,7 @@ impl Nodes {
 
 /// What this node reports to its peers: its own state in its own diagnosis.
 pub fn own_ability(facts: &Facts) -> Ability {
-    match Nodes::judge(facts).all[facts.me].state {
+    match Nodes::assess(facts).all[facts.me].state {
         NodeState::Starting => Ability::Waits,
         // A node does not blame itself for missing peers, but it cannot sign without them.
         NodeState::Able if facts.readiness.is_ready() => Ability::Signs,
@@ -92,7 +92,7 @@ pub(crate) fn is_unmet(facts: &Facts, position: usize) -> bool {
     !is_known && facts.nodes[facts.me].age == Age::Connecting
 }
 
-fn judge_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
+fn assess_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict {
     let node = &facts.nodes[position];
     let is_me = position == facts.me;
     let is_unable = if is_me {
@@ -147,7 +147,7 @@ mod tests {
             let mut facts =
                 Facts { attestations: vec![Tally { is_unknown, is_signed, ..tally(9, 0) }], ..healthy(4) };
             facts.nodes[1..3].iter_mut().for_each(|node| node.says_unable = true);
-            assert_eq!(Nodes::judge(&facts).stands_still, expected, "{is_unknown} {is_signed}");
+            assert_eq!(Nodes::assess(&facts).stands_still, expected, "{is_unknown} {is_signed}");
         }
     }
 
@@ -156,12 +156,12 @@ mod tests {
         for (reached, expected) in [(0, true), (1, false)] {
             let mut facts = healthy(4);
             facts.nodes[1 + reached..].iter_mut().for_each(|node| node.is_connected = false);
-            assert_eq!(Nodes::judge(&facts).may_others_have_quorum(), expected);
+            assert_eq!(Nodes::assess(&facts).may_others_have_quorum(), expected);
         }
 
         // Of seven nodes, five are needed.
         let mut facts = healthy(7);
         facts.nodes[2..].iter_mut().for_each(|node| node.is_connected = false);
-        assert!(Nodes::judge(&facts).may_others_have_quorum());
+        assert!(Nodes::assess(&facts).may_others_have_quorum());
     }
 }

@@ -33,12 +33,12 @@ struct Review<'a> {
 /// Brings the attempts of the node at position `me` up to date. It is called in the last third of each slot.
 pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: Time, spec: &Spec) {
     let facts = Facts::gather(identity, me, observed, now, spec);
-    let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::judge(&facts), now, spec };
+    let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::assess(&facts), now, spec };
     review.note_outage();
     review.note_unobserved_duties();
     review.note_missed_attestation();
     review.assess_components();
-    review.judge_cluster();
+    review.assess_cluster();
     review.follow_accounts();
     review.dismiss_removed_components();
     review.follow_peers();
@@ -98,18 +98,18 @@ impl Review<'_> {
         }
 
         for (duty, steps) in ended {
-            self.judge_beacon_nodes(duty.slot, &steps);
+            self.assess_beacon_nodes(duty.slot, &steps);
             // Some validator clients cannot aggregate in a cluster at all, and their operators could not end that finding.
             if matches!(
                 duty.kind,
                 DutyKind::Proposer | DutyKind::Payload | DutyKind::SyncMessage | DutyKind::PayloadAttestation
             ) {
-                self.judge_signers(duty, &steps);
+                self.assess_signers(duty, &steps);
             }
         }
     }
 
-    fn judge_beacon_nodes(&mut self, slot: Slot, steps: &Steps) {
+    fn assess_beacon_nodes(&mut self, slot: Slot, steps: &Steps) {
         for (source, build) in &steps.builds {
             let Some(name) = self.observed.beacon_endpoints.get(usize::from(source.0)) else { continue };
             let fault = self.fault_of(slot, build);
@@ -140,7 +140,7 @@ impl Review<'_> {
         }
     }
 
-    fn judge_signers(&mut self, duty: Duty, steps: &Steps) {
+    fn assess_signers(&mut self, duty: Duty, steps: &Steps) {
         let Some(key) = steps.first_key else { return };
         for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
             let component = match &self.observed.signers {
@@ -194,7 +194,7 @@ impl Review<'_> {
     }
 
     /// The results are noted again in each review, because the chain may leave out what was published.
-    fn judge_cluster(&mut self) {
+    fn assess_cluster(&mut self) {
         for kind in KINDS.into_iter().filter(|kind| *kind != DutyKind::Attester) {
             for tally in self.facts.tallies(kind).iter().rev().filter(|tally| !tally.is_awaited) {
                 if !is_missed(tally) {

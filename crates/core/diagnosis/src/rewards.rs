@@ -6,7 +6,7 @@
 use eth::Epoch;
 
 /// The latest epochs that are judged: two days on mainnet.
-pub const JUDGED_EPOCHS: u64 = 450;
+pub const ASSESSED_EPOCHS: u64 = 450;
 
 /// Losses are counted in thousandths of one attestation's reward. With its penalties, a missed attestation loses 1,740.
 const WHOLE: i64 = 1_000;

@@ -24,7 +24,7 @@ use crate::validator_status::Stage;
 
 /// Makes the diagnosis. The dashboard, the alerts and all commands show its result.
 pub fn diagnose(facts: &Facts) -> Verdict {
-    let nodes = Nodes::judge(facts);
+    let nodes = Nodes::assess(facts);
     let mut problems = findings::problems(facts, &nodes);
     let mut tasks = findings::tasks(facts);
     mark_repeated_steps(problems.iter_mut().chain(&mut tasks));

@@ -13,7 +13,7 @@ use qbft::{Cause, Config, Hash, Instance, Kind, Message, PeerIndex, Role, Round,
 use retry::Backoff;
 use slashing::Refusal;
 
-use crate::judge::{Alternative, OwnBlock};
+use crate::validation::{Alternative, OwnBlock};
 use crate::window::Window;
 use crate::{BlockPosition, BlockStatus, Content, Duty, Fetch, FetchInfo, HeadPayload, Reason, Value};
 

@@ -229,8 +229,8 @@ impl Clocks {
         }
         self.apart = self.apart.saturating_add(1);
         match gap {
-            Gap::Lag => self.judge_lag(faults),
-            _ => self.judge_wide_gap(faults),
+            Gap::Lag => self.assess_lag(faults),
+            _ => self.assess_wide_gap(faults),
         }
     }
 
@@ -243,7 +243,7 @@ impl Clocks {
     }
 
     /// To the engine, a clock that jumps forward looks like a process that was suspended.
-    fn judge_lag(&mut self, faults: usize) -> ClockAction {
+    fn assess_lag(&mut self, faults: usize) -> ClockAction {
         let is_near_wall_time =
             |sample: ClockSample| sample.ahead_ns.abs_diff(self.wall_ahead_ns) < LAG_NS.unsigned_abs();
         let confirms = |clock: &&PeerClock| {
@@ -260,7 +260,7 @@ impl Clocks {
         ClockAction::Nothing
     }
 
-    fn judge_wide_gap(&self, faults: usize) -> ClockAction {
+    fn assess_wide_gap(&self, faults: usize) -> ClockAction {
         let sides = || self.peers.values().filter_map(|clock| clock.is_for_wall_time);
         let for_wall_time = sides().filter(|is_for_wall_time| *is_for_wall_time).count();
         let needed = if for_wall_time > faults { COMPARISONS } else { COMPARISONS_WITHOUT_PEERS };

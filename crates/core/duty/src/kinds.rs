@@ -25,11 +25,11 @@ use qbft::{PeerIndex, Time};
 use crate::agreement::Agreement;
 use crate::config::Config;
 use crate::duties::Duties;
-use crate::judge::Judgement;
 use crate::partials::Complete;
 use crate::presence::Presence;
 use crate::priority::CommonPriorities;
 use crate::schedule::Schedule;
+use crate::validation::Validity;
 use crate::window::Window;
 use crate::{
     Answer, BlockStatus, Content, Duty, DutyKind, Fetch, ProposerSlot, Publication, Question, Reason, Seat,
@@ -74,8 +74,8 @@ pub(crate) trait Steps: Sync {
     }
 
     /// Checks a proposed value.
-    fn judge(&self, _view: View<'_>, _slot: Slot, _proposed: &Proposed<'_>) -> Judgement {
-        Judgement::Refuse(Reason::WrongKindOfValue)
+    fn validate(&self, _view: View<'_>, _slot: Slot, _proposed: &Proposed<'_>) -> Validity {
+        Validity::Refuse(Reason::WrongKindOfValue)
     }
 
     /// The response to the validator client. For a slashable duty, `permitted` has the signing roots that the ledger permits.

@@ -12,9 +12,9 @@
 //!
 //! Both the node and the simulator drive [`Lifecycle::step`]. A [`Lifecycle`] holds no state that has to survive a crash.
 
+mod assessment;
 mod copies;
 mod facts;
-mod judgements;
 mod shares;
 mod step;
 
@@ -23,9 +23,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::{Epoch, Slot, Spec};
 use qbft::{PeerIndex, Time};
 
+use self::assessment::Comparison;
+pub use self::assessment::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, RestoredShares, Retention};
 pub use self::facts::{Disk, Exit, Facts, Next, Operator, OwnLock, StoredBrake};
-use self::judgements::Comparison;
-pub use self::judgements::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, RestoredShares, Retention};
 pub use self::shares::{Remedy, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
 use crate::end::SharesTag;
@@ -105,10 +105,10 @@ impl Lifecycle {
         self.expire_replaced_shares(facts, &mut step);
         self.sync_brake(facts, &mut step);
         self.compare_locks(facts, &mut step);
-        judge_shares(facts, &mut step);
+        assess_shares(facts, &mut step);
         self.stop_or_resume_engine(facts, &mut step);
         self.doubt_peers(facts, &mut step);
-        self.judge_restored_shares(facts, &mut step);
+        self.assess_restored_shares(facts, &mut step);
         self.note_replacement(facts, &mut step);
         self.maintain_parcels(facts, &mut step);
         self.forget_secret_when_restored(facts, &mut step);
@@ -272,7 +272,7 @@ impl Lifecycle {
     }
 
     /// After a restore, determines whether the cluster still uses the restored key shares.
-    fn judge_restored_shares(&self, facts: &Facts<'_>, step: &mut Step) {
+    fn assess_restored_shares(&self, facts: &Facts<'_>, step: &mut Step) {
         if !self.is_restored {
             return;
         }
@@ -284,7 +284,7 @@ impl Lifecycle {
             .filter(|(_, operator)| operator.has_promised)
             .map(|(peer, _)| *peer)
             .collect();
-        let verdict = RestoredShares::judge(
+        let verdict = RestoredShares::assess(
             &step.findings.locks,
             &peers_with_last_epoch,
             facts.disk.confirmed_at,
@@ -479,8 +479,8 @@ impl Lifecycle {
 }
 
 /// Determines the state of the key shares, and adds it to the step's findings.
-fn judge_shares(facts: &Facts<'_>, step: &mut Step) {
-    step.findings.shares = SharesState::judge(&SharesFacts {
+fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
+    step.findings.shares = SharesState::assess(&SharesFacts {
         phase: facts.disk.node_state.phase,
         promised: facts.disk.promised,
         handover: handover_epoch(facts),

@@ -51,7 +51,7 @@ impl Handover {
     }
 
     /// Refuses a message whose epoch is after the last epoch of the old key shares.
-    pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
+    pub(crate) fn check(self, what: Signable) -> Result<(), Refusal> {
         // The new shares sign in all epochs after the handover, and have their own ledgers. If the old shares also signed in such an epoch,
         // no ledger would notice a slashable conflict between the two signatures.
         let epoch = Watermark::of(what).epoch(self.slots_per_epoch);

@@ -49,17 +49,17 @@ struct Proposal {
 
 impl History {
     /// Judges a message by the five conditions of EIP-3076.
-    pub(crate) fn judge(&self, what: Signable, signing_root: Root) -> Result<Novelty, Refusal> {
+    pub(crate) fn check(&self, what: Signable, signing_root: Root) -> Result<Novelty, Refusal> {
         match what {
             Signable::Attestation { source, target } => {
-                self.judge_vote(SignedAttestation { target, source, signing_root: Some(signing_root) })
+                self.check_attestation(SignedAttestation { target, source, signing_root: Some(signing_root) })
             }
-            Signable::Block { slot } => self.judge_block(Proposal { slot, signing_root: Some(signing_root) }),
+            Signable::Block { slot } => self.check_block(Proposal { slot, signing_root: Some(signing_root) }),
         }
     }
 
     /// Checks an attestation against conditions 3 to 5 of EIP-3076: no double vote, no surround vote, and nothing below the floor.
-    fn judge_vote(&self, vote: SignedAttestation) -> Result<Novelty, Refusal> {
+    fn check_attestation(&self, vote: SignedAttestation) -> Result<Novelty, Refusal> {
         check_in_range(vote.source.0)?;
         check_in_range(vote.target.0)?;
         if vote.source > vote.target {
@@ -92,7 +92,7 @@ impl History {
     }
 
     /// Checks a block against conditions 1 and 2 of EIP-3076: no double proposal, and nothing at or below the floor.
-    fn judge_block(&self, block: Proposal) -> Result<Novelty, Refusal> {
+    fn check_block(&self, block: Proposal) -> Result<Novelty, Refusal> {
         check_in_range(block.slot.0)?;
         if self.blocks.iter().any(|earlier| earlier.slot == block.slot && *earlier != block) {
             return Err(Refusal::ConflictingBlock { slot: block.slot });

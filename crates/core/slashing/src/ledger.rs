@@ -178,7 +178,7 @@ impl<S: Store> Ledger<S> {
                 refused.push((item.key, Refusal::ValidatorSlashed));
                 continue;
             }
-            match self.judge(duty, &item) {
+            match self.check_item(duty, &item) {
                 Err(refusal) => refused.push((item.key, refusal)),
                 Ok(Novelty::Repeated) => granted.push(item),
                 Ok(Novelty::New) => {
@@ -200,7 +200,7 @@ impl<S: Store> Ledger<S> {
     /// [`Refusal::LedgerClosed`].
     pub fn permit_again(&mut self, mut request: Request) -> Result<Permit, Refusal> {
         let duty = request.duty;
-        request.items.retain(|item| self.judge(duty, item) == Ok(Novelty::Repeated));
+        request.items.retain(|item| self.check_item(duty, item) == Ok(Novelty::Repeated));
         self.permit(request)
     }
 
@@ -211,7 +211,7 @@ impl<S: Store> Ledger<S> {
     pub fn check(&self, request: &Request) -> Vec<Result<(), Refusal>> {
         let check_item = |item: &Item| {
             self.require_open()?;
-            self.judge(request.duty, item)?;
+            self.check_item(request.duty, item)?;
             Ok(())
         };
         request.items.iter().map(check_item).collect()
@@ -376,18 +376,18 @@ impl<S: Store> Ledger<S> {
 
     /// Checks one item against its duty, two time limits, and the validator's history. One limit is the last epoch in which the key shares
     /// may sign (`handover`). The other is the current slot (`present`).
-    fn judge(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
+    fn check_item(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
         check_matches_duty(duty, item.what)?;
         let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
         // The history allows a recorded message to be signed again. But an import can record a message that lies beyond the time limits. So
         // check the time limits first, even for a recorded message.
         if let Some(handover) = self.handover {
-            handover.judge(item.what)?;
+            handover.check(item.what)?;
         }
         if let Some(present) = self.present {
-            present.judge(item.what)?;
+            present.check(item.what)?;
         }
-        history.judge(item.what, item.signing_root)
+        history.check(item.what, item.signing_root)
     }
 
     /// Adds the item to its validator's history in memory, and returns the record that has to be written to the store.

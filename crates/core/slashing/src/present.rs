@@ -20,7 +20,7 @@ pub struct Present {
 impl Present {
     /// Refuses a block if its slot is after the next slot. Refuses an attestation if its target is after the epoch of the next slot. The
     /// peers' clocks may be slightly ahead, so the next slot itself is allowed.
-    pub(crate) fn judge(self, what: Signable) -> Result<(), Refusal> {
+    pub(crate) fn check(self, what: Signable) -> Result<(), Refusal> {
         let next_slot = Slot(self.slot.0.saturating_add(1));
         // The refusal names a slot. For an attestation, that is the first slot of the target epoch.
         let (is_too_far_ahead, slot_to_report) = match what {

@@ -180,10 +180,10 @@ fn the_deposit_tool_accepts_the_files() {
     });
     scene.combine(&[0, 1, 2]).well();
     let accepts = |path: &Path| {
-        let judge = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.ci/deposit_oracle.py");
-        let judged = Command::new(&python).arg(judge).arg(path).output().expect("the oracle runs");
-        assert!(judged.stderr.is_empty(), "{}", String::from_utf8_lossy(&judged.stderr));
-        judged.status.success()
+        let oracle = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.ci/deposit_oracle.py");
+        let outcome = Command::new(&python).arg(oracle).arg(path).output().expect("the oracle runs");
+        assert!(outcome.stderr.is_empty(), "{}", String::from_utf8_lossy(&outcome.stderr));
+        outcome.status.success()
     };
     let files = ["deposit-data-1eth.json", "deposit-data-256eth.json"].map(|name| scene.output().join(name));
     let made =

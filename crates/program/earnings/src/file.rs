@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use diagnosis::BlockSteps;
-use diagnosis::rewards::JUDGED_EPOCHS;
+use diagnosis::rewards::ASSESSED_EPOCHS;
 use eth::{Epoch, Root, Spec};
 use rusqlite::{
     Connection, ErrorCode, OpenFlags, OptionalExtension, Transaction, TransactionBehavior, params,
@@ -37,7 +37,7 @@ const KEPT_ROWS: [(&str, i64); 6] = [
     ("proposals", 50_000),
     ("fees", 50_000),
     ("block_steps", 10_000),
-    ("attestations", JUDGED_EPOCHS.cast_signed()),
+    ("attestations", ASSESSED_EPOCHS.cast_signed()),
     ("inclusion", INCLUSION_EPOCHS.cast_signed()),
 ];
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use cluster::GroupKey;
 use diagnosis::BlockSteps;
-use diagnosis::rewards::{Earning, EpochRewards, JUDGED_EPOCHS};
+use diagnosis::rewards::{ASSESSED_EPOCHS, Earning, EpochRewards};
 use eth::PublicKeyBytes;
 use rusqlite::{Connection, Params, Row};
 
@@ -274,7 +274,7 @@ impl Reader {
             return Ok(Earning::default());
         }
 
-        let first = self.due.end.saturating_sub(JUDGED_EPOCHS);
+        let first = self.due.end.saturating_sub(ASSESSED_EPOCHS);
         let query =
             "SELECT epoch, count, possible_gwei, lost_gwei FROM attestations WHERE epoch >= ? ORDER BY epoch";
         let epochs = self.rows(query, [signed(first)], |row| {

@@ -164,7 +164,7 @@ fn hold(
     let chance = [0, 0, 150, 40][world.random.below(4)];
     let planned_crash = world.random.one_in(4).then(|| world.draw_crash(Stage::Leaving.step() - 2));
     world.run(chance, planned_crash);
-    let (mut end, mut broken) = judge(&mut world);
+    let (mut end, mut broken) = check(&mut world);
     let may_start_over = broken.is_none() && lock(&world.simulation).is_none();
     if may_start_over && world.random.one_in(3) {
         world.start_over();
@@ -175,7 +175,7 @@ fn hold(
         }
         world.cluster = Some(cluster);
         world.run(0, None);
-        (end, broken) = judge(&mut world);
+        (end, broken) = check(&mut world);
         if is_bound && let Some(second) = lock(&world.simulation) {
             let why = format!("there may be a lock, and {} is another", second.lock_hash);
             broken = broken.or(Some((Invariant::OneLock, why)));
@@ -189,7 +189,7 @@ fn lock(simulation: &Simulation) -> Option<Lock> {
     simulation.nodes.iter().find_map(|node| node.made.as_ref()).map(|made| made.lock.clone())
 }
 
-fn judge(world: &mut World) -> (End, Option<(Invariant, String)>) {
+fn check(world: &mut World) -> (End, Option<(Invariant, String)>) {
     let World { simulation, liars, cut, cluster, .. } = world;
     let cluster = cluster.as_mut().expect("it runs");
     let is_liar = |peer| liars.contains_key(&peer);

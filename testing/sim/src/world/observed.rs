@@ -63,8 +63,8 @@ impl World {
 
     /// Every running node has completed every vote and block of these slots by itself.
     pub(crate) fn check_completions(&self, slots: Range<u64>) -> Verdict {
-        let is_judged = |duty: &Duty| duty.kind.is_slashable() || duty.kind == DutyKind::SyncMessage;
-        let expected = self.expected(slots).into_iter().filter(|(duty, _)| is_judged(duty));
+        let is_validated = |duty: &Duty| duty.kind.is_slashable() || duty.kind == DutyKind::SyncMessage;
+        let expected = self.expected(slots).into_iter().filter(|(duty, _)| is_validated(duty));
         for (duty, seat) in expected.filter(|(duty, seat)| !self.has_voted_elsewhere(*duty, *seat)) {
             self.able_nodes(duty).try_for_each(|node| self.check_completed(node, duty, seat))?;
         }

@@ -112,8 +112,8 @@ impl World {
                         format!("node {node} says of {duty} that node {peer} {why}")
                     });
                 }
-                let is_judged = matches!(event, EngineEvent::Decided { .. } | EngineEvent::Over(_));
-                if is_judged || self.settings.is_observed {
+                let is_validated = matches!(event, EngineEvent::Decided { .. } | EngineEvent::Over(_));
+                if is_validated || self.settings.is_observed {
                     self.nodes[node].events.push((self.now, event));
                 }
             }
@@ -281,8 +281,8 @@ impl World {
                 let keys = request.items.iter().filter(|_| is_traced).map(|item| item.key);
                 floors.extend(keys.filter_map(|key| Some((key, ledger.floor(&key)?))));
                 if is_traced && fails_to_sync {
-                    let judged = request.items.iter().zip(ledger.check(&request));
-                    written.extend(judged.filter_map(|(item, verdict)| verdict.is_ok().then_some(*item)));
+                    let validated = request.items.iter().zip(ledger.check(&request));
+                    written.extend(validated.filter_map(|(item, verdict)| verdict.is_ok().then_some(*item)));
                 }
                 ledger.permit(request)
             }

@@ -128,25 +128,25 @@ impl<'a> Verifier<'a> {
             .collect();
         let in_subgroup: Vec<Entry> = positions.iter().map(|position| entries[*position]).collect();
         let mut are_valid = vec![false; entries.len()];
-        for (position, verdict) in positions.into_iter().zip(self.judge(&in_subgroup)) {
+        for (position, verdict) in positions.into_iter().zip(self.verify(&in_subgroup)) {
             are_valid[position] = verdict.holds;
         }
         are_valid
     }
 
     /// Returns a verdict for each entry. If all signatures are valid, a single batch check is enough.
-    pub(crate) fn judge(&mut self, entries: &[Entry]) -> Vec<Verdict> {
+    pub(crate) fn verify(&mut self, entries: &[Entry]) -> Vec<Verdict> {
         let mut verdicts = vec![Verdict::default(); entries.len()];
         if self.coefficients.is_some() && entries.len() > 1 {
-            self.judge_jointly(entries, &mut verdicts);
+            self.verify_batch(entries, &mut verdicts);
         } else {
-            self.judge_singly(entries, &mut verdicts);
+            self.verify_each(entries, &mut verdicts);
         }
         verdicts
     }
 
     /// Verifies the entries as one batch, and searches for the invalid entries if the batch fails.
-    fn judge_jointly(&mut self, entries: &[Entry], verdicts: &mut [Verdict]) {
+    fn verify_batch(&mut self, entries: &[Entry], verdicts: &mut [Verdict]) {
         verdicts.iter_mut().for_each(|verdict| verdict.checks += 1);
         if self.all_hold(entries) {
             verdicts.iter_mut().for_each(|verdict| verdict.holds = true);
@@ -158,21 +158,21 @@ impl<'a> Verifier<'a> {
     /// Finds the invalid entries of a failed batch by bisection. An entry is marked as invalid only after it has failed a check by itself.
     fn find_invalid(&mut self, entries: &[Entry], verdicts: &mut [Verdict]) {
         if entries.len() <= MAX_VERIFIED_SINGLY {
-            return self.judge_singly(entries, verdicts);
+            return self.verify_each(entries, verdicts);
         }
         let middle = entries.len() / 2;
         let (left, right) = verdicts.split_at_mut(middle);
-        // If the batch check of a half fails, `judge_jointly` calls `find_invalid` on that half.
-        self.judge_jointly(&entries[..middle], left);
+        // If the batch check of a half fails, `verify_batch` calls `find_invalid` on that half.
+        self.verify_batch(&entries[..middle], left);
         if left.iter().all(|verdict| verdict.holds) {
             // The left half is valid, so the right half must have an invalid entry. Skip the batch check of the right half.
             self.find_invalid(&entries[middle..], right);
         } else {
-            self.judge_jointly(&entries[middle..], right);
+            self.verify_batch(&entries[middle..], right);
         }
     }
 
-    fn judge_singly(&self, entries: &[Entry], verdicts: &mut [Verdict]) {
+    fn verify_each(&self, entries: &[Entry], verdicts: &mut [Verdict]) {
         for (entry, verdict) in entries.iter().zip(verdicts) {
             verdict.checks += 1;
             verdict.holds = self.holds(entry);

@@ -42,7 +42,7 @@ impl Combination<'_> {
         for index in failed {
             let task = &mut self.tasks[*index];
             if task.is_settled() {
-                task.judge_suspects(usize::from(self.threshold));
+                task.verify_suspects(usize::from(self.threshold));
             } else {
                 unsettled.push(*index);
             }
@@ -131,7 +131,8 @@ impl Combination<'_> {
         // Every suspect has an entry, so `entries` and `locations` have the same length and order.
         let entries: Vec<Entry> =
             locations.iter().filter_map(|(task, partial)| self.tasks[*task].entry(*partial)).collect();
-        for ((task_index, partial_index), verdict) in locations.into_iter().zip(self.verifier.judge(&entries))
+        for ((task_index, partial_index), verdict) in
+            locations.into_iter().zip(self.verifier.verify(&entries))
         {
             let task = &mut self.tasks[task_index];
             task.checks += verdict.checks;
@@ -148,7 +149,7 @@ impl Combination<'_> {
         // can yield the identity point, which is not a valid signature.
         candidates.retain(|candidate| !is_identity(&candidate.signature));
         let entries: Vec<Entry> = candidates.iter().map(|candidate| self.entry(candidate)).collect();
-        for (candidate, verdict) in candidates.iter().zip(self.verifier.judge(&entries)) {
+        for (candidate, verdict) in candidates.iter().zip(self.verifier.verify(&entries)) {
             let task = &mut self.tasks[candidate.task];
             task.checks += verdict.checks;
             if verdict.holds {

@@ -75,7 +75,7 @@ impl<'a> Task<'a> {
 
     /// Marks each suspect partial signature as good or bad, without a pairing. The task must already have `threshold` good partial
     /// signatures, which determine a polynomial. A suspect is good if it lies on that polynomial.
-    pub(super) fn judge_suspects(&mut self, threshold: usize) {
+    pub(super) fn verify_suspects(&mut self, threshold: usize) {
         let mut good_shares = self.shares_with(PartialStatus::Good);
         good_shares.truncate(threshold);
         let points = self.points(&good_shares, PartialStatus::Good);

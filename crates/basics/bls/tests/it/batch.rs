@@ -31,11 +31,11 @@ fn verify_encoded(validators: &[Validator], roots: &[[u8; 32]], signatures: &[[u
         .zip(signatures)
         .map(|((validator, root), signature)| Claim { key: &validator.key.0, root: *root, signature })
         .collect();
-    judge(&claims, SEED)
+    verify_claims(&claims, SEED)
 }
 
 /// Whether each claim holds; what does is given back as it was.
-fn judge(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<bool> {
+fn verify_claims(claims: &[Claim<'_>], seed: [u8; 32]) -> Vec<bool> {
     let is_same =
         |(claim, signature): (&Claim<'_>, Signature)| assert_eq!(signature.to_bytes(), *claim.signature);
     let verdicts = verify_batch(claims, seed).into_iter();
@@ -58,19 +58,19 @@ fn few_keys_may_have_signed_many_messages() {
         let roots: Vec<[u8; 32]> = (0..size as u8).map(root).collect();
         let mut signatures: Vec<[u8; 96]> =
             signers().zip(&roots).map(|(signer, root)| signer.secret.sign(root).to_bytes()).collect();
-        let judge_all = |signatures: &[[u8; 96]]| {
+        let validate_all = |signatures: &[[u8; 96]]| {
             let claims: Vec<Claim<'_>> = signers()
                 .zip(&roots)
                 .zip(signatures)
                 .map(|((signer, root), signature)| Claim { key: &signer.key.0, root: *root, signature })
                 .collect();
-            judge(&claims, SEED)
+            verify_claims(&claims, SEED)
         };
-        assert_eq!(judge_all(&signatures), vec![true; signatures.len()]);
+        assert_eq!(validate_all(&signatures), vec![true; signatures.len()]);
         // Both are the same key's, of each other's root.
         signatures.swap(0, 2);
         let expected: Vec<bool> = (0..signatures.len()).map(|place| place != 0 && place != 2).collect();
-        assert_eq!(judge_all(&signatures), expected);
+        assert_eq!(validate_all(&signatures), expected);
     }
 }
 
@@ -130,7 +130,7 @@ fn the_same_claim_may_come_many_times() {
     let (validators, roots, signatures) = signed(1, |_| root(1));
     let signature = signatures[0].to_bytes();
     let claim = Claim { key: &validators[0].key.0, root: roots[0], signature: &signature };
-    assert_eq!(judge(&[claim; 40], SEED), [true; 40]);
+    assert_eq!(verify_claims(&[claim; 40], SEED), [true; 40]);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn opposite_keys_in_one_batch_are_verified_correctly() {
         Claim { key: &key, root: root(1), signature: &signature },
         Claim { key: &opposite, root: root(1), signature: &signature },
     ];
-    assert_eq!(judge(&claims, SEED), [true, false]);
+    assert_eq!(verify_claims(&claims, SEED), [true, false]);
 }
 
 #[test]
@@ -211,7 +211,7 @@ proptest! {
             .collect();
         let singly: Vec<bool> =
             (0..faults.len()).map(|at| signatures[at].verify(&roots[at], &validators[at].key.0)).collect();
-        prop_assert_eq!(&judge(&claims, seed), &singly);
+        prop_assert_eq!(&verify_claims(&claims, seed), &singly);
         prop_assert_eq!(singly, faults.iter().map(|fault| !fault).collect::<Vec<_>>());
     }
 }

@@ -68,7 +68,7 @@ impl Instance {
 
     fn is_conflicting(&self, decided: &Message) -> bool {
         self.proof.as_ref().is_some_and(|proof| decided.value != Some(proof.value))
-            && justification::judge(&self.config, decided).is_ok()
+            && justification::validate(&self.config, decided).is_ok()
     }
 
     fn forget_all_but_the_proof(&mut self) {

@@ -100,14 +100,14 @@ fn only_the_highest_prepared_value_is_justified_in_any_order() {
             entries.rotate_left(turn);
             let with = |prepares: Vec<Message>| [&entries[..], &prepares].concat();
             let (lower, higher) = (prepares(&[0, 1, 3], 1, A), prepares(&[0, 1, 3], 2, B));
-            let judged = |value, justification| {
+            let validated = |value, justification| {
                 faults(&Node::started(1).receive(pre_prepare(4, value, justification)))
             };
-            assert_eq!(judged(B, with(higher.clone())), []);
+            assert_eq!(validated(B, with(higher.clone())), []);
             let unjustified = [(3, FaultKind::UnjustifiedPrePrepare)];
-            assert_eq!(judged(A, with(lower)), unjustified, "the lower one, with its own PREPAREs");
-            assert_eq!(judged(A, with(higher)), unjustified);
-            assert_eq!(judged(value(0xc), with(vec![])), unjustified);
+            assert_eq!(validated(A, with(lower)), unjustified, "the lower one, with its own PREPAREs");
+            assert_eq!(validated(A, with(higher)), unjustified);
+            assert_eq!(validated(value(0xc), with(vec![])), unjustified);
         }
     }
 }

@@ -91,9 +91,9 @@ fn each_rule_needs_a_quorum_and_no_more() {
             justification: prepares(sources, 1, A),
             ..prepared_round_change(0, 2, 1, A)
         };
-        let judged = |message| faults(&started(peers, peers - 1).receive(message));
-        assert_eq!(judged(claim(fewer)), [(0, FaultKind::UnjustifiedRoundChange)], "n = {peers}");
-        assert_eq!(judged(claim(&sources)), [], "n = {peers}");
+        let validated = |message| faults(&started(peers, peers - 1).receive(message));
+        assert_eq!(validated(claim(fewer)), [(0, FaultKind::UnjustifiedRoundChange)], "n = {peers}");
+        assert_eq!(validated(claim(&sources)), [], "n = {peers}");
     }
 }
 
@@ -113,11 +113,11 @@ fn a_leader_needs_a_quorum_of_round_changes() {
 
         let proposal = broadcasts(&out).into_iter().find(|draft| draft.kind == Kind::PrePrepare);
         let proposal = sign(proposal.expect("just said"), leader);
-        let judged = |message| faults(&started(peers, rest[0].into()).receive(message));
+        let validated = |message| faults(&started(peers, rest[0].into()).receive(message));
         let mut unjustified = proposal.clone();
         unjustified.justification.pop();
-        assert_eq!(judged(unjustified), [(leader, FaultKind::UnjustifiedPrePrepare)], "n = {peers}");
-        assert_eq!(judged(proposal), [], "n = {peers}");
+        assert_eq!(validated(unjustified), [(leader, FaultKind::UnjustifiedPrePrepare)], "n = {peers}");
+        assert_eq!(validated(proposal), [], "n = {peers}");
     }
 }
 

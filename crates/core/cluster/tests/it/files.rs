@@ -96,14 +96,14 @@ fn by_hand_files_of_other_programs_match_their_hashes() {
         let value: Value = serde_json::from_slice(&json).expect("the file is JSON");
         report(&format!("{}", path.display()));
         if value.get("cluster_definition").is_some() {
-            judge_lock(&json);
+            validate_lock(&json);
         } else {
-            judge_definition(&json);
+            validate_definition(&json);
         }
     }
 }
 
-fn judge_lock(json: &[u8]) {
+fn validate_lock(json: &[u8]) {
     let lock = Lock::parse(json).expect("the lock is read");
     lock.check(Check::Hashes).expect("the lock hashes to what it says");
     for check in Check::ALL {
@@ -112,7 +112,7 @@ fn judge_lock(json: &[u8]) {
     assert_eq!(Lock::parse(&lock.to_json()), Ok(lock));
 }
 
-fn judge_definition(json: &[u8]) {
+fn validate_definition(json: &[u8]) {
     let definition = Definition::parse(json).expect("the definition is read");
     definition.check_hashes().expect("the definition hashes to what it says");
     report(&format!("  {:?}", definition.check_signatures()));

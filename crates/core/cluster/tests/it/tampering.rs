@@ -17,7 +17,7 @@ fn document() -> Value {
     serde_json::from_slice(&lock().to_json()).expect("JSON")
 }
 
-fn judge(document: &Value) -> Result<(), Error> {
+fn validate(document: &Value) -> Result<(), Error> {
     Lock::parse(&serde_json::to_vec(document).expect("JSON")).and_then(|lock| verdict(&lock))
 }
 
@@ -69,7 +69,7 @@ fn changed(value: &Value) -> Value {
 
 #[test]
 fn an_untouched_lock_is_accepted() {
-    assert_eq!(judge(&document()), Ok(()));
+    assert_eq!(validate(&document()), Ok(()));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn every_single_change_is_refused() {
         let mut tampered = document.clone();
         let value = tampered.pointer_mut(&place).expect("the place exists");
         *value = changed(value);
-        assert!(judge(&tampered).is_err(), "{place}");
+        assert!(validate(&tampered).is_err(), "{place}");
     }
 }
 
@@ -107,7 +107,7 @@ fn missing_and_repeated_entries_are_refused() {
             *tampered.pointer_mut(place).expect("the list exists") = other.clone().into();
             // The addresses of both validators are equal, so exchanging them changes nothing.
             let same = other == *list;
-            assert_eq!(judge(&tampered).is_ok(), same, "{place}");
+            assert_eq!(validate(&tampered).is_ok(), same, "{place}");
         }
     }
 }
@@ -142,7 +142,7 @@ fn changed_content_is_refused_by_the_hash_that_covers_it() {
         let mut tampered = document.clone();
         let value = tampered.pointer_mut(place).expect("the place exists");
         *value = changed(value);
-        match judge(&tampered) {
+        match validate(&tampered) {
             Err(Error::HashMismatch { which, .. }) => assert_eq!(which, expected, "{place}"),
             other => panic!("{place}: {other:?}"),
         }

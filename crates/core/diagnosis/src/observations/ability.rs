@@ -19,7 +19,7 @@ const FAR_BEHIND_SLOTS: u64 = 320;
 impl Observations {
     /// Whether the node is ready now.
     pub fn readiness(&self, now: Time, spec: &Spec) -> Readiness {
-        self.judge_readiness(self.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
+        self.assess_readiness(self.withheld == Some(Reason::LedgerUnwitnessed), now, spec)
     }
 
     /// Whether the node could do the duties of all `validators` of its lock if they were deposited now.
@@ -31,7 +31,7 @@ impl Observations {
     /// whether that client runs and has all key shares.
     pub fn is_able(&self, now: Time, spec: &Spec, validators: usize) -> Option<bool> {
         let may_wait_for_ever = self.start_check.is_some_and(|check| !check.is_time_confirmed);
-        if !self.judge_readiness(may_wait_for_ever, now, spec).is_ready() || self.lacks_signer() {
+        if !self.assess_readiness(may_wait_for_ever, now, spec).is_ready() || self.lacks_signer() {
             return Some(false);
         }
         self.signers.as_ref().map(|signers| signers.validator_count() >= validators)
@@ -130,7 +130,7 @@ impl Observations {
     }
 
     /// A cause comes before what follows from it. Expired key shares make every other problem irrelevant.
-    fn judge_readiness(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
+    fn assess_readiness(&self, is_unwitnessed: bool, now: Time, spec: &Spec) -> Readiness {
         let slot_ns = spec.slot_duration_ns();
         let epoch_ns = slot_ns.saturating_mul(spec.slots_per_epoch as i64);
         let epoch = spec.epoch_of(spec.slot_at_ns(now.0));

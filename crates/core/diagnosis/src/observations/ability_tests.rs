@@ -188,9 +188,9 @@ fn a_shutdown_ends_with_the_next_process_which_is_too_new_to_judge_for_six_slots
 
     observed.peers.insert(PEER, &report(45, Some(Ability::Signs), true));
     assert!(!peer(&observed, 45).is_shutting_down);
-    assert_eq!([50, 51].map(|slot| peer(&observed, slot).is_too_new_to_judge), [true, false]);
+    assert_eq!([50, 51].map(|slot| peer(&observed, slot).is_too_new_to_assess), [true, false]);
     assert_eq!([59, 60].map(|slot| peer(&observed, slot).may_be_restarting), [true, false]);
-    assert_eq!([5, 6].map(|slot| facts(&observed, slot).nodes[0].is_too_new_to_judge), [true, false]);
+    assert_eq!([5, 6].map(|slot| facts(&observed, slot).nodes[0].is_too_new_to_assess), [true, false]);
 }
 
 #[test]

@@ -61,7 +61,7 @@ pub(super) fn finding(member: &Member, spec: Option<&Spec>, now: u64) -> Finding
         uplink_mbit: member.uplink_mbit,
     };
 
-    let (level, text) = judge(lines, spec.map_or(Demands::USUAL, |spec| Demands::at(now, spec)), &protocol);
+    let (level, text) = assess(lines, spec.map_or(Demands::USUAL, |spec| Demands::at(now, spec)), &protocol);
     Finding::probed("blocks", level, text)
 }
 
@@ -84,7 +84,7 @@ impl Demands {
 }
 
 /// A block takes two round trips and the upload of its copies.
-fn judge(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
+fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
     let Some(round_trip) = lines.round_trip else {
         return (
             Level::Poor,
@@ -161,7 +161,7 @@ mod tests {
 
     fn of_four(round_trip_ms: u64, uplink_mbit: Option<u32>, protocol: &Protocol) -> (Level, String) {
         let lines = Lines { nodes: 4, round_trip: Some(Duration::from_millis(round_trip_ms)), uplink_mbit };
-        judge(lines, Demands::USUAL, protocol)
+        assess(lines, Demands::USUAL, protocol)
     }
 
     #[test]
@@ -201,6 +201,6 @@ mod tests {
         let (level, text) = of_four(1250, Some(1000), &Protocol::Fast);
         assert!(level == Level::Poor && text.starts_with("too slow: two round trips of 1250 ms"), "{text}");
         let lines = Lines { nodes: 4, round_trip: None, uplink_mbit: Some(1000) };
-        assert_eq!(judge(lines, Demands::USUAL, &Protocol::Fast).0, Level::Poor);
+        assert_eq!(assess(lines, Demands::USUAL, &Protocol::Fast).0, Level::Poor);
     }
 }

@@ -3,7 +3,7 @@
 use beacon::client::AttestationReward;
 use diagnosis::Facts;
 use diagnosis::facts::Tally;
-use diagnosis::rewards::{Earning, JUDGED_EPOCHS};
+use diagnosis::rewards::{ASSESSED_EPOCHS, Earning};
 use diagnosis::samples::{healthy, spec, tally};
 use earnings::{Accounts, Latest, Seen};
 use eth::{Epoch, Spec};
@@ -39,7 +39,7 @@ fn first_alert(epochs: u64, reward_of: impl Fn(u64) -> AttestationReward) -> Opt
     for epoch in 2..epochs {
         let paid = payments(Epoch(epoch - 1), reward_of(epoch - 2), &spec);
         book.push(Accounts::of(&paid, &Seen::default(), &validators(), 4, 3, &spec).rewards());
-        facts.earning = Earning::of(&book[book.len().saturating_sub(JUDGED_EPOCHS as usize)..]);
+        facts.earning = Earning::of(&book[book.len().saturating_sub(ASSESSED_EPOCHS as usize)..]);
 
         let is_left_out = reward_of(epoch) == MISSED;
         facts.attestations.insert(0, Tally { is_left_out, ..tally(32 * epoch, usize::from(!is_left_out)) });

@@ -230,7 +230,7 @@ impl ValueStore {
     }
 
     /// Makes the value one of those to judge, unless it has been before.
-    pub(crate) fn open_for_judging(&mut self, hash: &Hash) {
+    pub(crate) fn mark_for_validation(&mut self, hash: &Hash) {
         if self.status(hash) == Some(ValueStatus::Unasked) {
             self.set_status(hash, ValueStatus::Waiting);
         }

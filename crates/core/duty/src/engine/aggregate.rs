@@ -57,7 +57,7 @@ impl Engine {
         } else if self.is_agreeing(duty) {
             self.expect_seats(duty, self.seats(duty), out);
             self.fetch_own_value(duty, out);
-            self.judge_open_values(duty, out);
+            self.validate_open_values(duty, out);
         }
     }
 
@@ -114,7 +114,7 @@ impl Engine {
     pub(super) fn resume_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if self.is_agreeing(duty) {
             self.fetch_own_value(duty, out);
-            self.judge_open_values(duty, out);
+            self.validate_open_values(duty, out);
         }
     }
 

@@ -9,10 +9,10 @@ use slashing::Refusal;
 
 use super::{Config, Engine};
 use crate::agreement::{Agreement, Excess, ValueStatus, namer_in, signer_names_stray_value};
-use crate::judge::{self, Judgement};
 use crate::kinds::{Proposed, steps};
 use crate::permit::{self, PermitStatus};
 use crate::state::{DutyState, Phase};
+use crate::validation::{self, Validity};
 use crate::{
     ConsensusMessage, Content, Duty, DutyFault, DutyKind, EngineEvent, Lead, Output, PeerMessage, Reason, To,
     Value,
@@ -29,14 +29,14 @@ impl Engine {
         if !duty.kind.has_consensus() || !self.window.admits(duty, self.now) {
             return;
         }
-        let mut may_judge_again = false;
+        let mut may_validate_again = false;
         if self.agreement(duty).decided.is_some() {
             for value in values {
                 self.supply_decided_value(duty, value, out);
             }
         } else {
             let store = &self.agreement(duty).values;
-            may_judge_again = values.iter().any(|value| store.is_missing(&value.hash));
+            may_validate_again = values.iter().any(|value| store.is_missing(&value.hash));
             match self.keep_values(duty, from, &message, values) {
                 Ok(true) => {}
                 // The peer that has delivered the message may have left the values out, so its signer is not blamed.
@@ -45,14 +45,14 @@ impl Engine {
             }
             let now = self.now;
             let agreement = self.agreement(duty);
-            may_judge_again |= agreement.supply_own_value();
-            may_judge_again |= agreement.note_message(&message, now);
+            may_validate_again |= agreement.supply_own_value();
+            may_validate_again |= agreement.note_message(&message, now);
         }
         self.join_agreement(duty, out);
         self.step_consensus(duty, qbft::Input::Receive(message), out);
-        if may_judge_again {
+        if may_validate_again {
             self.resend_votes_with_values(duty, out);
-            self.judge_open_values(duty, out);
+            self.validate_open_values(duty, out);
         }
     }
 
@@ -157,12 +157,12 @@ impl Engine {
             qbft::Output::Check { value, round } => {
                 agreement.count_turn(round);
                 agreement.values.note_proposer(&value, agreement.leader_of(round));
-                agreement.values.open_for_judging(&value);
+                agreement.values.mark_for_validation(&value);
                 // A leader could propose a hash and withhold the block. Dismissing the proposal keeps it from extending the round.
                 if duty.kind == DutyKind::Proposer && agreement.values.is_missing(&value) {
                     self.step_consensus(duty, qbft::Input::Dismiss(value), out);
                 }
-                self.judge_open_values(duty, out);
+                self.validate_open_values(duty, out);
             }
             qbft::Output::RoundStarted { round, cause, .. } => {
                 agreement.enter_round(round, cause, now);
@@ -170,7 +170,7 @@ impl Engine {
                 if cause == qbft::Cause::Skips && duty.kind.is_leaderless_at_first() {
                     agreement.ask_again(now);
                 }
-                self.judge_open_values(duty, out);
+                self.validate_open_values(duty, out);
             }
             // These instances start late: when peers have reported their priorities, or when it is certain that a payload has not come.
             // Rounds that were over before the start are not reported.
@@ -191,7 +191,7 @@ impl Engine {
     }
 
     /// Checks every proposed value of the duty that is neither accepted nor refused for good.
-    pub(super) fn judge_open_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn validate_open_values(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement(&duty) else { return };
         if agreement.decided.is_some() || agreement.role == Role::Observer {
             return;
@@ -204,35 +204,35 @@ impl Engine {
             };
             let value = value.clone();
             self.appraise_bid(duty, &value.content);
-            let judgement = self.judge_value(duty, &value);
-            self.apply_judgement(duty, hash, judgement, out);
+            let validity = self.validate_value(duty, &value);
+            self.apply_validity(duty, hash, validity, out);
         }
     }
 
-    pub(super) fn judge_value(&self, duty: Duty, value: &Value) -> Judgement {
+    pub(super) fn validate_value(&self, duty: Duty, value: &Value) -> Validity {
         let Some(agreement) = self.duties.agreement(&duty) else {
-            return Judgement::Wait(Reason::DutiesUnknown);
+            return Validity::Wait(Reason::DutiesUnknown);
         };
         let is_late = agreement.is_late(&value.hash, self.now);
         let is_vouched_for = agreement.values.is_vouched_for(&value.hash);
         let is_target_tolerated = self.tolerates_target(duty, value);
         let proposed =
             Proposed { content: &value.content, agreement, is_late, is_vouched_for, is_target_tolerated };
-        steps(duty.kind).judge(self.view(), duty.slot, &proposed)
+        steps(duty.kind).validate(self.view(), duty.slot, &proposed)
     }
 
     fn content(&self, duty: Duty, value: &Hash) -> Option<&Content> {
         Some(&self.duties.agreement(&duty)?.values.get(value)?.content)
     }
 
-    fn apply_judgement(&mut self, duty: Duty, value: Hash, judgement: Judgement, out: &mut Vec<Output>) {
-        match judgement {
-            Judgement::Accept if duty.kind.is_slashable() => self.consult_ledger(duty, value, out),
-            Judgement::Accept => {
+    fn apply_validity(&mut self, duty: Duty, value: Hash, validity: Validity, out: &mut Vec<Output>) {
+        match validity {
+            Validity::Accept if duty.kind.is_slashable() => self.consult_ledger(duty, value, out),
+            Validity::Accept => {
                 self.agreement(duty).values.set_status(&value, ValueStatus::Accepted);
                 self.step_consensus(duty, qbft::Input::Verdict { value, accept: true }, out);
             }
-            Judgement::Wait(reason) => {
+            Validity::Wait(reason) => {
                 let now = self.now;
                 self.agreement(duty).values.set_status(&value, ValueStatus::Waiting);
                 match reason {
@@ -245,7 +245,7 @@ impl Engine {
                     _ => {}
                 }
             }
-            Judgement::Refuse(reason) => self.refuse_value(duty, value, reason, None, out),
+            Validity::Refuse(reason) => self.refuse_value(duty, value, reason, None, out),
         }
     }
 
@@ -379,7 +379,7 @@ impl Engine {
     /// The checks of a value that need no beacon node.
     pub(super) fn check_without_beacon_node(&self, duty: Duty, content: &Content) -> Result<(), Reason> {
         let Config { takes_builders, validators, .. } = &self.config;
-        judge::decision(content, duty, self.window.spec(), *takes_builders, validators)
+        validation::decision(content, duty, self.window.spec(), *takes_builders, validators)
     }
 
     /// Checks the decided value for the last time, requests its permit, and continues the duties that build on it.

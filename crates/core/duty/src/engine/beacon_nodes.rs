@@ -164,7 +164,7 @@ impl Engine {
             self.withdraw_unconfirmed_values(duty, confirmed, out);
             self.advance_fan_out(duty, out);
             // A head that is not followed, or a peer's report, may complete the evidence for another target.
-            self.judge_open_values(duty, out);
+            self.validate_open_values(duty, out);
         }
     }
 

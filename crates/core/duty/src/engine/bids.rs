@@ -18,6 +18,6 @@ impl Engine {
     pub(super) fn note_head_payload(&mut self, duty: Duty, payload: HeadPayload, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
         agreement.own.head_payloads.insert(payload.block, payload);
-        self.judge_open_values(duty, out);
+        self.validate_open_values(duty, out);
     }
 }

@@ -5,9 +5,9 @@ use qbft::Time;
 
 use super::Engine;
 use crate::chain;
-use crate::judge::{Judgement, OwnBlock};
 use crate::kinds::steps;
 use crate::state::{DutyState, Phase, PlannedStep};
+use crate::validation::{OwnBlock, Validity};
 use crate::window::Window;
 use crate::{
     BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EngineEvent, EpochDuties, FetchInfo,
@@ -33,7 +33,7 @@ impl Engine {
             self.schedule.note_unhealthy_source(&self.window, epoch, self.beacon.local.stated_head_slot());
         }
         for duty in self.undecided_duties(|duty, window| window.spec().epoch_of(duty.slot) == epoch) {
-            self.judge_open_values(duty, out);
+            self.validate_open_values(duty, out);
         }
         // Clients may have requested the selections of this epoch before its duties were known.
         let spec = self.window.spec();
@@ -63,7 +63,7 @@ impl Engine {
                 agreement.ask_again(now);
             }
             agreement.ask_now(now);
-            self.judge_open_values(duty, out);
+            self.validate_open_values(duty, out);
         }
         self.choose_sync_head(Duty::new(self.slot_at(self.now), DutyKind::SyncMessage), out);
     }
@@ -131,7 +131,7 @@ impl Engine {
     pub(super) fn begin_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
         self.start_agreement(duty, out);
         self.fetch_own_value(duty, out);
-        self.judge_open_values(duty, out);
+        self.validate_open_values(duty, out);
     }
 
     fn start_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
@@ -335,10 +335,10 @@ impl Engine {
         // A lagging beacon node builds on an old parent, so its block would be orphaned. An accepted block is never fetched again,
         // and this node would still propose it after the beacon node has caught up.
         let is_stale = duty.kind == DutyKind::Proposer && self.is_behind();
-        match self.judge_value(duty, &value) {
+        match self.validate_value(duty, &value) {
             _ if is_stale => self.refuse_own_value(duty, Reason::StaleParent, out),
-            Judgement::Refuse(reason) => self.refuse_own_value(duty, reason, out),
-            Judgement::Accept | Judgement::Wait(_) => {
+            Validity::Refuse(reason) => self.refuse_own_value(duty, reason, out),
+            Validity::Accept | Validity::Wait(_) => {
                 let own = &mut self.agreement(duty).own;
                 own.value = Some(value);
                 own.refused = None;
@@ -351,7 +351,7 @@ impl Engine {
         }
         self.announce_failures(out);
         self.apply_fast_rules(duty, out);
-        self.judge_open_values(duty, out);
+        self.validate_open_values(duty, out);
     }
 
     /// Drops a value of the local beacon node that this node would refuse from a peer, and plans to request another.
@@ -406,7 +406,7 @@ impl Engine {
         if status == BlockStatus::Optimistic && before != Some(status) {
             out.push(Output::Event(EngineEvent::BlockOptimistic { duty, block }));
         }
-        self.judge_open_values(duty, out);
+        self.validate_open_values(duty, out);
     }
 
     pub(super) fn retry_beacon_requests_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
@@ -425,6 +425,6 @@ impl Engine {
         if !has_block {
             self.fetch_own_value(duty, out);
         }
-        self.judge_open_values(duty, out);
+        self.validate_open_values(duty, out);
     }
 }

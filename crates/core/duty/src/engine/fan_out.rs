@@ -9,8 +9,8 @@ use super::Engine;
 use crate::agreement::FanOut;
 use crate::beacon_nodes::Checkpoints;
 use crate::chain::{BIDS_TIMEOUT_MS, Candidate, GRACE_MS, best_block};
-use crate::judge::{self, Judgement};
 use crate::kinds::steps;
+use crate::validation::{self, Validity};
 use crate::{BeaconNodeId, Content, Duty, DutyKind, FetchInfo, Output, Reason, Value};
 
 /// The pause before a beacon node is asked again for a head that it has announced, and before an open inquiry is looked at again.
@@ -309,7 +309,7 @@ impl Engine {
     fn block_candidate(&self, duty: Duty, (value, info): &(Value, FetchInfo)) -> Option<Candidate> {
         let Content::Proposer { proposal, .. } = &value.content else { return None };
         let bid_gwei = self.duties.agreement(&duty)?.bid_gwei(proposal);
-        let own = judge::OwnBlock::of(proposal, bid_gwei, info);
+        let own = validation::OwnBlock::of(proposal, bid_gwei, info);
         let candidate = Candidate {
             parent: proposal.parent_root(),
             keeps_parents_payload: own.keeps_parents_payload == Some(true),
@@ -318,9 +318,9 @@ impl Engine {
             payload_gwei: own.pays_gwei,
             consensus_gwei: info.consensus_gwei,
         };
-        match self.judge_value(duty, value) {
+        match self.validate_value(duty, value) {
             // The beacon node that has built on the parent knows it, whatever others have said.
-            Judgement::Refuse(reason) if reason != Reason::ParentUnknown => None,
+            Validity::Refuse(reason) if reason != Reason::ParentUnknown => None,
             _ => Some(candidate),
         }
     }

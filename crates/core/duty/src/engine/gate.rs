@@ -36,7 +36,7 @@ impl Engine {
         let mut request = permit::request(duty, content, self.window.spec());
         // The decided value may come from a peer, and may name validators that this node does not have.
         request.items.retain(|item| self.config.validators.contains_key(&item.key));
-        match self.judge_request(duty, &request.items, out) {
+        match self.check_request(duty, &request.items, out) {
             RequestVerdict::Open => {
                 self.note_permit_asked(duty);
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Asked);
@@ -58,7 +58,7 @@ impl Engine {
     ///
     /// Sets `has_withheld` if the request waits because the node cannot sign at present. The engine then retries once the node can sign
     /// again.
-    fn judge_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
+    fn check_request(&mut self, duty: Duty, items: &[Item], out: &mut Vec<Output>) -> RequestVerdict {
         if let Some(reason) = self.halt_reason() {
             self.has_withheld = true;
             return RequestVerdict::Wait(reason);

@@ -72,9 +72,9 @@ impl Engine {
         let hash = value.hash;
         agreement.own_vote = Some(hash);
         agreement.values.hold(value);
-        agreement.values.open_for_judging(&hash);
+        agreement.values.mark_for_validation(&hash);
         self.step_consensus(duty, qbft::Input::PrepareOwn(hash), out);
-        self.judge_open_values(duty, out);
+        self.validate_open_values(duty, out);
     }
 
     /// Asks the peers to skip the current round if it is hopeless or has taken too long, and otherwise plans when to look again.

@@ -21,7 +21,7 @@ impl Engine {
             DutyKind::Randao => {
                 let proposing = Duty::new(duty.slot, DutyKind::Proposer);
                 self.fetch_own_value(proposing, out);
-                self.judge_open_values(proposing, out);
+                self.validate_open_values(proposing, out);
             }
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
                 for seat in &seats {

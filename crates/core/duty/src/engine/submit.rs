@@ -154,7 +154,7 @@ impl Engine {
             };
             let mut is_next_good = || verdicts.next() == Some(true);
             let is_signed = is_next_good();
-            let selection = proof.map(|proof| proof.judge(&mut is_next_good));
+            let selection = proof.map(|proof| proof.validate(&mut is_next_good));
             let answer = match selection {
                 // The partial proof counts as if the client had sent it in a request for selections.
                 Some(Selection::Partial(inside)) => {
@@ -227,7 +227,7 @@ impl EmbeddedProof {
     }
 
     /// Consumes this proof's verification results, in the order of `verifications`.
-    fn judge(self: Box<Self>, is_next_good: &mut impl FnMut() -> bool) -> Selection {
+    fn validate(self: Box<Self>, is_next_good: &mut impl FnMut() -> bool) -> Selection {
         let is_complete = self.may_be_complete && is_next_good();
         // Consume this result also for a complete proof. Otherwise the next item would take it for that of its own signature.
         let is_partial = is_next_good();

@@ -118,7 +118,7 @@ impl Engine {
         let must_compare = take_if_due(&mut agreement.own.compare_at, now);
         let must_relax = take_if_due(&mut agreement.relax_at, now);
         if must_compare || must_relax {
-            self.judge_open_values(duty, out);
+            self.validate_open_values(duty, out);
         }
         if take_if_due(&mut self.agreement(duty).own.fan_out.check_at, now) {
             self.advance_fan_out(duty, out);

@@ -132,7 +132,7 @@ impl Engine {
             return out.push(Output::Event(EngineEvent::Fault { peer, duty, why }));
         }
         self.resend_votes_with_values(duty, out);
-        self.judge_open_values(duty, out);
+        self.validate_open_values(duty, out);
     }
 
     /// Repeats this node's consensus messages once their values have arrived. In Charon's protocol a message carries its values, so

@@ -8,8 +8,8 @@ use eth::{Attestation, CommitteeIndex, Container, Root, SignedAggregateAndProof,
 
 use super::attester::attester;
 use super::{Proposed, Steps, Submitted, View, decided_attestation, steps, together};
-use crate::judge::{self, AggregatorView, Judgement};
 use crate::partials::Complete;
+use crate::validation::{self, AggregatorView, Validity};
 use crate::{Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed};
 
 /// Every attester has a selection proof; a few of them turn out to aggregate.
@@ -62,9 +62,9 @@ impl Steps for Aggregator {
         if committees.is_empty() { None } else { Some(Fetch::Aggregates { data_root, committees }) }
     }
 
-    fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
+    fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let Content::Aggregator(set) = proposed.content else {
-            return Judgement::Refuse(Reason::WrongKindOfValue);
+            return Validity::Refuse(Reason::WrongKindOfValue);
         };
         let view = AggregatorView {
             slot,
@@ -78,7 +78,7 @@ impl Steps for Aggregator {
             },
             is_late: proposed.is_late,
         };
-        judge::aggregator(set, &view)
+        validation::aggregator(set, &view)
     }
 
     fn answer(

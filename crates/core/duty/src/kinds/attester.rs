@@ -6,8 +6,8 @@ use cluster::GroupKey;
 use eth::{AttestationData, Root, SingleAttestation, Slot};
 
 use super::{Proposed, Steps, Submitted, View, together};
-use crate::judge::{self, AttesterView, Judgement};
 use crate::partials::Complete;
+use crate::validation::{self, AttesterView, Validity};
 use crate::{Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed};
 
 pub(super) struct Attester;
@@ -25,9 +25,9 @@ impl Steps for Attester {
         Some(Fetch::Attestation(view.attesters(slot)?.values().cloned().collect()))
     }
 
-    fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
+    fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let Content::Attester(set) = proposed.content else {
-            return Judgement::Refuse(Reason::WrongKindOfValue);
+            return Validity::Refuse(Reason::WrongKindOfValue);
         };
         let head = set.values().next().map(|datum| datum.data.beacon_block_root);
         let view = AttesterView {
@@ -40,7 +40,7 @@ impl Steps for Attester {
             is_target_tolerated: proposed.is_target_tolerated,
             is_late: proposed.is_late,
         };
-        judge::attester(set, &view)
+        validation::attester(set, &view)
     }
 
     /// The data is the same for all validators. It is returned if the ledger permits any of them to sign it.

@@ -9,8 +9,8 @@ use eth::{Root, SignedContributionAndProof, Slot, SubcommitteeIndex, SyncAggrega
 
 use super::sync_message::signed_blocks;
 use super::{Proposed, Steps, Submitted, View, is_subcommittee, together};
-use crate::judge::{self, ContributionView, Judgement};
 use crate::partials::Complete;
+use crate::validation::{self, ContributionView, Validity};
 use crate::{
     Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed, WantedContribution,
 };
@@ -75,9 +75,9 @@ impl Steps for SyncContribution {
         if wanted.is_empty() { None } else { Some(Fetch::Contributions(wanted)) }
     }
 
-    fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
+    fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let Content::SyncContribution(set) = proposed.content else {
-            return Judgement::Refuse(Reason::WrongKindOfValue);
+            return Validity::Refuse(Reason::WrongKindOfValue);
         };
         let is_known = view.knows(slot, DutyKind::SyncContribution);
         let view = ContributionView {
@@ -91,7 +91,7 @@ impl Steps for SyncContribution {
             },
             is_late: proposed.is_late,
         };
-        judge::contributions(set, &view)
+        validation::contributions(set, &view)
     }
 
     fn answer(

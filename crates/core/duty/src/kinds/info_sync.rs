@@ -4,19 +4,19 @@
 use eth::Slot;
 
 use super::{Proposed, Steps, View};
-use crate::judge::Judgement;
+use crate::validation::Validity;
 use crate::{Content, Duty, DutyKind, Reason};
 
 pub(super) struct InfoSync;
 
 impl Steps for InfoSync {
     /// Each node may have reports from different peers, so the leader's result need not equal this node's.
-    fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
+    fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let duty = Duty::new(slot, DutyKind::InfoSync);
         match proposed.content {
-            Content::Priorities(common) if common.is_right(duty, view.config.threshold) => Judgement::Accept,
-            Content::Priorities(_) => Judgement::Refuse(Reason::WrongPriorities),
-            _ => Judgement::Refuse(Reason::WrongKindOfValue),
+            Content::Priorities(common) if common.is_right(duty, view.config.threshold) => Validity::Accept,
+            Content::Priorities(_) => Validity::Refuse(Reason::WrongPriorities),
+            _ => Validity::Refuse(Reason::WrongKindOfValue),
         }
     }
 }

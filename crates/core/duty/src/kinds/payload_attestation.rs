@@ -6,9 +6,9 @@ use cluster::GroupKey;
 use eth::{PayloadAttestationMessage, Root, Slot};
 
 use super::{Proposed, Steps, Submitted, View, together};
-use crate::judge::{self, Judgement, PayloadVoteView};
 use crate::partials::Complete;
 use crate::state::Phase;
+use crate::validation::{self, PayloadVoteView, Validity};
 use crate::{Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed};
 
 pub(super) struct PayloadAttestation;
@@ -26,16 +26,16 @@ impl Steps for PayloadAttestation {
         Some(Fetch::PayloadAttestation(view.payload_committee(slot)?.keys().copied().collect()))
     }
 
-    fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
+    fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let Content::PayloadAttestation(votes) = proposed.content else {
-            return Judgement::Refuse(Reason::WrongKindOfValue);
+            return Validity::Refuse(Reason::WrongKindOfValue);
         };
         let own = proposed.agreement.own.value.as_ref().and_then(|value| match &value.content {
             Content::PayloadAttestation(votes) => votes.values().next(),
             _ => None,
         });
         let members = view.payload_committee(slot);
-        judge::payload_votes(votes, &PayloadVoteView { slot, members, own, is_late: proposed.is_late })
+        validation::payload_votes(votes, &PayloadVoteView { slot, members, own, is_late: proposed.is_late })
     }
 
     fn answer(

@@ -9,9 +9,9 @@ use eth::{Proposal, Root, SignatureBytes, SignedProposal, Slot};
 use super::{Proposed, Steps, Submitted, View};
 use crate::agreement::Agreement;
 use crate::held_payload::needs_payload;
-use crate::judge::{self, Judgement, ProposerView};
 use crate::partials::Complete;
 use crate::priority::CommonPriorities;
+use crate::validation::{self, ProposerView, Validity};
 use crate::{
     Answer, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Protocol, Publication, Question,
     Reason, Seat, Signed,
@@ -56,12 +56,12 @@ impl Steps for Proposer {
         Some(Fetch::Block { key, randao_reveal, from_builders, blind })
     }
 
-    fn judge(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Judgement {
+    fn validate(&self, view: View<'_>, slot: Slot, proposed: &Proposed<'_>) -> Validity {
         let Content::Proposer { key, proposal } = proposed.content else {
-            return Judgement::Refuse(Reason::WrongKindOfValue);
+            return Validity::Refuse(Reason::WrongKindOfValue);
         };
         let Some(config) = view.config.validators.get(key) else {
-            return Judgement::Refuse(Reason::ForeignValidator);
+            return Validity::Refuse(Reason::ForeignValidator);
         };
         let view = ProposerView {
             slot,
@@ -84,7 +84,7 @@ impl Steps for Proposer {
             is_seconded: proposed.is_vouched_for && qbft::faults(view.config.peers) > 0,
             is_first_round: proposed.agreement.is_first_round(view.now),
         };
-        judge::proposer(*key, proposal, &view)
+        validation::proposer(*key, proposal, &view)
     }
 
     fn answer(

@@ -3,7 +3,7 @@
 use eth::{Epoch, Root};
 use qbft::PeerIndex;
 
-use super::judgements::Holder;
+use super::assessment::Holder;
 use super::{
     Action, Disk, Facts, KeyAction, Lifecycle, Operator, PeerLock, Retention, Step, is_next_lock_unreadable,
 };
@@ -89,7 +89,7 @@ impl Lifecycle {
         }
         let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
         let current_epoch = self.epoch(facts);
-        // Describes one operator as a holder of the new key shares. `Retention::judge` decides from these descriptions.
+        // Describes one operator as a holder of the new key shares. `Retention::assess` decides from these descriptions.
         let to_holder = |(&peer, operator): (&PeerIndex, &Operator)| {
             let has_recent_attestation = operator
                 .attested_in
@@ -102,7 +102,7 @@ impl Lifecycle {
             (peer, Holder { lock, has_backup, is_unable: operator.is_unable, has_attested })
         };
         let holders = facts.operators.iter().map(to_holder).collect();
-        let retention = Retention::judge(&holders, latest_last_epoch, current_epoch);
+        let retention = Retention::assess(&holders, latest_last_epoch, current_epoch);
         if retention == Retention::Delete {
             step.actions.push(Action::Keys(KeyAction::DeleteFormer));
         }

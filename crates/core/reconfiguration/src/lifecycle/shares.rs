@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use eth::Epoch;
 use qbft::PeerIndex;
 
-use super::judgements::PeerLock;
+use super::assessment::PeerLock;
 use crate::end::Ends;
 use crate::node_state::Phase;
 
@@ -61,7 +61,7 @@ pub enum Remedy {
     AskPeers,
 }
 
-/// The inputs of [`SharesState::judge`].
+/// The inputs of [`SharesState::assess`].
 #[derive(Clone, Copy, Debug)]
 pub struct SharesFacts<'a> {
     /// How far a change has come at this node.
@@ -81,7 +81,7 @@ pub struct SharesFacts<'a> {
 impl SharesState {
     /// Determines the state of the node's key shares. If the returned variant holds an epoch, the present shares may sign up to and
     /// including that epoch.
-    pub fn judge(facts: &SharesFacts<'_>) -> SharesState {
+    pub fn assess(facts: &SharesFacts<'_>) -> SharesState {
         // A completed suggestion has removed this operator from the cluster.
         if let Some(last) = facts.leaves_after {
             return SharesState::Removed(last);

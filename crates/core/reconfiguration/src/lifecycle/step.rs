@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::{Epoch, Root, Slot, ValidatorIndex};
 use qbft::{PeerIndex, Time};
 
+use super::assessment::{PeerLock, RestoredShares, Retention};
 use super::facts::{Exit, StoredBrake};
-use super::judgements::{PeerLock, RestoredShares, Retention};
 use super::shares::SharesState;
 
 /// The result of a step.

@@ -76,7 +76,7 @@ fn exported_record(history: &History, what: Signable) -> Record {
 /// the root, and allow that repeat.
 fn strip_root_if_refused(history: &History, record: Record) -> Record {
     match record.signing_root {
-        Some(root) if history.judge(record.what, root).is_ok() => record,
+        Some(root) if history.check(record.what, root).is_ok() => record,
         _ => Record { signing_root: None, ..record },
     }
 }

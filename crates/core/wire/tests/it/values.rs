@@ -57,11 +57,11 @@ fn json_cannot_be_padded() {
     let json = serde_json::json!({ "attestation_data": data, "attestation_duty": duty }).to_string();
     let key = group_key(1).to_string();
     let padded = |spaces: usize| [json.as_bytes(), &vec![b' '; spaces]].concat();
-    let judged = |bytes: &[u8]| received(DutyKind::Attester, &set(&[(&key, bytes)])).map(|_| ());
-    assert_eq!(judged(&padded(1_000)), Ok(()));
-    assert_eq!(judged(&padded(10_000)), Err(Reject::Malformed("value: it is padded")));
+    let validated = |bytes: &[u8]| received(DutyKind::Attester, &set(&[(&key, bytes)])).map(|_| ());
+    assert_eq!(validated(&padded(1_000)), Ok(()));
+    assert_eq!(validated(&padded(10_000)), Err(Reject::Malformed("value: it is padded")));
     let junk = json.replacen('{', &format!("{{\"junk\":\"{}\",", "x".repeat(10_000)), 1);
-    assert_eq!(judged(junk.as_bytes()), Err(Reject::Malformed("value: it is padded")));
+    assert_eq!(validated(junk.as_bytes()), Err(Reject::Malformed("value: it is padded")));
 }
 
 #[test]

@@ -167,13 +167,13 @@ impl Client {
 
     async fn publish(&self, publication: Publication) -> Result<(), Error> {
         let publication = Arc::new(publication);
-        let judges = self.judges();
+        let authoritative = self.authoritative_endpoints();
         let submit = |client: Client, endpoint: Arc<Endpoint>| {
             let publication = publication.clone();
-            let is_judge = judges.contains(&endpoint.position);
-            async move { client.publish_until_accepted(&endpoint, is_judge, &publication).await }
+            let is_authoritative = authoritative.contains(&endpoint.position);
+            async move { client.publish_until_accepted(&endpoint, is_authoritative, &publication).await }
         };
-        match self.submit_each(publication.ssz.name, &judges, submit).await {
+        match self.submit_each(publication.ssz.name, &authoritative, submit).await {
             Err(error) if error.is_accepted_in_reserve() => Ok(()),
             result => result,
         }
@@ -217,7 +217,7 @@ impl Client {
     async fn publish_until_accepted(
         &self,
         endpoint: &Arc<Endpoint>,
-        is_judge: bool,
+        is_authoritative: bool,
         publication: &Arc<Publication>,
     ) -> Result<(), Problem> {
         let lifetime = publication.until.saturating_duration_since(Instant::now());
@@ -237,7 +237,7 @@ impl Client {
                 Ok(delivery) => {
                     self.log_result(endpoint, publication.ssz.name, None);
                     publication.taken.cancel();
-                    if is_judge {
+                    if is_authoritative {
                         publication.done.cancel();
                     }
                     if let Published::Block(root) = publication.published {
@@ -256,8 +256,11 @@ impl Client {
             if problem.is_refusal() || matches!(problem, Problem::Status { code: 500, .. }) {
                 media = other_encoding(media);
             }
-            let enough =
-                if is_judge && !problem.is_absence() { &publication.done } else { &publication.taken };
+            let enough = if is_authoritative && !problem.is_absence() {
+                &publication.done
+            } else {
+                &publication.taken
+            };
             if enough.run_until_cancelled(retried.wait_for_next_try(problem.retry_after())).await
                 != Some(true)
             {

@@ -132,7 +132,7 @@ impl Client {
     }
 
     /// The positions of the endpoints whose answer to a publication is final. One that lacks the head may accept what it cannot check.
-    pub(super) fn judges(&self) -> Vec<usize> {
+    pub(super) fn authoritative_endpoints(&self) -> Vec<usize> {
         let preferred = self.order().preferred.into_iter().map(|endpoint| endpoint.position);
         let (behind, current): (Vec<_>, Vec<_>) = preferred.partition(|at| self.lacks_head(*at));
         if current.is_empty() { behind } else { current }

@@ -12,7 +12,7 @@ use super::health::State;
 use crate::error::Problem;
 
 /// Slots within which the caller has judged an endpoint that fails.
-const JUDGED_WITHIN_SLOTS: u32 = 3;
+const REPORTED_WITHIN_SLOTS: u32 = 3;
 
 /// For so many slots a problem can be the cause of a new condition.
 const RECENT_SLOTS: u32 = 4;
@@ -49,7 +49,7 @@ impl Client {
     /// until the next success, and not for one of several endpoints while its condition may still come to explain the failure.
     pub fn should_warn(&self, position: usize, request: &'static str, has_failed: bool) -> bool {
         let timeout = if self.is_watched() && self.has_several() {
-            JUDGED_WITHIN_SLOTS * self.slot_duration()
+            REPORTED_WITHIN_SLOTS * self.slot_duration()
         } else {
             Duration::ZERO
         };

@@ -27,20 +27,20 @@ pub enum AtSlot<T> {
 impl Client {
     /// The header of the slot's block on the chain that the beacon nodes follow.
     pub async fn block_at(&self, slot: Slot) -> AtSlot<BlockSummary> {
-        self.judged(slot, self.block_if_shown(slot).await).await
+        self.outcome(slot, self.block_if_shown(slot).await).await
     }
 
     /// What the slot's block includes.
     pub async fn contents_at(&self, slot: Slot) -> AtSlot<Block> {
-        self.judged(slot, self.contents_if_shown(slot).await).await
+        self.outcome(slot, self.contents_if_shown(slot).await).await
     }
 
     /// Whom the slot's block pays.
     pub async fn payment_at(&self, slot: Slot) -> AtSlot<BlockPayment> {
-        self.judged(slot, self.payment_if_shown(slot).await).await
+        self.outcome(slot, self.payment_if_shown(slot).await).await
     }
 
-    async fn judged<T>(&self, slot: Slot, answer: Result<Option<T>, Error>) -> AtSlot<T> {
+    async fn outcome<T>(&self, slot: Slot, answer: Result<Option<T>, Error>) -> AtSlot<T> {
         let is_skipped = match answer {
             Ok(Some(block)) => return AtSlot::Block(block),
             Ok(None) => self.is_skipped(slot).await,

@@ -21,24 +21,24 @@ impl Client {
     /// Submits `call` to all endpoints in parallel. Returns at the first success; the others continue in the
     /// background.
     pub(crate) async fn submit_to_all(&self, call: Call) -> Result<(), Error> {
-        self.submit_judged(call, &self.positions()).await
+        self.submit_to_authoritative(call, &self.positions()).await
     }
 
-    async fn submit_judged(&self, call: Call, judges: &[usize]) -> Result<(), Error> {
+    async fn submit_to_authoritative(&self, call: Call, authoritative: &[usize]) -> Result<(), Error> {
         let request = call.name;
         let call = Arc::new(call);
         let submit = |client: Client, endpoint: Arc<Endpoint>| {
             let call = call.clone();
             async move { client.submit_to(&endpoint, &call).await }
         };
-        self.submit_each(request, judges, submit).await
+        self.submit_each(request, authoritative, submit).await
     }
 
     /// Like `submit_to_all`, with a given function for the submission to one endpoint.
     pub(crate) async fn submit_each<F>(
         &self,
         request: &'static str,
-        judges: &[usize],
+        authoritative: &[usize],
         submit: impl Fn(Client, Arc<Endpoint>) -> F,
     ) -> Result<(), Error>
     where
@@ -46,14 +46,14 @@ impl Client {
     {
         let started = Instant::now();
         self.inner.metrics.request(request);
-        let result = self.first_success(judges, submit).await;
+        let result = self.first_success(authoritative, submit).await;
         self.inner.metrics.finished(request, started.elapsed(), result.is_err());
         result.map_err(|failures| Error::Failed { request, failures })
     }
 
     async fn first_success<F>(
         &self,
-        judges: &[usize],
+        authoritative: &[usize],
         submit: impl Fn(Client, Arc<Endpoint>) -> F,
     ) -> Result<(), Vec<EndpointFailure>>
     where
@@ -83,7 +83,7 @@ impl Client {
         let mut is_refused = false;
         let mut may_recover = false;
         while let Some((endpoint, result)) = results.recv().await {
-            match (judges.contains(&endpoint.position), result) {
+            match (authoritative.contains(&endpoint.position), result) {
                 (true, Ok(())) => return Ok(()),
                 (true, Err(problem)) => {
                     is_refused |= problem.is_refusal();
@@ -95,14 +95,14 @@ impl Client {
                     of_others.push(endpoint.failure(result.err().unwrap_or(Problem::AcceptedInReserve)));
                 }
             }
-            if is_accepted && failures.len() == judges.len() && (is_refused || !may_recover) {
+            if is_accepted && failures.len() == authoritative.len() && (is_refused || !may_recover) {
                 return Ok(());
             }
         }
         // An endpoint that lacks the block refuses sound items, so it rejects nothing by itself.
-        let is_judged = failures.iter().any(|failure| refused_items(&failure.problem).is_some());
+        let is_validated = failures.iter().any(|failure| refused_items(&failure.problem).is_some());
         failures.extend(
-            of_others.into_iter().filter(|other| is_judged || refused_items(&other.problem).is_none()),
+            of_others.into_iter().filter(|other| is_validated || refused_items(&other.problem).is_none()),
         );
         Err(failures)
     }
@@ -159,7 +159,7 @@ impl Client {
             return Ok(());
         }
         let call = Call::submit(&self.inner.config, name, path, MediaType::Json, json_body(&items));
-        match self.submit_judged(Call { fork, ..call }, &self.judges()).await {
+        match self.submit_to_authoritative(Call { fork, ..call }, &self.authoritative_endpoints()).await {
             Err(Error::Failed { request, failures }) => combine_failures(request, failures),
             result => result,
         }
@@ -168,18 +168,18 @@ impl Client {
 
 /// Combines the failures of all endpoints: an item is refused only if each endpoint that checked the items refused it.
 fn combine_failures(request: &'static str, failures: Vec<EndpointFailure>) -> Result<(), Error> {
-    let judged: Vec<&Vec<IndexedFailure>> =
+    let validated: Vec<&Vec<IndexedFailure>> =
         failures.iter().filter_map(|failure| refused_items(&failure.problem)).collect();
-    if judged.is_empty() {
+    if validated.is_empty() {
         return Err(Error::Failed { request, failures });
     }
     let mut refusals: BTreeMap<usize, (usize, &str)> = BTreeMap::new();
     for failure in
-        judged.iter().flat_map(|items| items.iter()).filter(|item| !is_already_known(&item.message))
+        validated.iter().flat_map(|items| items.iter()).filter(|item| !is_already_known(&item.message))
     {
         refusals.entry(failure.index).or_insert((0, &failure.message)).0 += 1;
     }
-    let unanimous = refusals.iter().filter(|(_, (count, _))| *count >= judged.len());
+    let unanimous = refusals.iter().filter(|(_, (count, _))| *count >= validated.len());
     let failures: Vec<IndexedFailure> = unanimous
         .map(|(&index, &(_, message))| IndexedFailure { index, message: message.chars().take(256).collect() })
         .collect();

@@ -437,13 +437,13 @@ mod tests {
             (name.to_owned(), Nicknames::new(nicknames.iter().enumerate().map(label).collect()))
         };
         let first = || cluster("a", ["anna", "cleo", "dara"]);
-        let judge =
+        let check =
             |other| require_one_person(2, &[first(), other].into()).map_err(|error| error.to_string());
-        assert_eq!(judge(cluster("b", ["cleo", "anna", "dara"])), Ok(()));
-        assert_eq!(judge(cluster("b", ["anna", "", ""])), Ok(()));
-        let refusal = judge(cluster("b", ["anna", "dara", "cleo"])).expect_err("they are two");
+        assert_eq!(check(cluster("b", ["cleo", "anna", "dara"])), Ok(()));
+        assert_eq!(check(cluster("b", ["anna", "", ""])), Ok(()));
+        let refusal = check(cluster("b", ["anna", "dara", "cleo"])).expect_err("they are two");
         assert!(refusal.contains("operator 2 is dara in a, but cleo in b"), "{refusal}");
-        let refusal = judge(cluster("b", ["anna", "dara", ""])).expect_err("dara has another number");
+        let refusal = check(cluster("b", ["anna", "dara", ""])).expect_err("dara has another number");
         assert!(refusal.contains("but someone else in b"), "{refusal}");
     }
 }

@@ -93,7 +93,7 @@ fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::R
         return Ok(());
     }
     let key = cluster_files::load_key(&arguments.node.private_key_file)?;
-    let state = SharesState::judge(&SharesFacts {
+    let state = SharesState::assess(&SharesFacts {
         phase: data.node_state().phase,
         promised: None,
         handover: LockRotation::of(&data).next_lock()?.and_then(|next| next.last_epoch),

@@ -256,8 +256,8 @@ fn the_commands_of_the_page_on_gloas_cross_the_fork_and_tell_the_relays_apart() 
             reader.see("report", tells_the_relays_apart);
         }
         // Both judge the machine too, so their exit codes depend on its load.
-        let is_judgement = ["phalanx check", "phalanx status"].contains(&command);
-        let shown = if is_judgement { reader.enter(step) } else { reader.succeed(step) };
+        let is_final = ["phalanx check", "phalanx status"].contains(&command);
+        let shown = if is_final { reader.enter(step) } else { reader.succeed(step) };
         if page.contains(&format!("```console\n$ {command}\n")) {
             assert_dialogue("gloas.md", command, &shown);
         }

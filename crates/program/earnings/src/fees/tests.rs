@@ -48,7 +48,7 @@ fn unchecked() -> Fee {
     Fee { own_block_gwei: Some(OWN), time: TIME.into(), leader: Some("eve".to_owned()), ..Fee::default() }
 }
 
-fn judged(named: Address, transactions: Vec<Vec<u8>>, execution: Option<&Execution>) -> Fee {
+fn outcome(named: Address, transactions: Vec<Vec<u8>>, execution: Option<&Execution>) -> Fee {
     let fee = unchecked().of_payload(&payload(named, transactions), &[FORMER, OURS], execution);
     assert_eq!(fee.text().contains("eve"), fee.outcome != Unknown);
     assert_eq!(fee.reason.is_some(), fee.outcome == Unknown);
@@ -98,7 +98,7 @@ fn a_builders_payment_counts_only_by_its_receipt_or_by_the_balance() {
         (vec![call(), sending(OURS, 5)], SUCCESS, Some(5), (Underpaid, Some(5), By::Balance)),
     ];
     for (number, (transactions, receipt, gain, expected)) in cases.into_iter().enumerate() {
-        let fee = judged(OTHER, transactions, Some(&shown(receipt, gain)));
+        let fee = outcome(OTHER, transactions, Some(&shown(receipt, gain)));
         assert_eq!((fee.outcome, fee.paid_gwei, fee.evidence), expected, "case {number}");
     }
 }
@@ -117,7 +117,7 @@ fn without_an_execution_node_no_transfer_is_paid_and_a_fault_needs_a_block_witho
         (vec![sending(OURS, OWN / 2 - 1)], (Underpaid, Some(OWN / 2 - 1), By::Transfer)),
     ];
     for (number, (transactions, expected)) in cases.into_iter().enumerate() {
-        let fee = judged(OTHER, transactions, None);
+        let fee = outcome(OTHER, transactions, None);
         assert_eq!((fee.outcome, fee.paid_gwei, fee.evidence), expected, "case {number}");
     }
 }
@@ -133,7 +133,7 @@ fn an_unknown_outcome_says_what_is_lacking() {
         (call(), Some(shown(SUCCESS, Some(DEPOSIT))), OtherPayments),
         (call(), Some(spending), OtherPayments),
     ] {
-        let fee = judged(OTHER, vec![last], execution.as_ref());
+        let fee = outcome(OTHER, vec![last], execution.as_ref());
         assert_eq!(fee.reason, Some(reason));
         assert_eq!(fee.text(), reason.text());
         assert_eq!(serde_json::to_value(reason).expect("JSON"), reason.name());
@@ -161,7 +161,7 @@ fn no_withdrawal_and_no_transfer_counts_as_a_priority_fee_however_many_there_are
         let withdrawals = withdrawn.iter().map(|gwei| Withdrawal { address: OURS, amount: *gwei }).collect();
         let transactions = sent.iter().map(|gwei| sending(OURS, *gwei)).chain([call()]).collect();
         let mut payload = Payload { fee_recipient: OURS, transactions, withdrawals, ..Payload::default() };
-        let judge = |payload: &Payload, fees: u64| {
+        let check = |payload: &Payload, fees: u64| {
             let wei = i128::from(withdrawn.iter().chain(sent).sum::<u64>() + fees) * 1_000_000_000;
             let accounts = vec![AccountChange { address: OURS, wei, has_sent: false }];
             let execution = Execution { has_last_succeeded: SUCCESS, accounts: Some(accounts) };
@@ -171,13 +171,13 @@ fn no_withdrawal_and_no_transfer_counts_as_a_priority_fee_however_many_there_are
         // Each transaction can pay 21,000 Gwei in tips. The last one has a value of 9 Gwei.
         let most = 21_000 * (sent.len() as u64 + 1);
         assert_eq!(
-            [0, 1, 9, most, most + 1].map(|fees| judge(&payload, fees)),
+            [0, 1, 9, most, most + 1].map(|fees| check(&payload, fees)),
             [None, Some(1), Some(9), Some(most), None].map(|paid| (Paid, paid)),
             "{withdrawn:?} {sent:?}"
         );
         payload.fee_recipient = OTHER;
         let expected = if sent.is_empty() { (Diverted, Some(0)) } else { (Unknown, None) };
-        assert_eq!(judge(&payload, 0), expected, "{withdrawn:?} {sent:?}");
+        assert_eq!(check(&payload, 0), expected, "{withdrawn:?} {sent:?}");
     }
 }
 
@@ -186,7 +186,7 @@ fn what_a_former_recipient_spends_does_not_hide_the_payment() {
     let mut execution = shown(None, Some(GAIN));
     let former = AccountChange { address: FORMER, wei: -DEPOSIT, has_sent: true };
     execution.accounts.as_mut().expect("they are shown").push(former);
-    assert_eq!(judged(OTHER, vec![sending(OURS, OWN)], Some(&execution)).paid_gwei, Some(OWN));
+    assert_eq!(outcome(OTHER, vec![sending(OURS, OWN)], Some(&execution)).paid_gwei, Some(OWN));
 }
 
 #[test]
@@ -253,16 +253,16 @@ fn a_promise_is_kept_or_broken_only_on_evidence() {
 fn a_builder_owes_its_whole_promise_whatever_the_cluster_trusts() {
     let payload = payload(OTHER, vec![sending(OURS, OWN)]);
     let execution = shown(SUCCESS, Some(GAIN));
-    let judge = |signer: Option<Builder>| {
+    let check = |signer: Option<Builder>| {
         let shown = BidPayload::Shown(&payload, Some(&execution));
         unchecked().of_bid(&bid(0, 2 * OWN), signer.as_ref(), &[OURS], shown)
     };
-    let capped = judge(Some(listed(OWN)));
+    let capped = check(Some(listed(OWN)));
     assert!(capped.is_promise_broken() && !capped.is_trust_broken());
     let told = "The builder relay.example promised 0.08 ETH, of which the cluster trusted 0.04 ETH, but the payload paid at most 0.04";
     assert!(capped.text().starts_with(told), "{}", capped.text());
-    assert!(judge(Some(listed(OWN + 1))).is_trust_broken());
-    let unlisted = judge(None);
+    assert!(check(Some(listed(OWN + 1))).is_trust_broken());
+    let unlisted = check(None);
     assert!(unlisted.text().starts_with("The builder 7 promised 0.08 ETH, but"), "{}", unlisted.text());
     assert!(unlisted.remedy().starts_with("The cluster does not trust this builder"));
 }

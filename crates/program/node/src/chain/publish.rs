@@ -105,9 +105,9 @@ impl ChainClient {
         let mut is_in_reserve = false;
         loop {
             let error = match self.submit(duty.slot, seats, what, until).await {
-                judged @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => {
+                outcome @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => {
                     retried.note_answer();
-                    return judged;
+                    return outcome;
                 }
                 Err(error) => error,
             };

@@ -21,7 +21,7 @@ const BLOCKS_WITHOUT_WINNER: usize = 8;
 /// average is then named by chance in less than 2 % of the cases.
 const BLOCKS_PER_BUILDER: usize = 16;
 
-const JUDGED_BLOCKS: u32 = (BLOCKS_PER_BUILDER * BUILDERS_MAX) as u32;
+const SAMPLED_BLOCKS: u32 = (BLOCKS_PER_BUILDER * BUILDERS_MAX) as u32;
 
 /// The domains that no real host has (RFC 2606). Local chains play builders under such names.
 const MADE_UP_DOMAINS: [&str; 5] = [".example", ".invalid", ".example.com", ".example.net", ".example.org"];
@@ -94,7 +94,7 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
     let started = unix_now();
     let mut list = config.builders.list();
     let mut since = list.timestamp.max(gloas::begins(&config.spec).unwrap_or(0));
-    let mut judged = None;
+    let mut outcome = None;
     loop {
         chain.quiet_moment().await;
         if list != config.builders.list() {
@@ -103,13 +103,13 @@ pub(super) async fn watch_wins(chain: &ChainClient, history: PathBuf) {
         }
         let updates =
             Some((since, config.status.earnings.fees().into_iter().next(), config.client.chosen_builders()));
-        if judged == updates {
+        if outcome == updates {
             continue;
         }
-        judged = updates;
+        outcome = updates;
 
         // A block that no beacon node has shown names no address, and its winner is unknown.
-        let mut blocks = stored_fees(history.clone(), JUDGED_BLOCKS).await;
+        let mut blocks = stored_fees(history.clone(), SAMPLED_BLOCKS).await;
         blocks.retain(|fee| fee.time >= since && fee.named_address.is_some());
         let mut listed = list.with_own(&config.builders.own);
         listed.truncate(list.builders.len());

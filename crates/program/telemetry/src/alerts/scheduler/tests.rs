@@ -60,7 +60,7 @@ impl Node {
         let (spec, before) = (Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu), self.messages.len());
         for _ in 0..seconds {
             self.now += 1;
-            self.facts.nodes[0].is_too_new_to_judge = self.now < self.started + 6 * 12;
+            self.facts.nodes[0].is_too_new_to_assess = self.now < self.started + 6 * 12;
             let situation = Situation::of(Sources {
                 facts: self.facts.clone(),
                 peer_names: &self.peer_names,

@@ -95,7 +95,7 @@ impl RestoredShares {
     ///
     /// The peers in `peers_with_last_epoch` have key shares that expire, so newer shares might exist. Such a peer never confirms the
     /// restored shares.
-    pub(super) fn judge(
+    pub(super) fn assess(
         peers: &BTreeMap<PeerIndex, PeerLock>,
         peers_with_last_epoch: &BTreeSet<PeerIndex>,
         confirmed_at: Option<u64>,
@@ -186,7 +186,7 @@ impl Retention {
     ///
     /// Reports from only a threshold of operators would not be enough. A faulty operator may report new shares that it does not have. The
     /// cluster could then be left with too few new shares to sign.
-    pub(super) fn judge(holders: &BTreeMap<PeerIndex, Holder>, last_epoch: Epoch, now: Epoch) -> Retention {
+    pub(super) fn assess(holders: &BTreeMap<PeerIndex, Holder>, last_epoch: Epoch, now: Epoch) -> Retention {
         let mut lacking: BTreeMap<Lack, Vec<PeerIndex>> = BTreeMap::new();
         for (operator, holder) in holders {
             if let Some(lack) = holder.lack() {

@@ -56,7 +56,7 @@ fn selected() -> BTreeMap<Seat, bool> {
 }
 
 /// What a node that knows everything makes of aggregates.
-fn judged(set: &Aggregates, own: Option<&Aggregates>, is_late: bool) -> Judgement {
+fn outcome(set: &Aggregates, own: Option<&Aggregates>, is_late: bool) -> Validity {
     let (decided, on_duty, selected) = (data(), on_duty(), selected());
     let view = AggregatorView {
         slot: SLOT,
@@ -73,25 +73,25 @@ fn judged(set: &Aggregates, own: Option<&Aggregates>, is_late: bool) -> Judgemen
 #[test]
 fn aggregates_are_judged_field_by_field() {
     type Change = fn(&mut Aggregates);
-    let every: [(Change, Judgement); 13] = [
-        (|_| {}, Judgement::Accept),
-        (|set| give(set, &[1, 2], 0, LENGTH, 12, data()), Judgement::Accept),
-        (|set| give(set, &[1, 2], 0, LENGTH, 5, data()), Judgement::Accept),
-        (|set| give(set, &[1, 2], 0, LENGTH, 4, data()), Judgement::Refuse(Reason::ThinAggregate)),
-        (BTreeMap::clear, Judgement::Refuse(Reason::WrongKindOfValue)),
-        (|set| give(set, &[1, 2, 3], 0, LENGTH, 10, later()), Judgement::Refuse(Reason::WrongSlot)),
-        (|set| give(set, &[1, 2], 0, LENGTH, 0, data()), Judgement::Refuse(Reason::AggregatesDiffer)),
-        (|set| give(set, &[1], 0, LENGTH, 11, data()), Judgement::Refuse(Reason::AggregatesDiffer)),
-        (|set| give(set, &[3], 2, LENGTH, 10, data()), Judgement::Refuse(Reason::WrongCommittee)),
-        (|set| give(set, &[3], 1, LENGTH + 1, 10, data()), Judgement::Refuse(Reason::WrongCommittee)),
-        (|set| give(set, &[9], 1, LENGTH, 10, data()), Judgement::Refuse(Reason::ForeignValidator)),
-        (|set| give(set, &[4], 1, LENGTH, 10, data()), Judgement::Refuse(Reason::NotAnAggregator)),
-        (|set| drop(set.remove(&key(3))), Judgement::Refuse(Reason::OmitsValidators)),
+    let every: [(Change, Validity); 13] = [
+        (|_| {}, Validity::Accept),
+        (|set| give(set, &[1, 2], 0, LENGTH, 12, data()), Validity::Accept),
+        (|set| give(set, &[1, 2], 0, LENGTH, 5, data()), Validity::Accept),
+        (|set| give(set, &[1, 2], 0, LENGTH, 4, data()), Validity::Refuse(Reason::ThinAggregate)),
+        (BTreeMap::clear, Validity::Refuse(Reason::WrongKindOfValue)),
+        (|set| give(set, &[1, 2, 3], 0, LENGTH, 10, later()), Validity::Refuse(Reason::WrongSlot)),
+        (|set| give(set, &[1, 2], 0, LENGTH, 0, data()), Validity::Refuse(Reason::AggregatesDiffer)),
+        (|set| give(set, &[1], 0, LENGTH, 11, data()), Validity::Refuse(Reason::AggregatesDiffer)),
+        (|set| give(set, &[3], 2, LENGTH, 10, data()), Validity::Refuse(Reason::WrongCommittee)),
+        (|set| give(set, &[3], 1, LENGTH + 1, 10, data()), Validity::Refuse(Reason::WrongCommittee)),
+        (|set| give(set, &[9], 1, LENGTH, 10, data()), Validity::Refuse(Reason::ForeignValidator)),
+        (|set| give(set, &[4], 1, LENGTH, 10, data()), Validity::Refuse(Reason::NotAnAggregator)),
+        (|set| drop(set.remove(&key(3))), Validity::Refuse(Reason::OmitsValidators)),
     ];
-    for (row, (change, judgement)) in every.into_iter().enumerate() {
+    for (row, (change, validity)) in every.into_iter().enumerate() {
         let mut set = aggregates();
         change(&mut set);
-        assert_eq!(judged(&set, Some(&aggregates()), false), judgement, "row {row}");
+        assert_eq!(outcome(&set, Some(&aggregates()), false), validity, "row {row}");
     }
 }
 
@@ -119,18 +119,18 @@ fn an_aggregate_of_other_votes_than_the_decided_is_refused() {
     let of_other = |committee| aggregate(committee, LENGTH, 10, other);
     let set = (1..=3).map(|number| (key(number), of_other(committee(number)))).collect();
     for is_late in [false, true] {
-        assert_eq!(judged(&set, Some(&aggregates()), is_late), Judgement::Refuse(Reason::NotTheDecidedValue));
+        assert_eq!(outcome(&set, Some(&aggregates()), is_late), Validity::Refuse(Reason::NotTheDecidedValue));
     }
     let indexed = AttestationData { index: CommitteeIndex(1), ..data() };
     let set = BTreeMap::from([(key(1), aggregate(0, LENGTH, 10, indexed))]);
-    let judged = |fork| intrinsic_aggregates(&set, SLOT, fork);
-    assert_eq!(judged(Fork::Fulu), Err(Reason::WrongCommittee), "Electra signs no index");
-    assert_eq!(judged(Fork::Gloas), Ok(()), "it says that the payload was there");
+    let validated = |fork| intrinsic_aggregates(&set, SLOT, fork);
+    assert_eq!(validated(Fork::Fulu), Err(Reason::WrongCommittee), "Electra signs no index");
+    assert_eq!(validated(Fork::Gloas), Ok(()), "it says that the payload was there");
 }
 
 #[test]
 fn what_is_not_known_of_aggregates_is_waited_for() {
-    assert_eq!(judged(&aggregates(), None, false), Judgement::Wait(Reason::OwnViewMissing));
+    assert_eq!(outcome(&aggregates(), None, false), Validity::Wait(Reason::OwnViewMissing));
     let (decided, on_duty, selected) = (data(), on_duty(), selected());
     let view = |decided, on_duty| AggregatorView {
         slot: SLOT,
@@ -141,16 +141,16 @@ fn what_is_not_known_of_aggregates_is_waited_for() {
         own: None,
         is_late: true,
     };
-    let judge = |view: AggregatorView<'_>| aggregator(&aggregates(), &view);
-    assert_eq!(judge(view(None, Some(&on_duty))), Judgement::Wait(Reason::AttestationUndecided));
-    assert_eq!(judge(view(Some(&decided), None)), Judgement::Wait(Reason::DutiesUnknown));
-    assert_eq!(judge(view(Some(&decided), Some(&on_duty))), Judgement::Accept, "late, less must do");
+    let validate = |view: AggregatorView<'_>| aggregator(&aggregates(), &view);
+    assert_eq!(validate(view(None, Some(&on_duty))), Validity::Wait(Reason::AttestationUndecided));
+    assert_eq!(validate(view(Some(&decided), None)), Validity::Wait(Reason::DutiesUnknown));
+    assert_eq!(validate(view(Some(&decided), Some(&on_duty))), Validity::Accept, "late, less must do");
 }
 
 #[test]
 fn a_node_that_knows_of_no_aggregator_waits_for_no_view_of_its_own() {
     let (decided, on_duty) = (data(), on_duty());
-    let judged = |selected: &BTreeMap<Seat, bool>| {
+    let validated = |selected: &BTreeMap<Seat, bool>| {
         let view = AggregatorView {
             slot: SLOT,
             fork: Fork::Fulu,
@@ -162,10 +162,10 @@ fn a_node_that_knows_of_no_aggregator_waits_for_no_view_of_its_own() {
         };
         aggregator(&aggregates(), &view)
     };
-    assert_eq!(judged(&BTreeMap::new()), Judgement::Accept);
-    assert_eq!(judged(&BTreeMap::from([(key(4).into(), false)])), Judgement::Accept);
+    assert_eq!(validated(&BTreeMap::new()), Validity::Accept);
+    assert_eq!(validated(&BTreeMap::from([(key(4).into(), false)])), Validity::Accept);
     let one = BTreeMap::from([(key(1).into(), true)]);
-    assert_eq!(judged(&one), Judgement::Wait(Reason::OwnViewMissing), "its beacon node is being asked");
+    assert_eq!(validated(&one), Validity::Wait(Reason::OwnViewMissing), "its beacon node is being asked");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn whose_proof_is_not_here_may_aggregate_and_may_be_left_out() {
             own: Some(&own),
             is_late: false,
         };
-        assert_eq!(aggregator(&set, &view), Judgement::Accept);
+        assert_eq!(aggregator(&set, &view), Validity::Accept);
     }
 }
 
@@ -191,12 +191,12 @@ fn late_aggregates_may_be_thin_or_few_but_never_of_strangers() {
     let mut set = aggregates();
     set.remove(&key(3));
     give(&mut set, &[1, 2], 0, LENGTH, 1, data());
-    assert_eq!(judged(&set, Some(&aggregates()), true), Judgement::Accept);
+    assert_eq!(outcome(&set, Some(&aggregates()), true), Validity::Accept);
     give(&mut set, &[4], 1, LENGTH, 10, data());
-    assert_eq!(judged(&set, Some(&aggregates()), true), Judgement::Refuse(Reason::NotAnAggregator));
+    assert_eq!(outcome(&set, Some(&aggregates()), true), Validity::Refuse(Reason::NotAnAggregator));
     set.remove(&key(4));
     give(&mut set, &[9], 1, LENGTH, 10, data());
-    assert_eq!(judged(&set, Some(&aggregates()), true), Judgement::Refuse(Reason::ForeignValidator));
+    assert_eq!(outcome(&set, Some(&aggregates()), true), Validity::Refuse(Reason::ForeignValidator));
 }
 
 type Contributions = BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>;
@@ -241,12 +241,12 @@ fn good_contributions() -> Contributions {
 }
 
 /// What a node makes of contributions that knows everything but, perhaps, its own beacon node's.
-fn judged_contributions(
+fn validated_contributions(
     set: &Contributions,
     blocks: &BTreeMap<GroupKey, Root>,
     own: Option<&Contributions>,
     is_late: bool,
-) -> Judgement {
+) -> Validity {
     let seat = |(number, subcommittee, selected): (u8, u64, bool)| {
         (Seat { key: key(number), subcommittee: SubcommitteeIndex(subcommittee) }, selected)
     };
@@ -264,38 +264,35 @@ fn blocks() -> BTreeMap<GroupKey, Root> {
 #[test]
 fn contributions_are_judged_field_by_field() {
     type Change = fn(&mut Contributions);
-    let every: [(Change, Judgement); 16] = [
-        (|_| {}, Judgement::Accept),
-        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 0, 3)]), Judgement::Accept),
-        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 0, 2)]), Judgement::Refuse(Reason::ThinAggregate)),
-        (BTreeMap::clear, Judgement::Refuse(Reason::WrongKindOfValue)),
-        (|set| put(set, 2, &[]), Judgement::Refuse(Reason::WrongKindOfValue)),
-        (|set| put(set, 2, &[contribution(Slot(18), BLOCK, 1, 6)]), Judgement::Refuse(Reason::WrongSlot)),
-        (
-            |set| put(set, 2, &[contribution(SLOT, Root([2; 32]), 1, 6)]),
-            Judgement::Refuse(Reason::OtherBlock),
-        ),
+    let every: [(Change, Validity); 16] = [
+        (|_| {}, Validity::Accept),
+        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 0, 3)]), Validity::Accept),
+        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 0, 2)]), Validity::Refuse(Reason::ThinAggregate)),
+        (BTreeMap::clear, Validity::Refuse(Reason::WrongKindOfValue)),
+        (|set| put(set, 2, &[]), Validity::Refuse(Reason::WrongKindOfValue)),
+        (|set| put(set, 2, &[contribution(Slot(18), BLOCK, 1, 6)]), Validity::Refuse(Reason::WrongSlot)),
+        (|set| put(set, 2, &[contribution(SLOT, Root([2; 32]), 1, 6)]), Validity::Refuse(Reason::OtherBlock)),
         (
             |set| put(set, 1, &[contribution(SLOT, BLOCK, 1, 6), contribution(SLOT, BLOCK, 0, 6)]),
-            Judgement::Refuse(Reason::WrongCommittee),
+            Validity::Refuse(Reason::WrongCommittee),
         ),
         (
             |set| put(set, 1, &[contribution(SLOT, BLOCK, 0, 6), contribution(SLOT, BLOCK, 0, 6)]),
-            Judgement::Refuse(Reason::WrongCommittee),
+            Validity::Refuse(Reason::WrongCommittee),
         ),
-        (|set| put(set, 2, &[contribution(SLOT, BLOCK, 3, 6)]), Judgement::Refuse(Reason::WrongCommittee)),
-        (|set| put(set, 2, &[contribution(SLOT, BLOCK, 1, 5)]), Judgement::Refuse(Reason::AggregatesDiffer)),
-        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 0, 0)]), Judgement::Refuse(Reason::AggregatesDiffer)),
-        (|set| put(set, 9, &[contribution(SLOT, BLOCK, 3, 6)]), Judgement::Refuse(Reason::ForeignValidator)),
-        (|set| put(set, 3, &[contribution(SLOT, BLOCK, 2, 6)]), Judgement::Refuse(Reason::NotAnAggregator)),
-        (|set| drop(set.remove(&key(1))), Judgement::Refuse(Reason::OmitsValidators)),
-        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 1, 6)]), Judgement::Accept),
+        (|set| put(set, 2, &[contribution(SLOT, BLOCK, 3, 6)]), Validity::Refuse(Reason::WrongCommittee)),
+        (|set| put(set, 2, &[contribution(SLOT, BLOCK, 1, 5)]), Validity::Refuse(Reason::AggregatesDiffer)),
+        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 0, 0)]), Validity::Refuse(Reason::AggregatesDiffer)),
+        (|set| put(set, 9, &[contribution(SLOT, BLOCK, 3, 6)]), Validity::Refuse(Reason::ForeignValidator)),
+        (|set| put(set, 3, &[contribution(SLOT, BLOCK, 2, 6)]), Validity::Refuse(Reason::NotAnAggregator)),
+        (|set| drop(set.remove(&key(1))), Validity::Refuse(Reason::OmitsValidators)),
+        (|set| put(set, 1, &[contribution(SLOT, BLOCK, 1, 6)]), Validity::Accept),
     ];
-    for (row, (change, judgement)) in every.into_iter().enumerate() {
+    for (row, (change, validity)) in every.into_iter().enumerate() {
         let mut set = good_contributions();
         change(&mut set);
-        let judged = judged_contributions(&set, &blocks(), Some(&good_contributions()), false);
-        assert_eq!(judged, judgement, "row {row}");
+        let outcome = validated_contributions(&set, &blocks(), Some(&good_contributions()), false);
+        assert_eq!(outcome, validity, "row {row}");
     }
 }
 
@@ -306,17 +303,20 @@ fn put(set: &mut Contributions, number: u8, contributions: &[SyncCommitteeContri
 #[test]
 fn what_is_not_known_of_contributions_is_waited_for() {
     let (set, mut known) = (good_contributions(), blocks());
-    let missing = |reason| Judgement::Wait(reason);
-    assert_eq!(judged_contributions(&set, &known, None, false), missing(Reason::OwnViewMissing));
-    assert_eq!(judged_contributions(&set, &known, None, true), Judgement::Accept, "late, less must do");
+    let missing = |reason| Validity::Wait(reason);
+    assert_eq!(validated_contributions(&set, &known, None, false), missing(Reason::OwnViewMissing));
+    assert_eq!(validated_contributions(&set, &known, None, true), Validity::Accept, "late, less must do");
     known.remove(&key(2));
-    assert_eq!(judged_contributions(&set, &known, Some(&set), false), missing(Reason::SyncMessageIncomplete));
-    assert_eq!(judged_contributions(&set, &known, Some(&set), true), Judgement::Accept);
+    assert_eq!(
+        validated_contributions(&set, &known, Some(&set), false),
+        missing(Reason::SyncMessageIncomplete)
+    );
+    assert_eq!(validated_contributions(&set, &known, Some(&set), true), Validity::Accept);
     let mut without = set.clone();
     without.remove(&key(2));
     assert_eq!(
-        judged_contributions(&without, &known, Some(&set), false),
-        Judgement::Accept,
+        validated_contributions(&without, &known, Some(&set), false),
+        Validity::Accept,
         "without a message there is nothing to contribute to"
     );
     let view = ContributionView {
@@ -336,11 +336,11 @@ fn late_contributions_may_be_thin_or_few_but_never_for_another_block() {
     let mut set = good_contributions();
     set.remove(&key(2));
     put(&mut set, 1, &[contribution(SLOT, BLOCK, 0, 1)]);
-    assert_eq!(judged_contributions(&set, &blocks(), Some(&own), true), Judgement::Accept);
+    assert_eq!(validated_contributions(&set, &blocks(), Some(&own), true), Validity::Accept);
     put(&mut set, 1, &[contribution(SLOT, Root([2; 32]), 0, 6)]);
     assert_eq!(
-        judged_contributions(&set, &blocks(), Some(&own), true),
-        Judgement::Refuse(Reason::OtherBlock)
+        validated_contributions(&set, &blocks(), Some(&own), true),
+        Validity::Refuse(Reason::OtherBlock)
     );
 }
 
@@ -353,7 +353,7 @@ fn a_contribution_is_compared_with_the_own_one_of_its_subcommittee() {
         put(&mut set, 2, &[contribution(SLOT, BLOCK, 1, many)]);
         set
     };
-    let judged = |set| judged_contributions(&set, &blocks(), Some(&of(2, 6)), false);
-    assert_eq!(judged(of(2, 6)), Judgement::Accept);
-    assert_eq!(judged(of(6, 2)), Judgement::Refuse(Reason::ThinAggregate));
+    let validated = |set| validated_contributions(&set, &blocks(), Some(&of(2, 6)), false);
+    assert_eq!(validated(of(2, 6)), Validity::Accept);
+    assert_eq!(validated(of(6, 2)), Validity::Refuse(Reason::ThinAggregate));
 }

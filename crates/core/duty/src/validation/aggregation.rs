@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use cluster::GroupKey;
 use eth::{Attestation, AttestationData, AttesterDuty, Fork, Root, Slot, SyncCommitteeContribution};
 
-use super::Judgement;
+use super::Validity;
 use crate::{Reason, Seat, SyncMember};
 
 /// What this node knows when it judges aggregates.
@@ -30,24 +30,24 @@ pub(crate) struct AggregatorView<'a> {
 }
 
 /// Judges aggregates for a slot.
-pub(crate) fn aggregator(set: &BTreeMap<GroupKey, Attestation>, view: &AggregatorView<'_>) -> Judgement {
+pub(crate) fn aggregator(set: &BTreeMap<GroupKey, Attestation>, view: &AggregatorView<'_>) -> Validity {
     if let Err(reason) = intrinsic_aggregates(set, view.slot, view.fork) {
-        return Judgement::Refuse(reason);
+        return Validity::Refuse(reason);
     }
-    let Some(on_duty) = view.on_duty else { return Judgement::Wait(Reason::DutiesUnknown) };
+    let Some(on_duty) = view.on_duty else { return Validity::Wait(Reason::DutiesUnknown) };
     for (key, aggregate) in set {
         if let Err(reason) = check_aggregator(key, aggregate, on_duty, view.selected) {
-            return Judgement::Refuse(reason);
+            return Validity::Refuse(reason);
         }
     }
     let is_omitted = |(seat, selected): (&Seat, &bool)| *selected && !set.contains_key(&seat.key);
     if !view.is_late && view.selected.iter().any(is_omitted) {
-        return Judgement::Refuse(Reason::OmitsValidators);
+        return Validity::Refuse(Reason::OmitsValidators);
     }
     match view.decided {
-        None => return Judgement::Wait(Reason::AttestationUndecided),
+        None => return Validity::Wait(Reason::AttestationUndecided),
         Some(decided) if set.values().any(|aggregate| aggregate.data() != decided) => {
-            return Judgement::Refuse(Reason::NotTheDecidedValue);
+            return Validity::Refuse(Reason::NotTheDecidedValue);
         }
         Some(_) => {}
     }
@@ -122,20 +122,20 @@ pub(crate) struct ContributionView<'a> {
 pub(crate) fn contributions(
     set: &BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>,
     view: &ContributionView<'_>,
-) -> Judgement {
+) -> Validity {
     if let Err(reason) = intrinsic_contributions(set, view.slot) {
-        return Judgement::Refuse(reason);
+        return Validity::Refuse(reason);
     }
-    let Some(members) = view.members else { return Judgement::Wait(Reason::DutiesUnknown) };
+    let Some(members) = view.members else { return Validity::Wait(Reason::DutiesUnknown) };
     let mut is_block_missing = false;
     for (key, contributions) in set {
         if let Err(reason) = check_membership(key, contributions, members, view.selected) {
-            return Judgement::Refuse(reason);
+            return Validity::Refuse(reason);
         }
         match view.blocks.get(key) {
             None => is_block_missing = true,
             Some(block) if contributions.iter().any(|one| one.beacon_block_root() != *block) => {
-                return Judgement::Refuse(Reason::OtherBlock);
+                return Validity::Refuse(Reason::OtherBlock);
             }
             Some(_) => {}
         }
@@ -145,10 +145,10 @@ pub(crate) fn contributions(
         *selected && view.blocks.contains_key(&seat.key) && !set.contains_key(&seat.key)
     };
     if !view.is_late && view.selected.iter().any(is_omitted) {
-        return Judgement::Refuse(Reason::OmitsValidators);
+        return Validity::Refuse(Reason::OmitsValidators);
     }
     if is_block_missing && !view.is_late {
-        return Judgement::Wait(Reason::SyncMessageIncomplete);
+        return Validity::Wait(Reason::SyncMessageIncomplete);
     }
     let is_thin = |own: &BTreeMap<GroupKey, Vec<SyncCommitteeContribution>>| {
         set.iter().any(|(key, contributions)| {
@@ -216,13 +216,13 @@ pub(super) fn intrinsic_contributions(
 ///
 /// A node that has just started may know of no aggregator: validator clients request selections once an epoch, and Charon does not
 /// repeat them. Such a node has nothing to request from the local beacon node, and its peers need its vote now.
-fn compare(is_thin: Option<bool>, selected: &BTreeMap<Seat, bool>, is_late: bool) -> Judgement {
+fn compare(is_thin: Option<bool>, selected: &BTreeMap<Seat, bool>, is_late: bool) -> Validity {
     match is_thin {
-        _ if is_late => Judgement::Accept,
-        None if !selected.values().any(|is_selected| *is_selected) => Judgement::Accept,
-        None => Judgement::Wait(Reason::OwnViewMissing),
-        Some(true) => Judgement::Refuse(Reason::ThinAggregate),
-        Some(false) => Judgement::Accept,
+        _ if is_late => Validity::Accept,
+        None if !selected.values().any(|is_selected| *is_selected) => Validity::Accept,
+        None => Validity::Wait(Reason::OwnViewMissing),
+        Some(true) => Validity::Refuse(Reason::ThinAggregate),
+        Some(false) => Validity::Accept,
     }
 }
 

@@ -3,7 +3,7 @@
 use cluster::GroupKey;
 use eth::{Address, Fork, Hash32, Proposal, Root, SignatureBytes, Slot};
 
-use super::Judgement;
+use super::Validity;
 use crate::{BlockPosition, BlockStatus, FetchInfo, HeadPayload, ProposerSlot, Reason};
 
 /// What the local block must pay before a leader's empty payload is refused: 0.01 ETH. Honest execution clients sometimes build an
@@ -92,39 +92,39 @@ impl OwnBlock {
 }
 
 /// Judges a block for a slot.
-pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
+pub(crate) fn proposer(key: GroupKey, proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let slot = (view.slot, view.fork);
     if let Err(reason) = intrinsic(proposal, slot, view.fee_recipients, view.takes_builders) {
-        return Judgement::Refuse(reason);
+        return Validity::Refuse(reason);
     }
     // The signature does not cover blobs, so a block that others have decided without them is still worth signing: the
     // beacon node that built it may have them.
     if !proposal.blobs_fit() {
-        return Judgement::Refuse(Reason::BlobsMissing);
+        return Validity::Refuse(Reason::BlobsMissing);
     }
-    let Some(duty) = view.proposer else { return Judgement::Wait(Reason::DutiesUnknown) };
+    let Some(duty) = view.proposer else { return Validity::Wait(Reason::DutiesUnknown) };
     if key != duty.key || proposal.proposer_index() != duty.validator {
-        return Judgement::Refuse(Reason::WrongProposer);
+        return Validity::Refuse(Reason::WrongProposer);
     }
     match (view.randao_reveal, view.parent) {
-        (Some(reveal), _) if reveal != proposal.randao_reveal() => Judgement::Refuse(Reason::WrongRandao),
-        (None, _) => Judgement::Wait(Reason::RandaoIncomplete),
-        (Some(_), None) => Judgement::Wait(Reason::ParentUnknown),
-        (Some(_), Some(BlockStatus::Unknown)) => Judgement::Refuse(Reason::ParentUnknown),
-        (Some(_), Some(BlockStatus::Optimistic)) => Judgement::Wait(Reason::BlockOptimistic),
+        (Some(reveal), _) if reveal != proposal.randao_reveal() => Validity::Refuse(Reason::WrongRandao),
+        (None, _) => Validity::Wait(Reason::RandaoIncomplete),
+        (Some(_), None) => Validity::Wait(Reason::ParentUnknown),
+        (Some(_), Some(BlockStatus::Unknown)) => Validity::Refuse(Reason::ParentUnknown),
+        (Some(_), Some(BlockStatus::Optimistic)) => Validity::Wait(Reason::BlockOptimistic),
         (Some(_), Some(BlockStatus::Known { .. })) => compared(proposal, view),
     }
 }
 
 /// Compares a valid block with the local beacon node's chain and block.
-fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
+fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if is_stale(proposal, view) {
-        return Judgement::Refuse(Reason::StaleParent);
+        return Validity::Refuse(Reason::StaleParent);
     }
-    let of_payment = if is_payment_judged(view) { payment(proposal, view) } else { Judgement::Accept };
+    let of_payment = if is_payment_validated(view) { payment(proposal, view) } else { Validity::Accept };
     match (parent_payload(proposal, view), of_payment) {
         // A refusal frees the round for the next leader, so it does not wait for the other rule.
-        (Judgement::Accept, _) | (Judgement::Wait(_), Judgement::Refuse(_)) => of_payment,
+        (Validity::Accept, _) | (Validity::Wait(_), Validity::Refuse(_)) => of_payment,
         (of_parent_payload, _) => of_parent_payload,
     }
 }
@@ -133,63 +133,63 @@ fn compared(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
 ///
 /// A low bid is the only dishonest value from which a leader profits. One honest node without a good block of its own would accept the
 /// bid and so make its peers lenient. Therefore, in the first round, each node that can judge the bid decides for itself.
-fn is_payment_judged(view: &ProposerView<'_>) -> bool {
+fn is_payment_validated(view: &ProposerView<'_>) -> bool {
     if !view.is_lenient {
         return true;
     }
     let Some(bid_gwei) = view.bid_gwei else { return false };
-    let can_judge = bid_gwei == 0 || matches!(view.alternative, Alternative::Built(_));
-    view.is_first_round && (can_judge || !view.is_seconded)
+    let can_validate = bid_gwei == 0 || matches!(view.alternative, Alternative::Built(_));
+    view.is_first_round && (can_validate || !view.is_seconded)
 }
 
 /// Refuses a block that drops its parent's payload although the local block keeps that payload (Gloas).
 ///
 /// The fork choice keeps a payload that came in time, and orphans a block that drops it. An honest leader builds such a block if its
 /// beacon node lacks the payload. Several beacon nodes may lack it, so a node that has the payload does not give in to its peers' votes.
-fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
+fn parent_payload(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     if view.fork < Fork::Gloas || view.is_late {
-        return Judgement::Accept;
+        return Validity::Accept;
     }
     let Alternative::Built(own) = view.alternative else {
         return parent_payload_without_own_block(proposal, view);
     };
     if own.parent != proposal.parent_root() || own.parent_payload == proposal.parent_payload() {
-        return Judgement::Accept;
+        return Validity::Accept;
     }
     // On one parent only two payloads can be built upon. So exactly one of the two blocks drops the parent's payload.
     match own.keeps_parents_payload {
-        Some(true) => Judgement::Refuse(Reason::ParentPayloadDropped),
-        Some(false) => Judgement::Accept,
-        None if view.is_lenient => Judgement::Accept,
-        None => Judgement::Refuse(Reason::ParentPayloadDropped),
+        Some(true) => Validity::Refuse(Reason::ParentPayloadDropped),
+        Some(false) => Validity::Accept,
+        None if view.is_lenient => Validity::Accept,
+        None => Validity::Refuse(Reason::ParentPayloadDropped),
     }
 }
 
 /// Judges the payload that a block builds on by what the local beacon nodes have told of its parent.
-fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
+fn parent_payload_without_own_block(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     // A payload that is present may have come too late to build on. Only a built block tells, so this node follows its peers.
     if view.has_own_block_failed && view.is_seconded {
-        return Judgement::Accept;
+        return Validity::Accept;
     }
 
     let is_own_block_awaited = matches!(view.alternative, Alternative::Awaited);
     let Some(payload) = view.parents_payload else {
         if is_own_block_awaited && !view.is_seconded {
-            return Judgement::Wait(Reason::OwnViewMissing);
+            return Validity::Wait(Reason::OwnViewMissing);
         }
-        return Judgement::Accept;
+        return Validity::Accept;
     };
     if proposal.parent_payload() == Some(payload.hash) {
-        return Judgement::Accept;
+        return Validity::Accept;
     }
     match payload.is_present {
-        Some(true) => Judgement::Refuse(Reason::ParentPayloadDropped),
-        Some(false) if view.is_seconded => Judgement::Accept,
+        Some(true) => Validity::Refuse(Reason::ParentPayloadDropped),
+        Some(false) if view.is_seconded => Validity::Accept,
         // A beacon node need not announce that its head's payload has arrived, so its block is the better evidence.
-        _ if is_own_block_awaited => Judgement::Wait(Reason::OwnViewMissing),
-        Some(false) => Judgement::Accept,
-        None if view.is_seconded => Judgement::Accept,
-        None => Judgement::Refuse(Reason::ParentPayloadDropped),
+        _ if is_own_block_awaited => Validity::Wait(Reason::OwnViewMissing),
+        Some(false) => Validity::Accept,
+        None if view.is_seconded => Validity::Accept,
+        None => Validity::Refuse(Reason::ParentPayloadDropped),
     }
 }
 
@@ -204,21 +204,21 @@ fn is_stale(proposal: &Proposal, view: &ProposerView<'_>) -> bool {
 }
 
 /// Compares what the block pays with what the local block pays. Only a bid and an empty payload show what they pay.
-fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Judgement {
+fn payment(proposal: &Proposal, view: &ProposerView<'_>) -> Validity {
     let bid = view.bid_gwei;
     if bid.is_none() && !proposal.is_payload_empty() {
-        return Judgement::Accept;
+        return Validity::Accept;
     }
     let is_enough = match (view.alternative, bid) {
         // No block pays less, so this takes no comparison. The refusal ends if the local block turns out to be as poor.
         (Alternative::Awaited | Alternative::Missing, Some(0)) => false,
-        (Alternative::Awaited, _) => return Judgement::Wait(Reason::OwnViewMissing),
+        (Alternative::Awaited, _) => return Validity::Wait(Reason::OwnViewMissing),
         (Alternative::Missing, Some(bid)) => bid >= view.min_bid_gwei,
         (Alternative::Missing, None) => true,
         (Alternative::Built(own), Some(bid)) => is_fair_bid(bid, own, view),
         (Alternative::Built(own), None) => own.pays_gwei.is_none_or(|pays| pays < WORTH_A_ROUND_GWEI),
     };
-    if is_enough { Judgement::Accept } else { Judgement::Refuse(Reason::PaysTooLittle) }
+    if is_enough { Validity::Accept } else { Validity::Refuse(Reason::PaysTooLittle) }
 }
 
 /// Whether a bid pays enough compared with the local block. Without this rule a leader could take a bid of zero from its own builder,

@@ -56,7 +56,7 @@ fn set() -> BTreeMap<GroupKey, AttesterDatum> {
 }
 
 /// What is made of a set by a node that knows everything.
-fn judged(set: &BTreeMap<GroupKey, AttesterDatum>, own: Option<AttestationData>, is_late: bool) -> Judgement {
+fn outcome(set: &BTreeMap<GroupKey, AttesterDatum>, own: Option<AttestationData>, is_late: bool) -> Validity {
     let (spec, on_duty) = (spec(), on_duty());
     let (on_duty, own, head) = (Some(&on_duty), own.as_ref(), KNOWN);
     attester(
@@ -77,52 +77,49 @@ fn judged(set: &BTreeMap<GroupKey, AttesterDatum>, own: Option<AttestationData>,
 #[test]
 fn attestation_data_is_judged_field_by_field() {
     type Change = fn(&mut BTreeMap<GroupKey, AttesterDatum>);
-    let every: [(Change, Judgement); 19] = [
-        (|_| {}, Judgement::Accept),
-        (|set| last(set, |datum| datum.data.slot.0 += 1), Judgement::Refuse(Reason::WrongSlot)),
-        (|set| last(set, |datum| datum.duty.slot.0 += 1), Judgement::Refuse(Reason::WrongSlot)),
-        (|set| last(set, |datum| datum.data.source.root = Root::ZERO), Judgement::Refuse(Reason::WrongSlot)),
+    let every: [(Change, Validity); 19] = [
+        (|_| {}, Validity::Accept),
+        (|set| last(set, |datum| datum.data.slot.0 += 1), Validity::Refuse(Reason::WrongSlot)),
+        (|set| last(set, |datum| datum.duty.slot.0 += 1), Validity::Refuse(Reason::WrongSlot)),
+        (|set| last(set, |datum| datum.data.source.root = Root::ZERO), Validity::Refuse(Reason::WrongSlot)),
         (
             |set| last(set, |datum| datum.duty.validator_committee_index = 1),
-            Judgement::Refuse(Reason::WrongCommittee),
+            Validity::Refuse(Reason::WrongCommittee),
         ),
-        (
-            |set| each(set, |datum| datum.data.source.epoch.0 = 0),
-            Judgement::Refuse(Reason::CheckpointsDiffer),
-        ),
-        (|set| each(set, |datum| datum.data.beacon_block_root = Root([8; 32])), Judgement::Accept),
-        (BTreeMap::clear, Judgement::Refuse(Reason::WrongKindOfValue)),
-        (|set| each(set, |datum| datum.data.slot.0 += 1), Judgement::Refuse(Reason::WrongSlot)),
-        (|set| each(set, |datum| datum.duty.slot.0 += 1), Judgement::Refuse(Reason::WrongSlot)),
+        (|set| each(set, |datum| datum.data.source.epoch.0 = 0), Validity::Refuse(Reason::CheckpointsDiffer)),
+        (|set| each(set, |datum| datum.data.beacon_block_root = Root([8; 32])), Validity::Accept),
+        (BTreeMap::clear, Validity::Refuse(Reason::WrongKindOfValue)),
+        (|set| each(set, |datum| datum.data.slot.0 += 1), Validity::Refuse(Reason::WrongSlot)),
+        (|set| each(set, |datum| datum.duty.slot.0 += 1), Validity::Refuse(Reason::WrongSlot)),
         (
             |set| first(set, |datum| datum.data.beacon_block_root = Root([8; 32])),
-            Judgement::Refuse(Reason::WrongSlot),
+            Validity::Refuse(Reason::WrongSlot),
         ),
-        (|set| each(set, |datum| datum.data.index.0 = 1), Judgement::Refuse(Reason::WrongCommittee)),
+        (|set| each(set, |datum| datum.data.index.0 = 1), Validity::Refuse(Reason::WrongCommittee)),
         (
             |set| first(set, |datum| datum.duty.committee_index.0 = 1),
-            Judgement::Refuse(Reason::WrongCommittee),
+            Validity::Refuse(Reason::WrongCommittee),
         ),
-        (|set| each(set, |datum| datum.data.target.epoch.0 = 3), Judgement::Refuse(Reason::WrongEpoch)),
-        (|set| each(set, |datum| datum.data.source.epoch.0 = 2), Judgement::Refuse(Reason::WrongEpoch)),
+        (|set| each(set, |datum| datum.data.target.epoch.0 = 3), Validity::Refuse(Reason::WrongEpoch)),
+        (|set| each(set, |datum| datum.data.source.epoch.0 = 2), Validity::Refuse(Reason::WrongEpoch)),
         (
             |set| each(set, |datum| datum.data.source.root = Root::ZERO),
-            Judgement::Refuse(Reason::CheckpointsDiffer),
+            Validity::Refuse(Reason::CheckpointsDiffer),
         ),
         (
             |set| each(set, |datum| datum.data.target.root = Root::ZERO),
-            Judgement::Refuse(Reason::CheckpointsDiffer),
+            Validity::Refuse(Reason::CheckpointsDiffer),
         ),
-        (|set| set.retain(|known, _| *known != key(1)), Judgement::Refuse(Reason::OmitsValidators)),
+        (|set| set.retain(|known, _| *known != key(1)), Validity::Refuse(Reason::OmitsValidators)),
         (
             |set| set.extend([(key(9), AttesterDatum { data: data(), duty: place(9) })]),
-            Judgement::Refuse(Reason::ForeignValidator),
+            Validity::Refuse(Reason::ForeignValidator),
         ),
     ];
-    for (row, (change, judgement)) in every.into_iter().enumerate() {
+    for (row, (change, validity)) in every.into_iter().enumerate() {
         let mut set = set();
         change(&mut set);
-        assert_eq!(judged(&set, Some(data()), false), judgement, "row {row}");
+        assert_eq!(outcome(&set, Some(data()), false), validity, "row {row}");
     }
 }
 
@@ -130,7 +127,7 @@ fn attestation_data_is_judged_field_by_field() {
 fn a_tolerated_target_changes_nothing_about_the_source_and_needs_a_head_that_descends_from_it() {
     let (spec, on_duty, late) = (spec(), on_duty(), Root([8; 32]));
     let own = AttestationData { beacon_block_root: data().target.root, ..data() };
-    let judged = |head: Root, source: Root| {
+    let validated = |head: Root, source: Root| {
         let mut set = set();
         each(&mut set, |datum| {
             (datum.data.beacon_block_root, datum.data.source.root, datum.data.target.root) =
@@ -148,9 +145,9 @@ fn a_tolerated_target_changes_nothing_about_the_source_and_needs_a_head_that_des
         };
         attester(&set, &view)
     };
-    assert_eq!(judged(late, own.source.root), Judgement::Accept);
-    assert_eq!(judged(late, late), Judgement::Refuse(Reason::CheckpointsDiffer));
-    assert_eq!(judged(own.beacon_block_root, own.source.root), Judgement::Refuse(Reason::HeadOffTarget));
+    assert_eq!(validated(late, own.source.root), Validity::Accept);
+    assert_eq!(validated(late, late), Validity::Refuse(Reason::CheckpointsDiffer));
+    assert_eq!(validated(own.beacon_block_root, own.source.root), Validity::Refuse(Reason::HeadOffTarget));
 }
 
 /// From Gloas on the index says whether the block's payload was there (EIP-7732).
@@ -169,23 +166,23 @@ fn the_index_of_attestation_data_has_two_values_from_gloas_on() {
 fn what_a_vote_says_of_a_payload_is_held_against_the_block_and_the_own_view() {
     let spec = Spec::local(Preset::Minimal, spec().genesis, 12_000, Fork::Gloas);
     let of_slot = Some(BlockStatus::Known { is_of_slot: true });
-    let too_early = Judgement::Refuse(Reason::PayloadTooEarly);
-    let differs = Judgement::Refuse(Reason::PayloadDiffers);
+    let too_early = Validity::Refuse(Reason::PayloadTooEarly);
+    let differs = Validity::Refuse(Reason::PayloadDiffers);
     let every = [
-        ((0, 0), of_slot, false, Judgement::Accept),
+        ((0, 0), of_slot, false, Validity::Accept),
         ((1, 1), of_slot, false, too_early),
         ((1, 1), of_slot, true, too_early),
         ((1, 0), of_slot, true, too_early),
-        ((1, 1), KNOWN, false, Judgement::Accept),
+        ((1, 1), KNOWN, false, Validity::Accept),
         ((1, 0), KNOWN, false, differs),
         ((0, 1), KNOWN, false, differs),
-        ((1, 0), KNOWN, true, Judgement::Accept),
-        ((0, 1), KNOWN, true, Judgement::Accept),
-        ((1, 1), None, false, Judgement::Wait(Reason::HeadUnknown)),
-        ((1, 1), Some(BlockStatus::Unknown), false, Judgement::Accept),
+        ((1, 0), KNOWN, true, Validity::Accept),
+        ((0, 1), KNOWN, true, Validity::Accept),
+        ((1, 1), None, false, Validity::Wait(Reason::HeadUnknown)),
+        ((1, 1), Some(BlockStatus::Unknown), false, Validity::Accept),
     ];
     let on_duty = on_duty();
-    let judged = |root, (told, own), head, is_late| {
+    let validated = |root, (told, own), head, is_late| {
         let mut set = set();
         each(&mut set, |datum| {
             datum.data.index.0 = told;
@@ -208,14 +205,14 @@ fn what_a_vote_says_of_a_payload_is_held_against_the_block_and_the_own_view() {
         )
     };
     let own_head = data().beacon_block_root;
-    for (row, (indices, head, is_late, judgement)) in every.into_iter().enumerate() {
-        assert_eq!(judged(own_head, indices, head, is_late), judgement, "row {row}");
+    for (row, (indices, head, is_late, validity)) in every.into_iter().enumerate() {
+        assert_eq!(validated(own_head, indices, head, is_late), validity, "row {row}");
     }
     // The own view is of another block, and says nothing of this one's payload.
-    assert_eq!(judged(Root([8; 32]), (1, 0), KNOWN, false), Judgement::Accept);
+    assert_eq!(validated(Root([8; 32]), (1, 0), KNOWN, false), Validity::Accept);
     let unknown = Some(BlockStatus::Unknown);
-    assert_eq!(judged(Root([8; 32]), (0, 0), unknown, true), Judgement::Accept);
-    assert_eq!(judged(Root([8; 32]), (1, 0), unknown, true), Judgement::Refuse(Reason::HeadUnknown));
+    assert_eq!(validated(Root([8; 32]), (0, 0), unknown, true), Validity::Accept);
+    assert_eq!(validated(Root([8; 32]), (1, 0), unknown, true), Validity::Refuse(Reason::HeadUnknown));
 }
 
 fn each(set: &mut BTreeMap<GroupKey, AttesterDatum>, change: impl Fn(&mut AttesterDatum)) {
@@ -232,7 +229,7 @@ fn last(set: &mut BTreeMap<GroupKey, AttesterDatum>, change: impl Fn(&mut Attest
 
 #[test]
 fn what_is_not_known_is_waited_for() {
-    assert_eq!(judged(&set(), None, false), Judgement::Wait(Reason::OwnViewMissing));
+    assert_eq!(outcome(&set(), None, false), Validity::Wait(Reason::OwnViewMissing));
     let spec = spec();
     let (own, head, is_late) = (data(), None, false);
     let view = AttesterView {
@@ -245,10 +242,10 @@ fn what_is_not_known_is_waited_for() {
         is_target_tolerated: false,
         is_late,
     };
-    assert_eq!(attester(&set(), &view), Judgement::Wait(Reason::DutiesUnknown));
+    assert_eq!(attester(&set(), &view), Validity::Wait(Reason::DutiesUnknown));
     let nobody = BTreeMap::new();
     let view = AttesterView { on_duty: Some(&nobody), ..view };
-    assert_eq!(attester(&set(), &view), Judgement::Refuse(Reason::ForeignValidator), "nobody is known");
+    assert_eq!(attester(&set(), &view), Validity::Refuse(Reason::ForeignValidator), "nobody is known");
 }
 
 #[test]
@@ -256,7 +253,7 @@ fn a_vote_for_a_block_that_nobody_knows_is_not_cast() {
     let mut set = set();
     each(&mut set, |datum| datum.data.beacon_block_root = Root([8; 32]));
     let (spec, on_duty, own) = (spec(), on_duty(), data());
-    let judged = |set: &BTreeMap<GroupKey, AttesterDatum>, head, is_late| {
+    let validated = |set: &BTreeMap<GroupKey, AttesterDatum>, head, is_late| {
         let (on_duty, own) = (Some(&on_duty), Some(&own));
         attester(
             set,
@@ -273,18 +270,18 @@ fn a_vote_for_a_block_that_nobody_knows_is_not_cast() {
         )
     };
     let unknown = Some(BlockStatus::Unknown);
-    assert_eq!(judged(&set, KNOWN, false), Judgement::Accept);
-    assert_eq!(judged(&set, None, false), Judgement::Wait(Reason::HeadUnknown));
-    assert_eq!(judged(&set, unknown, false), Judgement::Refuse(Reason::HeadUnknown));
-    assert_eq!(judged(&set, unknown, true), Judgement::Accept, "an honest leader had its round");
+    assert_eq!(validated(&set, KNOWN, false), Validity::Accept);
+    assert_eq!(validated(&set, None, false), Validity::Wait(Reason::HeadUnknown));
+    assert_eq!(validated(&set, unknown, false), Validity::Refuse(Reason::HeadUnknown));
+    assert_eq!(validated(&set, unknown, true), Validity::Accept, "an honest leader had its round");
     // Of a head that the own beacon node has not verified, no number of rounds makes one that it has.
     for is_late in [false, true] {
-        let judgement = judged(&set, Some(BlockStatus::Optimistic), is_late);
-        assert_eq!(judgement, Judgement::Wait(Reason::BlockOptimistic), "{is_late}");
+        let validity = validated(&set, Some(BlockStatus::Optimistic), is_late);
+        assert_eq!(validity, Validity::Wait(Reason::BlockOptimistic), "{is_late}");
     }
-    assert_eq!(judged(&set, None, true), Judgement::Wait(Reason::HeadUnknown), "it may be such a one");
+    assert_eq!(validated(&set, None, true), Validity::Wait(Reason::HeadUnknown), "it may be such a one");
     each(&mut set, |datum| datum.data.beacon_block_root = datum.data.target.root);
-    assert_eq!(judged(&set, None, false), Judgement::Accept, "nothing came since the epoch began");
+    assert_eq!(validated(&set, None, false), Validity::Accept, "nothing came since the epoch began");
 }
 
 #[test]
@@ -293,7 +290,7 @@ fn a_head_that_does_not_descend_from_the_target_is_refused_in_every_round() {
     each(&mut set, |datum| datum.data.beacon_block_root = Root([8; 32]));
     let (spec, on_duty, own) = (spec(), on_duty(), data());
     for is_late in [false, true] {
-        let judged = |checkpoint_of_head| {
+        let validated = |checkpoint_of_head| {
             let (on_duty, own, head) = (Some(&on_duty), Some(&own), KNOWN);
             attester(
                 &set,
@@ -309,8 +306,8 @@ fn a_head_that_does_not_descend_from_the_target_is_refused_in_every_round() {
                 },
             )
         };
-        assert_eq!(judged(Some(own.target.root)), Judgement::Accept);
-        assert_eq!(judged(Some(Root([8; 32]))), Judgement::Refuse(Reason::HeadOffTarget));
+        assert_eq!(validated(Some(own.target.root)), Validity::Accept);
+        assert_eq!(validated(Some(Root([8; 32]))), Validity::Refuse(Reason::HeadOffTarget));
     }
 }
 
@@ -318,9 +315,9 @@ fn a_head_that_does_not_descend_from_the_target_is_refused_in_every_round() {
 fn validators_may_be_left_out_late_but_never_added() {
     let mut set = set();
     set.pop_first();
-    assert_eq!(judged(&set, Some(data()), true), Judgement::Accept);
+    assert_eq!(outcome(&set, Some(data()), true), Validity::Accept);
     set.insert(key(9), AttesterDatum { data: data(), duty: place(9) });
-    assert_eq!(judged(&set, Some(data()), true), Judgement::Refuse(Reason::ForeignValidator));
+    assert_eq!(outcome(&set, Some(data()), true), Validity::Refuse(Reason::ForeignValidator));
 }
 
 #[test]
@@ -424,7 +421,7 @@ fn votes_on_a_payload_are_judged_field_by_field() {
     let other_slot = PayloadAttestationData { slot: Slot(SLOT.0 + 1), ..VOTE };
     let mut torn = votes(&[1], VOTE);
     torn.extend(votes(&[2], absent));
-    let (accept, refuse) = (Judgement::Accept, Judgement::Refuse);
+    let (accept, refuse) = (Validity::Accept, Validity::Refuse);
     // In time, and after as many rounds as there may be liars.
     let every = [
         (votes(&[1, 2], VOTE), [accept, accept]),
@@ -436,18 +433,18 @@ fn votes_on_a_payload_are_judged_field_by_field() {
         (torn, [refuse(Reason::WrongSlot); 2]),
         (votes(&[], VOTE), [refuse(Reason::WrongKindOfValue); 2]),
     ];
-    for (row, (votes, judgements)) in every.iter().enumerate() {
+    for (row, (votes, validities)) in every.iter().enumerate() {
         assert_eq!(
             [false, true].map(|is_late| payload_votes(votes, &view(is_late))),
-            *judgements,
+            *validities,
             "row {row}"
         );
     }
-    let judge = |view| payload_votes(&votes(&[1, 2], VOTE), &view);
+    let validate = |view| payload_votes(&votes(&[1, 2], VOTE), &view);
     let unknown = PayloadVoteView { members: None, ..view(true) };
-    assert_eq!(judge(unknown), Judgement::Wait(Reason::DutiesUnknown));
+    assert_eq!(validate(unknown), Validity::Wait(Reason::DutiesUnknown));
     let blind = PayloadVoteView { own: None, ..view(true) };
-    assert_eq!(judge(blind), Judgement::Wait(Reason::OwnViewMissing));
+    assert_eq!(validate(blind), Validity::Wait(Reason::OwnViewMissing));
 }
 
 #[test]

@@ -5,30 +5,26 @@ use super::*;
 #[test]
 fn a_block_is_judged_field_by_field() {
     type Change = fn(&mut BlockContents);
-    let every: [(Change, Judgement); 5] = [
-        (|_| {}, Judgement::Accept),
-        (|contents| contents.block.slot.0 += 1, Judgement::Refuse(Reason::WrongSlot)),
-        (|contents| contents.block.proposer_index.0 += 1, Judgement::Refuse(Reason::WrongProposer)),
+    let every: [(Change, Validity); 5] = [
+        (|_| {}, Validity::Accept),
+        (|contents| contents.block.slot.0 += 1, Validity::Refuse(Reason::WrongSlot)),
+        (|contents| contents.block.proposer_index.0 += 1, Validity::Refuse(Reason::WrongProposer)),
         (
             |contents| contents.block.body.randao_reveal = SignatureBytes([5; 96]),
-            Judgement::Refuse(Reason::WrongRandao),
+            Validity::Refuse(Reason::WrongRandao),
         ),
         (
             |contents| contents.block.body.execution_payload.fee_recipient = Address::ZERO,
-            Judgement::Refuse(Reason::WrongFeeRecipient),
+            Validity::Refuse(Reason::WrongFeeRecipient),
         ),
     ];
-    for (row, (change, judgement)) in every.into_iter().enumerate() {
-        assert_eq!(proposer(key(1), &block(change), &proposer_view(&PROPOSER)), judgement, "row {row}");
+    for (row, (change, validity)) in every.into_iter().enumerate() {
+        assert_eq!(proposer(key(1), &block(change), &proposer_view(&PROPOSER)), validity, "row {row}");
     }
     let good = block(|_| {});
-    assert_eq!(proposer(key(2), &good, &proposer_view(&PROPOSER)), Judgement::Refuse(Reason::WrongProposer));
+    assert_eq!(proposer(key(2), &good, &proposer_view(&PROPOSER)), Validity::Refuse(Reason::WrongProposer));
     let later = ProposerView { fork: Fork::Gloas, ..proposer_view(&PROPOSER) };
-    assert_eq!(
-        proposer(key(1), &good, &later),
-        Judgement::Refuse(Reason::WrongKindOfValue),
-        "another fork's"
-    );
+    assert_eq!(proposer(key(1), &good, &later), Validity::Refuse(Reason::WrongKindOfValue), "another fork's");
 }
 
 #[test]
@@ -37,11 +33,11 @@ fn a_builders_block_is_taken_only_where_it_is_wanted() {
         BlindedBeaconBlock { slot: SLOT, proposer_index: ValidatorIndex(1), ..BlindedBeaconBlock::default() };
     block.body.randao_reveal = REVEAL;
     let block = Proposal::new(Fork::Fulu, &block).expect("Fulu has these containers");
-    for (takes_builders, judgement) in
-        [(true, Judgement::Accept), (false, Judgement::Refuse(Reason::BuilderNotWanted))]
+    for (takes_builders, validity) in
+        [(true, Validity::Accept), (false, Validity::Refuse(Reason::BuilderNotWanted))]
     {
         let view = ProposerView { takes_builders, ..proposer_view(&PROPOSER) };
-        assert_eq!(proposer(key(1), &block, &view), judgement);
+        assert_eq!(proposer(key(1), &block, &view), validity);
     }
 }
 
@@ -57,30 +53,30 @@ fn a_block_of_gloas_is_judged_by_its_bid_and_its_payload() {
     (bid.builder_index, envelope.builder_index) = (SELF_BUILD, SELF_BUILD);
     (envelope.payload.slot_number, envelope.payload.fee_recipient) = (SLOT.0, FEES);
     envelope.beacon_block_root = contents.block.root();
-    let judge = |proposal: Result<Proposal, eth::DecodeError>, takes_builders| {
+    let validate = |proposal: Result<Proposal, eth::DecodeError>, takes_builders| {
         let view = ProposerView { fork: Fork::Gloas, takes_builders, ..proposer_view(&PROPOSER) };
         proposer(key(1), &proposal.expect("Gloas has such blocks"), &view)
     };
-    let own = |contents: &gloas::BlockContents| judge(Proposal::new(Fork::Gloas, contents), false);
-    assert_eq!(own(&contents), Judgement::Accept);
+    let own = |contents: &gloas::BlockContents| validate(Proposal::new(Fork::Gloas, contents), false);
+    assert_eq!(own(&contents), Validity::Accept);
     let mut changed = contents.clone();
     changed.execution_payload_envelope.payload.fee_recipient = Address::ZERO;
-    assert_eq!(own(&changed), Judgement::Refuse(Reason::WrongFeeRecipient));
+    assert_eq!(own(&changed), Validity::Refuse(Reason::WrongFeeRecipient));
     let mut changed = contents.clone();
     changed.execution_payload_envelope.payload.gas_limit = 1;
-    assert_eq!(own(&changed), Judgement::Refuse(Reason::PayloadMissing), "another payload");
+    assert_eq!(own(&changed), Validity::Refuse(Reason::PayloadMissing), "another payload");
 
     let mut block = contents.block;
     let mut alone = |builder_index, fee_recipient, takes_builders| {
         let bid = &mut block.body.signed_execution_payload_bid.message;
         (bid.builder_index, bid.fee_recipient) = (builder_index, fee_recipient);
-        judge(Proposal::new(Fork::Gloas, &block), takes_builders)
+        validate(Proposal::new(Fork::Gloas, &block), takes_builders)
     };
-    assert_eq!(alone(5, FEES, true), Judgement::Accept);
-    assert_eq!(alone(5, FEES, false), Judgement::Accept, "the chain enforces the payment");
-    assert_eq!(alone(5, Address::ZERO, false), Judgement::Refuse(Reason::WrongFeeRecipient));
-    assert_eq!(alone(5, Address::ZERO, true), Judgement::Refuse(Reason::WrongFeeRecipient));
-    assert_eq!(alone(SELF_BUILD, FEES, true), Judgement::Refuse(Reason::PayloadMissing), "one node has it");
+    assert_eq!(alone(5, FEES, true), Validity::Accept);
+    assert_eq!(alone(5, FEES, false), Validity::Accept, "the chain enforces the payment");
+    assert_eq!(alone(5, Address::ZERO, false), Validity::Refuse(Reason::WrongFeeRecipient));
+    assert_eq!(alone(5, Address::ZERO, true), Validity::Refuse(Reason::WrongFeeRecipient));
+    assert_eq!(alone(SELF_BUILD, FEES, true), Validity::Refuse(Reason::PayloadMissing), "one node has it");
 }
 
 #[test]
@@ -90,7 +86,7 @@ fn a_block_without_its_blobs_is_refused_however_late_it_is() {
     });
     for is_lenient in [false, true] {
         let view = ProposerView { is_lenient, ..proposer_view(&PROPOSER) };
-        assert_eq!(proposer(key(1), &lacking, &view), Judgement::Refuse(Reason::BlobsMissing));
+        assert_eq!(proposer(key(1), &lacking, &view), Validity::Refuse(Reason::BlobsMissing));
     }
 }
 
@@ -112,16 +108,16 @@ fn own_block(has_bid: bool, pays_gwei: Option<u64>) -> Alternative {
 #[test]
 fn a_block_may_leave_out_only_one_late_block() {
     let on = |parent| block(|contents| contents.block.parent_root = Root([parent; 32]));
-    for (parent, later_blocks, is_head_timely, is_lenient, judgement) in [
-        (2, 0, true, false, Judgement::Accept),
-        (2, 1, false, false, Judgement::Accept),
-        (2, 1, true, false, Judgement::Refuse(Reason::StaleParent)),
-        (2, 2, false, false, Judgement::Refuse(Reason::StaleParent)),
-        (2, 1, true, true, Judgement::Accept),
-        (2, 2, true, true, Judgement::Refuse(Reason::StaleParent)),
-        (2, 2, false, true, Judgement::Refuse(Reason::StaleParent)),
+    for (parent, later_blocks, is_head_timely, is_lenient, validity) in [
+        (2, 0, true, false, Validity::Accept),
+        (2, 1, false, false, Validity::Accept),
+        (2, 1, true, false, Validity::Refuse(Reason::StaleParent)),
+        (2, 2, false, false, Validity::Refuse(Reason::StaleParent)),
+        (2, 1, true, true, Validity::Accept),
+        (2, 2, true, true, Validity::Refuse(Reason::StaleParent)),
+        (2, 2, false, true, Validity::Refuse(Reason::StaleParent)),
         // The own beacon node builds on it too.
-        (1, 2, true, false, Judgement::Accept),
+        (1, 2, true, false, Validity::Accept),
     ] {
         let alternative = own_block(false, None);
         let view = ProposerView {
@@ -132,7 +128,7 @@ fn a_block_may_leave_out_only_one_late_block() {
             ..proposer_view(&PROPOSER)
         };
         let case = format!("{parent} {later_blocks} {is_head_timely} {is_lenient}");
-        assert_eq!(proposer(key(1), &on(parent), &view), judgement, "{case}");
+        assert_eq!(proposer(key(1), &on(parent), &view), validity, "{case}");
     }
 }
 
@@ -143,18 +139,18 @@ fn an_empty_payload_is_refused_where_the_own_one_is_worth_a_round() {
         let transaction = vec![2].try_into().expect("it is short");
         contents.block.body.execution_payload.transactions.push(transaction).expect("there is room");
     });
-    for (alternative, judgement) in [
-        (Alternative::Awaited, Judgement::Wait(Reason::OwnViewMissing)),
-        (Alternative::Missing, Judgement::Accept),
-        (own_block(false, None), Judgement::Accept),
-        (own_block(false, Some(9_999_999)), Judgement::Accept),
-        (own_block(false, Some(10_000_000)), Judgement::Refuse(Reason::PaysTooLittle)),
-        (Alternative::Built(OwnBlock::of(&empty, None, &overstating())), Judgement::Accept),
+    for (alternative, validity) in [
+        (Alternative::Awaited, Validity::Wait(Reason::OwnViewMissing)),
+        (Alternative::Missing, Validity::Accept),
+        (own_block(false, None), Validity::Accept),
+        (own_block(false, Some(9_999_999)), Validity::Accept),
+        (own_block(false, Some(10_000_000)), Validity::Refuse(Reason::PaysTooLittle)),
+        (Alternative::Built(OwnBlock::of(&empty, None, &overstating())), Validity::Accept),
     ] {
         let view = ProposerView { alternative, ..proposer_view(&PROPOSER) };
-        assert_eq!(proposer(key(1), &empty, &view), judgement, "{alternative:?}");
-        assert_eq!(proposer(key(1), &full, &view), Judgement::Accept, "what it pays cannot be seen");
-        assert_eq!(proposer(key(1), &empty, &ProposerView { is_lenient: true, ..view }), Judgement::Accept);
+        assert_eq!(proposer(key(1), &empty, &view), validity, "{alternative:?}");
+        assert_eq!(proposer(key(1), &full, &view), Validity::Accept, "what it pays cannot be seen");
+        assert_eq!(proposer(key(1), &empty, &ProposerView { is_lenient: true, ..view }), Validity::Accept);
     }
 }
 
@@ -194,17 +190,16 @@ fn a_bid_is_held_against_the_minimum_and_the_own_block() {
                 ..proposer_view(&PROPOSER)
             };
             let is_enough = least.is_some_and(|least| gwei >= least);
-            let expected =
-                if is_enough { Judgement::Accept } else { Judgement::Refuse(Reason::PaysTooLittle) };
+            let expected = if is_enough { Validity::Accept } else { Validity::Refuse(Reason::PaysTooLittle) };
             let bid = with_bid(gwei);
             assert_eq!(proposer(key(1), &bid, &view()), expected, "{gwei} against {alternative:?}");
             let vouched =
                 ProposerView { is_lenient: true, is_seconded: true, is_first_round: true, ..view() };
             let follows = gwei > 0 && matches!(alternative, Alternative::Missing);
-            assert_eq!(proposer(key(1), &bid, &vouched), if follows { Judgement::Accept } else { expected });
+            assert_eq!(proposer(key(1), &bid, &vouched), if follows { Validity::Accept } else { expected });
             assert_eq!(
                 proposer(key(1), &bid, &ProposerView { is_lenient: true, ..view() }),
-                Judgement::Accept
+                Validity::Accept
             );
         }
     }
@@ -213,20 +208,20 @@ fn a_bid_is_held_against_the_minimum_and_the_own_block() {
 #[test]
 fn what_is_not_known_of_a_block_is_waited_for() {
     let good = block(|_| {});
-    let judge = |view: ProposerView<'_>| proposer(key(1), &good, &view);
+    let validate = |view: ProposerView<'_>| proposer(key(1), &good, &view);
     let view = || proposer_view(&PROPOSER);
-    assert_eq!(judge(ProposerView { proposer: None, ..view() }), Judgement::Wait(Reason::DutiesUnknown));
+    assert_eq!(validate(ProposerView { proposer: None, ..view() }), Validity::Wait(Reason::DutiesUnknown));
     assert_eq!(
-        judge(ProposerView { randao_reveal: None, ..view() }),
-        Judgement::Wait(Reason::RandaoIncomplete)
+        validate(ProposerView { randao_reveal: None, ..view() }),
+        Validity::Wait(Reason::RandaoIncomplete)
     );
-    for (parent, judgement) in [
-        (None, Judgement::Wait(Reason::ParentUnknown)),
-        (Some(BlockStatus::Unknown), Judgement::Refuse(Reason::ParentUnknown)),
-        (Some(BlockStatus::Optimistic), Judgement::Wait(Reason::BlockOptimistic)),
-        (KNOWN, Judgement::Accept),
+    for (parent, validity) in [
+        (None, Validity::Wait(Reason::ParentUnknown)),
+        (Some(BlockStatus::Unknown), Validity::Refuse(Reason::ParentUnknown)),
+        (Some(BlockStatus::Optimistic), Validity::Wait(Reason::BlockOptimistic)),
+        (KNOWN, Validity::Accept),
     ] {
-        assert_eq!(judge(ProposerView { parent, ..view() }), judgement, "{parent:?}");
+        assert_eq!(validate(ProposerView { parent, ..view() }), validity, "{parent:?}");
     }
 }
 
@@ -248,19 +243,19 @@ fn a_block_on_another_payload_than_the_own_is_refused_unless_the_own_block_is_th
             keeps_parents_payload,
         })
     };
-    let refuse = Judgement::Refuse(Reason::ParentPayloadDropped);
-    let accept = Judgement::Accept;
+    let refuse = Validity::Refuse(Reason::ParentPayloadDropped);
+    let accept = Validity::Accept;
     // The judgements are those at first, after an honest peer's vote, and after the strict rounds.
-    for (alternative, judgements) in [
+    for (alternative, validities) in [
         (own(0, 0, Some(true)), [accept, accept, accept]),
         (own(0, 1, Some(true)), [refuse, refuse, accept]),
         (own(0, 1, Some(false)), [accept, accept, accept]),
         (own(0, 1, None), [refuse, accept, accept]),
         (own(1, 1, Some(true)), [accept, accept, accept]),
-        (Alternative::Awaited, [Judgement::Wait(Reason::OwnViewMissing), accept, accept]),
+        (Alternative::Awaited, [Validity::Wait(Reason::OwnViewMissing), accept, accept]),
         (Alternative::Missing, [accept, accept, accept]),
     ] {
-        let judge = |(is_seconded, is_late)| {
+        let validate = |(is_seconded, is_late)| {
             let is_lenient = is_seconded || is_late;
             let view = ProposerView {
                 fork: Fork::Gloas,
@@ -272,7 +267,11 @@ fn a_block_on_another_payload_than_the_own_is_refused_unless_the_own_block_is_th
             };
             proposer(key(1), &block, &view)
         };
-        assert_eq!([(false, false), (true, false), (false, true)].map(judge), judgements, "{alternative:?}");
+        assert_eq!(
+            [(false, false), (true, false), (false, true)].map(validate),
+            validities,
+            "{alternative:?}"
+        );
     }
 }
 
@@ -284,9 +283,9 @@ fn without_an_own_block_the_parents_payload_is_judged_by_what_the_beacon_node_ha
     block.body.signed_execution_payload_bid.message.fee_recipient = FEES;
     let block = Proposal::new(Fork::Gloas, &block).expect("Gloas has such blocks");
     let [kept, dropped] = [0, 1].map(|byte| eth::Hash32([byte; 32]));
-    let refuse = Judgement::Refuse(Reason::ParentPayloadDropped);
-    let wait = Judgement::Wait(Reason::OwnViewMissing);
-    let accept = Judgement::Accept;
+    let refuse = Validity::Refuse(Reason::ParentPayloadDropped);
+    let wait = Validity::Wait(Reason::OwnViewMissing);
+    let accept = Validity::Accept;
     // Each situation has the own block's state, and whether an honest peer has voted.
     let situations = [
         (Alternative::Awaited, false),
@@ -294,13 +293,13 @@ fn without_an_own_block_the_parents_payload_is_judged_by_what_the_beacon_node_ha
         (Alternative::Missing, false),
         (Alternative::Missing, true),
     ];
-    for (hash, is_present, judgements) in [
+    for (hash, is_present, validities) in [
         (kept, None, [accept; 4]),
         (dropped, Some(true), [refuse; 4]),
         (dropped, Some(false), [wait, accept, accept, accept]),
         (dropped, None, [wait, wait, refuse, accept]),
     ] {
-        let judge = |(alternative, is_seconded)| {
+        let validate = |(alternative, is_seconded)| {
             let view = ProposerView {
                 fork: Fork::Gloas,
                 parents_payload: Some(crate::HeadPayload { block: block.parent_root(), hash, is_present }),
@@ -311,10 +310,10 @@ fn without_an_own_block_the_parents_payload_is_judged_by_what_the_beacon_node_ha
             };
             proposer(key(1), &block, &view)
         };
-        assert_eq!(situations.map(judge), judgements, "{hash}, present: {is_present:?}");
+        assert_eq!(situations.map(validate), validities, "{hash}, present: {is_present:?}");
     }
 
-    for (is_seconded, judgement) in [(false, refuse), (true, accept)] {
+    for (is_seconded, validity) in [(false, refuse), (true, accept)] {
         let view = ProposerView {
             fork: Fork::Gloas,
             parents_payload: Some(crate::HeadPayload {
@@ -328,6 +327,6 @@ fn without_an_own_block_the_parents_payload_is_judged_by_what_the_beacon_node_ha
             is_seconded,
             ..proposer_view(&PROPOSER)
         };
-        assert_eq!(proposer(key(1), &block, &view), judgement, "after the own block has failed");
+        assert_eq!(proposer(key(1), &block, &view), validity, "after the own block has failed");
     }
 }

@@ -7,7 +7,7 @@ const NOW: u64 = 1_800_000_000;
 
 fn restored(peers: &[PeerLock], confirmed_at: Option<u64>) -> RestoredShares {
     let peers = (1..).map(PeerIndex).zip(peers.iter().copied()).collect();
-    RestoredShares::judge(&peers, &BTreeSet::new(), confirmed_at, NOW)
+    RestoredShares::assess(&peers, &BTreeSet::new(), confirmed_at, NOW)
 }
 
 #[test]
@@ -37,7 +37,7 @@ const SAFE: Holder = Holder { lock: Same, has_backup: true, is_unable: false, ha
 
 /// The former shares have ended with epoch 10.
 fn retention(last: Holder, now: u64) -> Retention {
-    Retention::judge(&(0..).map(PeerIndex).zip([SAFE, SAFE, SAFE, last]).collect(), Epoch(10), Epoch(now))
+    Retention::assess(&(0..).map(PeerIndex).zip([SAFE, SAFE, SAFE, last]).collect(), Epoch(10), Epoch(now))
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub(crate) use block::{Alternative, OwnBlock, ProposerView, proposer};
 
 /// The outcome of judging a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Judgement {
+pub(crate) enum Validity {
     /// The value is valid. The ledger may still refuse it.
     Accept,
     /// This node does not know enough yet.
@@ -93,24 +93,24 @@ pub(crate) struct AttesterView<'a> {
 }
 
 /// Judges attestation data for a slot.
-pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterView<'_>) -> Judgement {
-    let Some(first) = set.values().next() else { return Judgement::Refuse(Reason::WrongKindOfValue) };
+pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterView<'_>) -> Validity {
+    let Some(first) = set.values().next() else { return Validity::Refuse(Reason::WrongKindOfValue) };
     if let Err(reason) = check_without_chain(set, &first.data, view.slot, view.spec) {
-        return Judgement::Refuse(reason);
+        return Validity::Refuse(reason);
     }
-    let Some(on_duty) = view.on_duty else { return Judgement::Wait(Reason::DutiesUnknown) };
+    let Some(on_duty) = view.on_duty else { return Validity::Wait(Reason::DutiesUnknown) };
     if let Err(reason) = check_membership(set, on_duty, view.is_late) {
-        return Judgement::Refuse(reason);
+        return Validity::Refuse(reason);
     }
     match view.own {
-        None => Judgement::Wait(Reason::OwnViewMissing),
-        Some(own) if own.source != first.data.source => Judgement::Refuse(Reason::CheckpointsDiffer),
+        None => Validity::Wait(Reason::OwnViewMissing),
+        Some(own) if own.source != first.data.source => Validity::Refuse(Reason::CheckpointsDiffer),
         Some(own) if own.target != first.data.target && !view.is_target_tolerated => {
-            Judgement::Refuse(Reason::CheckpointsDiffer)
+            Validity::Refuse(Reason::CheckpointsDiffer)
         }
         Some(own) => match head(&first.data, own, view) {
-            Judgement::Accept => payload(&first.data, own, view),
-            judgement => judgement,
+            Validity::Accept => payload(&first.data, own, view),
+            validity => validity,
         },
     }
 }
@@ -118,40 +118,40 @@ pub(crate) fn attester(set: &BTreeMap<GroupKey, AttesterDatum>, view: &AttesterV
 /// Heads may differ. But an attestation to a block that does not exist is lost, and a validator attests only once an epoch. A block
 /// that the local beacon node knows to be unverified is not accepted in any round: otherwise one execution client could decide for the
 /// whole cluster.
-fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Judgement {
+fn head(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_own = data.beacon_block_root == own.beacon_block_root && data.target == own.target;
     if is_own || data.beacon_block_root == data.target.root {
-        return Judgement::Accept;
+        return Validity::Accept;
     }
     // No honest beacon node produces such an attestation and the network rejects it, so this rule holds in every round.
     if view.checkpoint_of_head.is_some_and(|checkpoint| checkpoint != data.target.root) {
-        return Judgement::Refuse(Reason::HeadOffTarget);
+        return Validity::Refuse(Reason::HeadOffTarget);
     }
     match view.head {
-        None => Judgement::Wait(Reason::HeadUnknown),
-        Some(BlockStatus::Optimistic) => Judgement::Wait(Reason::BlockOptimistic),
+        None => Validity::Wait(Reason::HeadUnknown),
+        Some(BlockStatus::Optimistic) => Validity::Wait(Reason::BlockOptimistic),
         // An unknown block may be of the attestation's own slot, so the attestation must not claim that its payload is present.
         Some(BlockStatus::Unknown) if !view.is_late || data.index.0 != 0 => {
-            Judgement::Refuse(Reason::HeadUnknown)
+            Validity::Refuse(Reason::HeadUnknown)
         }
-        Some(BlockStatus::Unknown | BlockStatus::Known { .. }) => Judgement::Accept,
+        Some(BlockStatus::Unknown | BlockStatus::Known { .. }) => Validity::Accept,
     }
 }
 
 /// From Gloas on, the index states whether the head block's payload was present. For a block of the attestation's own slot the payload
 /// cannot be present yet, and the network rejects an attestation that claims so. Honest nodes may see the payload of an older block at
 /// different moments.
-fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Judgement {
+fn payload(data: &AttestationData, own: &AttestationData, view: &AttesterView<'_>) -> Validity {
     let is_same_block = data.beacon_block_root == own.beacon_block_root;
     if is_same_block && data.index != own.index && !view.is_late {
-        return Judgement::Refuse(Reason::PayloadDiffers);
+        return Validity::Refuse(Reason::PayloadDiffers);
     }
     match view.head {
-        _ if data.index.0 == 0 => Judgement::Accept,
-        None => Judgement::Wait(Reason::HeadUnknown),
-        Some(BlockStatus::Known { is_of_slot: true }) => Judgement::Refuse(Reason::PayloadTooEarly),
-        Some(BlockStatus::Optimistic) => Judgement::Wait(Reason::BlockOptimistic),
-        Some(BlockStatus::Unknown | BlockStatus::Known { is_of_slot: false }) => Judgement::Accept,
+        _ if data.index.0 == 0 => Validity::Accept,
+        None => Validity::Wait(Reason::HeadUnknown),
+        Some(BlockStatus::Known { is_of_slot: true }) => Validity::Refuse(Reason::PayloadTooEarly),
+        Some(BlockStatus::Optimistic) => Validity::Wait(Reason::BlockOptimistic),
+        Some(BlockStatus::Unknown | BlockStatus::Known { is_of_slot: false }) => Validity::Accept,
     }
 }
 
@@ -211,25 +211,25 @@ pub(crate) struct PayloadVoteView<'a> {
 pub(crate) fn payload_votes(
     votes: &BTreeMap<GroupKey, PayloadAttestationData>,
     view: &PayloadVoteView<'_>,
-) -> Judgement {
+) -> Validity {
     if let Err(reason) = intrinsic_payload_votes(votes, view.slot) {
-        return Judgement::Refuse(reason);
+        return Validity::Refuse(reason);
     }
-    let Some(members) = view.members else { return Judgement::Wait(Reason::DutiesUnknown) };
+    let Some(members) = view.members else { return Validity::Wait(Reason::DutiesUnknown) };
     if votes.keys().any(|key| !members.contains_key(key)) {
-        return Judgement::Refuse(Reason::ForeignValidator);
+        return Validity::Refuse(Reason::ForeignValidator);
     }
     if votes.len() < members.len() && !view.is_late {
-        return Judgement::Refuse(Reason::OmitsValidators);
+        return Validity::Refuse(Reason::OmitsValidators);
     }
     match (view.own, votes.values().next()) {
-        (None, _) | (_, None) => Judgement::Wait(Reason::OwnViewMissing),
-        (Some(own), Some(vote)) if own == vote => Judgement::Accept,
+        (None, _) | (_, None) => Validity::Wait(Reason::OwnViewMissing),
+        (Some(own), Some(vote)) if own == vote => Validity::Accept,
         (Some(own), Some(vote)) if own.beacon_block_root != vote.beacon_block_root => {
-            Judgement::Refuse(Reason::HeadUnknown)
+            Validity::Refuse(Reason::HeadUnknown)
         }
-        _ if view.is_late => Judgement::Accept,
-        _ => Judgement::Refuse(Reason::PayloadDiffers),
+        _ if view.is_late => Validity::Accept,
+        _ => Validity::Refuse(Reason::PayloadDiffers),
     }
 }
 
