@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use ::slashing::{Permit, Request, Signable};
 use cluster::GroupKey;
-use duty::{Duty, Engine, Output, PartialSet, Publication, Seat, Signed};
+use duty::{Assignment, Duty, Engine, Output, PartialSet, Publication, Signed};
 use eth::{AttestationData, Epoch, Root, SignatureBytes, Slot, Spec};
 use qbft::{Draft, Hash};
 
@@ -68,33 +68,33 @@ impl Checker {
     }
 
     /// Whether a node published the duty of the seat.
-    pub fn is_published(&self, duty: Duty, seat: impl Into<Seat>) -> bool {
-        self.publishers(duty, seat) > 0
+    pub fn is_published(&self, duty: Duty, assignment: impl Into<Assignment>) -> bool {
+        self.publishers(duty, assignment) > 0
     }
 
     /// The nodes that published the duty of the seat.
-    pub fn publishers(&self, duty: Duty, seat: impl Into<Seat>) -> usize {
-        self.combination.publishers(duty, seat.into())
+    pub fn publishers(&self, duty: Duty, assignment: impl Into<Assignment>) -> usize {
+        self.combination.publishers(duty, assignment.into())
     }
 
     /// Whether the node published the duty of the seat.
-    pub(crate) fn has_published(&self, node: usize, duty: Duty, seat: Seat) -> bool {
-        self.combination.has_published(node, duty, seat)
+    pub(crate) fn has_published(&self, node: usize, duty: Duty, assignment: Assignment) -> bool {
+        self.combination.has_published(node, duty, assignment)
     }
 
     /// Whether the validator voted in another slot of the epoch, while nodes knew other duties.
-    pub(crate) fn has_voted_otherwise(&self, duty: Duty, seat: Seat, epoch: Epoch) -> bool {
-        let roots = self.combination.roots(duty, seat);
-        self.released.has_voted_otherwise(&seat.key, epoch, &roots)
+    pub(crate) fn has_voted_otherwise(&self, duty: Duty, assignment: Assignment, epoch: Epoch) -> bool {
+        let roots = self.combination.roots(duty, assignment);
+        self.released.has_voted_otherwise(&assignment.key, epoch, &roots)
     }
 
     /// The seats for which the duty was published.
-    pub fn published_seats(&self, duty: Duty) -> Vec<Seat> {
-        self.combination.published_seats(duty).collect()
+    pub fn published_assignments(&self, duty: Duty) -> Vec<Assignment> {
+        self.combination.published_assignments(duty).collect()
     }
 
     /// Every duty and seat that an honest node has published.
-    pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Seat)> {
+    pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Assignment)> {
         self.combination.all_published()
     }
 
@@ -201,7 +201,7 @@ impl Checker {
             let is_own = partial.share == share(node)
                 && partial.signature == self.combination.cryptography().sign(key, partial.share, root);
             ensure(is_own, Invariant::OwnShareOnly, || format!("node {node} sent {partial:?}"))?;
-            self.combination.signed((node, restarts), set.duty, partial.signed.seat(*key), root)?;
+            self.combination.signed((node, restarts), set.duty, partial.signed.assignment(*key), root)?;
             let Some(what) = slashable(&partial.signed) else { continue };
             let new = (what, root);
             let Checker { released, liars, peers, .. } = self;
@@ -224,20 +224,20 @@ impl Checker {
         process: (usize, u32),
         spec: &Spec,
         duty: Duty,
-        seats: &[Seat],
+        assignments: &[Assignment],
         what: &Publication,
     ) {
         let Checker { combination, liars, peers, .. } = self;
-        let verdict = items(spec, seats, what).and_then(|items| {
+        let verdict = items(spec, assignments, what).and_then(|items| {
             combination.completed(process, duty, &items, |nodes| could_complete(nodes, liars, *peers))
         });
         self.note(verdict);
     }
 
-    pub(crate) fn proven(&mut self, duty: Duty, seat: Seat, root: Root, proof: &SignatureBytes) {
+    pub(crate) fn proven(&mut self, duty: Duty, assignment: Assignment, root: Root, proof: &SignatureBytes) {
         let Checker { combination, liars, peers, .. } = self;
         let verdict =
-            combination.complete(duty, seat, root, proof, |nodes| could_complete(nodes, liars, *peers));
+            combination.complete(duty, assignment, root, proof, |nodes| could_complete(nodes, liars, *peers));
         self.note(verdict);
     }
 
@@ -245,12 +245,12 @@ impl Checker {
         &mut self,
         node: usize,
         duty: Duty,
-        seats: &[Seat],
+        assignments: &[Assignment],
         what: &Publication,
         spec: &Spec,
     ) {
         let has_too_many_liars = self.has_too_many_liars();
-        let verdict = items(spec, seats, what)
+        let verdict = items(spec, assignments, what)
             .and_then(|items| self.combination.published(node, duty, &items))
             .or_else(|violation| if has_too_many_liars { Ok(()) } else { Err(violation) });
         self.note(verdict);

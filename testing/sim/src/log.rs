@@ -167,7 +167,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         Output::Register(epoch) => ("register", None, epoch.0),
         Output::Subscribe(aggregators) => ("subscribe", None, aggregators.len() as u64),
         Output::CheckBlock { duty, .. } => ("check block", Some(*duty), 0),
-        Output::Publish { duty, seats, .. } => ("publish", Some(*duty), seats.len() as u64),
+        Output::Publish { duty, assignments, .. } => ("publish", Some(*duty), assignments.len() as u64),
         Output::Send { duty, draft, .. } => {
             let value = draft.value.map_or(0, |value| first(&value.0));
             ("send", Some(*duty), value ^ draft.round.number() << 4 ^ draft.kind as u64)

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{ConsensusRules, Duty, DutyKind, EngineEvent, Reason, Seat, Time};
+use duty::{Assignment, ConsensusRules, Duty, DutyKind, EngineEvent, Reason, Time};
 use eth::Slot;
 use qbft::Kind;
 
@@ -119,7 +119,7 @@ pub struct Finished {
     pub world: World,
     unable: BTreeSet<(u64, usize)>,
     slots_with_slow_lines: BTreeSet<u64>,
-    published_during_faults: BTreeSet<(Duty, Seat)>,
+    published_during_faults: BTreeSet<(Duty, Assignment)>,
 }
 
 /// Runs the plan under these rules, with one of the random streams. Under the old rules a change of the release is a plain restart.
@@ -174,22 +174,25 @@ pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
         ))
     };
     let (old, new) = pair(0)?;
-    let mut differences: BTreeMap<(Duty, Seat), Difference> = BTreeMap::new();
+    let mut differences: BTreeMap<(Duty, Assignment), Difference> = BTreeMap::new();
     differences.extend(
         new.published()
-            .filter(|(duty, seat)| !old.has_done(*duty, *seat))
+            .filter(|(duty, assignment)| !old.has_done(*duty, *assignment))
             .map(|one| (one, Difference::Gained)),
     );
-    differences.extend(old.published().map(|(duty, seat)| ((duty, seat), new.explain(&old, duty, seat))));
+    differences.extend(
+        old.published().map(|(duty, assignment)| ((duty, assignment), new.explain(&old, duty, assignment))),
+    );
     let mut rare_exceptions = BTreeMap::new();
     if differences.values().any(|difference| *difference == Difference::Lost) {
         let unaided = run(&with_silent_liars(plan), ConsensusRules::CHARON, 0, false)?;
-        for ((duty, seat), difference) in &mut differences {
-            if *difference == Difference::Lost && !unaided.has_done(*duty, *seat) {
+        for ((duty, assignment), difference) in &mut differences {
+            if *difference == Difference::Lost && !unaided.has_done(*duty, *assignment) {
                 *difference = Difference::LiarsHelped;
             }
-            rare_exceptions
-                .extend(new.rare_exception(&unaided, *duty, *seat).map(|why| ((*duty, *seat), why)));
+            rare_exceptions.extend(
+                new.rare_exception(&unaided, *duty, *assignment).map(|why| ((*duty, *assignment), why)),
+            );
         }
     }
     for stream in 1..STREAMS {
@@ -197,17 +200,19 @@ pub fn compare(plan: &Plan) -> Result<Comparison, Violation> {
             break;
         }
         let (old, new) = pair(stream)?;
-        for ((duty, seat), difference) in differences.iter_mut().filter(|(_, one)| **one == Difference::Lost)
+        for ((duty, assignment), difference) in
+            differences.iter_mut().filter(|(_, one)| **one == Difference::Lost)
         {
-            if !old.has_done(*duty, *seat) || new.explain(&old, *duty, *seat) != Difference::Lost {
+            if !old.has_done(*duty, *assignment) || new.explain(&old, *duty, *assignment) != Difference::Lost
+            {
                 *difference = Difference::Chance;
             }
         }
     }
     let mut comparison = Comparison::default();
-    for ((duty, seat), difference) in differences {
+    for ((duty, assignment), difference) in differences {
         // These come last, so that they count only what nothing else explains.
-        let rare = rare_exceptions.remove(&(duty, seat)).filter(|_| difference == Difference::Lost);
+        let rare = rare_exceptions.remove(&(duty, assignment)).filter(|_| difference == Difference::Lost);
         let difference = rare.unwrap_or(difference);
         *comparison.counts.entry(difference).or_default() += 1;
         comparison.lost.extend((difference == Difference::Lost).then_some(duty));
@@ -224,7 +229,7 @@ fn with_silent_liars(plan: &Plan) -> Plan {
 }
 
 impl Finished {
-    fn published(&self) -> impl Iterator<Item = (Duty, Seat)> {
+    fn published(&self) -> impl Iterator<Item = (Duty, Assignment)> {
         // An envelope is of no use without its block.
         let is_of_use =
             |duty: Duty| duty.kind != DutyKind::Payload || self.world.is_on_chain(proposing(duty.slot.0));
@@ -232,9 +237,9 @@ impl Finished {
     }
 
     /// A validator attests once in an epoch, in whichever slot.
-    fn has_done(&self, duty: Duty, seat: Seat) -> bool {
+    fn has_done(&self, duty: Duty, assignment: Assignment) -> bool {
         let world = &self.world;
-        world.checks.is_published(duty, seat) || world.has_voted_elsewhere(duty, seat)
+        world.checks.is_published(duty, assignment) || world.has_voted_elsewhere(duty, assignment)
     }
 
     /// When the first honest node decided the duty.
@@ -251,10 +256,10 @@ impl Finished {
     }
 
     /// The exception that would apply if the duty were lost. `unaided` has the old rules, and silent liars.
-    fn rare_exception(&self, unaided: &Finished, duty: Duty, seat: Seat) -> Option<Difference> {
+    fn rare_exception(&self, unaided: &Finished, duty: Duty, assignment: Assignment) -> Option<Difference> {
         let is_slow = |at: Time| at > self.world.at(duty.slot.0, SLOW_BLOCK_MS);
         match duty.kind {
-            _ if !unaided.published_during_faults.contains(&(duty, seat)) => Some(Difference::Outage),
+            _ if !unaided.published_during_faults.contains(&(duty, assignment)) => Some(Difference::Outage),
             DutyKind::Attester => None,
             DutyKind::Aggregator if self.has_waited_out_an_outage(unaided, duty.slot) => {
                 Some(Difference::Outage)
@@ -276,11 +281,11 @@ impl Finished {
     }
 
     /// What has become of a duty that the old rules have completed. A duty shares the exception of the one that it builds on.
-    fn explain(&self, old: &Finished, duty: Duty, seat: Seat) -> Difference {
+    fn explain(&self, old: &Finished, duty: Duty, assignment: Assignment) -> Difference {
         let slot = duty.slot.0;
         let changes = self.changes_before_decision(duty).zip(old.changes_before_decision(duty));
         match duty.kind {
-            _ if self.has_done(duty, seat) || self.world.is_on_chain(duty) => Difference::None,
+            _ if self.has_done(duty, assignment) || self.world.is_on_chain(duty) => Difference::None,
             // A client signs once. An earlier decision has it sign under other faults.
             _ if changes.is_some_and(|(new, old)| new < old) => Difference::Chance,
             DutyKind::Attester | DutyKind::Aggregator

@@ -47,8 +47,8 @@ mod wall_time;
 use std::collections::{BTreeMap, VecDeque};
 
 use duty::{
-    Config, ConsensusMessage, ConsensusRules, Duty, Engine, EngineEvent, Input, Output, PartialSet,
-    PeerMemory, PeerWatermarks, Publication, Reason, RequestId, Seat, Time, To, WatermarkQueryId,
+    Assignment, Config, ConsensusMessage, ConsensusRules, Duty, Engine, EngineEvent, Input, Output,
+    PartialSet, PeerMemory, PeerWatermarks, Publication, Reason, RequestId, Time, To, WatermarkQueryId,
 };
 use eth::{Address, Epoch, Fork, Genesis, Preset, Root, SignedProposal, Slot, Spec, Version};
 use qbft::{Kind, PeerIndex};
@@ -237,7 +237,13 @@ enum Event {
     /// A packet arrives at a liar.
     LiarReceives { node: usize, from: usize, packet: Box<Packet> },
     /// The node publishes again after a failure.
-    PublishAgain { node: usize, restarts: u32, duty: Duty, seats: Vec<Seat>, what: Box<Publication> },
+    PublishAgain {
+        node: usize,
+        restarts: u32,
+        duty: Duty,
+        assignments: Vec<Assignment>,
+        what: Box<Publication>,
+    },
     /// The validator client sends a request.
     Ask { node: usize, what: Asked },
     /// The validator client submits signatures.
@@ -468,9 +474,9 @@ impl World {
                     self.step(node, *input);
                 }
             }
-            Event::PublishAgain { node, restarts, duty, seats, what } => {
+            Event::PublishAgain { node, restarts, duty, assignments, what } => {
                 if self.nodes[node].restarts == restarts {
-                    self.publish(node, duty, seats, *what);
+                    self.publish(node, duty, assignments, *what);
                 }
             }
             Event::Ask { node, what } if self.client_asks_to_aggregate(node, what) => self.ask(node, what),

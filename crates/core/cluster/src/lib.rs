@@ -75,6 +75,6 @@ pub use lock::{BatchContext, CHECKS, Check, Lock, Validator, ValidatorKeys};
 pub use network::Network;
 pub use operator::Operator;
 pub use operator_name::OperatorName;
-pub use signed::{Seat, Signed};
+pub use signed::{Assignment, Signed};
 pub use version::FormatVersion;
 pub use workers::{Sequential, Workers};

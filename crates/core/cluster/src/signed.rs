@@ -92,7 +92,7 @@ pub enum Signed {
 /// A *seat* identifies one signature within a duty. A validator usually signs once in a duty, and so has one seat. A validator has several
 /// seats if it is in several sync subcommittees, or sends requests to several builders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Seat {
+pub struct Assignment {
     /// The validator.
     pub key: GroupKey,
     /// For sync selections and contributions, the subcommittee (docs/protocol/wire.md 5.4). For builder requests, a number that identifies
@@ -100,9 +100,9 @@ pub struct Seat {
     pub subcommittee: SubcommitteeIndex,
 }
 
-impl From<GroupKey> for Seat {
-    fn from(key: GroupKey) -> Seat {
-        Seat { key, subcommittee: SubcommitteeIndex(0) }
+impl From<GroupKey> for Assignment {
+    fn from(key: GroupKey) -> Assignment {
+        Assignment { key, subcommittee: SubcommitteeIndex(0) }
     }
 }
 
@@ -175,8 +175,8 @@ impl Signed {
         }
     }
 
-    /// Returns this signature's [`Seat`]. A validator can have several signatures in one duty, and the seat identifies each of them.
-    pub fn seat(&self, key: GroupKey) -> Seat {
+    /// Returns this signature's [`Assignment`]. A validator can have several signatures in one duty, and the seat identifies each of them.
+    pub fn assignment(&self, key: GroupKey) -> Assignment {
         let subcommittee = match self {
             Signed::SyncSelection { data, .. } => data.subcommittee_index,
             Signed::Contribution(contribution) => contribution.subcommittee_index(),
@@ -189,7 +189,7 @@ impl Signed {
             }
             _ => SubcommitteeIndex(0),
         };
-        Seat { key, subcommittee }
+        Assignment { key, subcommittee }
     }
 
     /// The 32 bytes that the BLS signature is over.

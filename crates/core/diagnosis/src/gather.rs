@@ -124,7 +124,7 @@ impl Facts {
                 .filter(|validator| validator.is_active || validator.has_activated(epoch))
                 .count(),
             is_in_sync_committee: history.planned.range(epoch..).any(|(_, planned)| planned.sync_members > 0)
-                || observed.sync_seats_end.is_some_and(|end| epoch < end),
+                || observed.sync_membership_end.is_some_and(|end| epoch < end),
             slashed: slashed.clone().count(),
             acknowledged: slashed.filter(|validator| history.acknowledged.contains(&validator.index)).count(),
             stages: Stages::of(&observed.validators),
@@ -409,7 +409,7 @@ mod tests {
     #[test]
     fn a_coming_sync_committee_counts_until_it_ends() {
         let mut observed = Observations::new(0, Time(0));
-        observed.sync_seats_end = Some(Epoch(16));
+        observed.sync_membership_end = Some(Epoch(16));
         let counts = |epoch| {
             let now = Time(spec().slot_start_ns(spec().first_slot(Epoch(epoch))));
             Facts::gather(&Identity::default(), 0, &observed, now, &spec()).is_in_sync_committee

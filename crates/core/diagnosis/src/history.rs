@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{BeaconNodeId, Duty, DutyKind, EngineEvent, EpochDuties, Input, Lead, Reason, Seat, Time};
+use duty::{Assignment, BeaconNodeId, Duty, DutyKind, EngineEvent, EpochDuties, Input, Lead, Reason, Time};
 use eth::{Epoch, PublicKeyBytes, Slot, Spec, ValidatorIndex};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
@@ -95,7 +95,7 @@ pub struct Steps {
     /// How many a beacon node accepted.
     pub done: usize,
     /// The seats of those signatures. A signature may be found on the chain first, and then be published by this node too.
-    pub done_seats: BTreeSet<Seat>,
+    pub done_assignments: BTreeSet<Assignment>,
     /// Whether the duty is over with all signatures done. The seats are then dropped, since a large cluster has many.
     pub is_closed_whole: bool,
     /// Why others were missed.
@@ -296,7 +296,7 @@ impl History {
                     self.duties.get_mut(&tally.duty).filter(|steps| steps.done >= steps.expected)
                 {
                     steps.is_closed_whole = true;
-                    steps.done_seats.clear();
+                    steps.done_assignments.clear();
                 }
             }
             _ => {}
@@ -311,13 +311,15 @@ impl History {
                     steps.fetched.get_or_insert(at);
                 });
             }
-            Input::Published { duty, seats, accepted: true } => self.step(*duty, now, spec, |steps, at| {
-                steps.published.get_or_insert(at);
-                if !steps.is_closed_whole {
-                    steps.done_seats.extend(seats);
-                    steps.done = steps.done_seats.len();
-                }
-            }),
+            Input::Published { duty, assignments, accepted: true } => {
+                self.step(*duty, now, spec, |steps, at| {
+                    steps.published.get_or_insert(at);
+                    if !steps.is_closed_whole {
+                        steps.done_assignments.extend(assignments);
+                        steps.done = steps.done_assignments.len();
+                    }
+                })
+            }
             Input::Permitted { duty, permit: Ok(permit) } if duty.kind == DutyKind::Proposer => {
                 self.step(*duty, now, spec, |steps, _| steps.is_permitted = !permit.granted().is_empty());
             }
@@ -465,8 +467,8 @@ mod tests {
             (Spec::local(eth::Preset::Minimal, genesis, 6_000, Fork::Fulu), History::default());
         let duty = Duty::new(Slot(5), DutyKind::Attester);
         for (key, done) in [(1, 1), (1, 1), (2, 2)] {
-            let seats = vec![Seat::from(GroupKey(PublicKeyBytes([key; 48])))];
-            history.happened(&Input::Published { duty, seats, accepted: true }, Time(0), &spec);
+            let assignments = vec![Assignment::from(GroupKey(PublicKeyBytes([key; 48])))];
+            history.happened(&Input::Published { duty, assignments, accepted: true }, Time(0), &spec);
             assert_eq!(history.duties[&duty].done, done);
         }
     }
@@ -538,7 +540,7 @@ mod tests {
         }
         assert_eq!(history.duties[&duty].outcome(slot, slot), Outcome::Open);
         history.happened(
-            &Input::Published { duty, seats: vec![key.into()], accepted: true },
+            &Input::Published { duty, assignments: vec![key.into()], accepted: true },
             time(900),
             &spec,
         );

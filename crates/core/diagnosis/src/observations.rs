@@ -192,7 +192,7 @@ pub struct Observations {
     /// Where each validator of the lock stands, in the lock's order. It is empty until a beacon node has answered.
     pub validators: Arc<Vec<ValidatorSummary>>,
     /// The epoch at whose start the cluster's last known seat in a coming sync committee ends.
-    pub sync_seats_end: Option<Epoch>,
+    pub sync_membership_end: Option<Epoch>,
     /// The exits that operators have signed.
     pub exits: Exits,
     /// What became of the last epochs' duties.

@@ -207,9 +207,9 @@ impl Cluster {
                 let outcome = Combination { signature, culprits: vec![] };
                 Input::Combined { job, outcomes: vec![outcome; items.len()] }
             }
-            Output::Publish { duty, seats, .. } => {
+            Output::Publish { duty, assignments, .. } => {
                 self.done += 1;
-                Input::Published { duty, seats, accepted: true }
+                Input::Published { duty, assignments, accepted: true }
             }
             _ => return,
         };

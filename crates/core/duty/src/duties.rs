@@ -9,7 +9,7 @@ use crate::agreement::{Agreement, Excess};
 use crate::state::{DutyState, Phase};
 use crate::timers::Timer;
 use crate::window::Window;
-use crate::{Duty, DutyKind, Question, RequestId, Seat, Value};
+use crate::{Assignment, Duty, DutyKind, Question, RequestId, Value};
 
 /// Requests of the validator client held at the same time, at most. A client that polls holds one or two a slot.
 const MAX_REQUESTS: usize = 4_096;
@@ -58,8 +58,8 @@ impl Duties {
     }
 
     /// The complete signature of the seat for the duty.
-    pub(crate) fn signature(&self, duty: Duty, seat: &Seat) -> Option<eth::SignatureBytes> {
-        self.get(&duty)?.signatures.signature(seat)
+    pub(crate) fn signature(&self, duty: Duty, assignment: &Assignment) -> Option<eth::SignatureBytes> {
+        self.get(&duty)?.signatures.signature(assignment)
     }
 
     /// The waiting duties whose state satisfies the predicate.
@@ -264,9 +264,9 @@ mod tests {
         for slot in 0..3 {
             let signatures = &mut duties.state(duty(slot)).signatures;
             signatures.add(key, Root::ZERO, Partial { share, signed: signed.clone(), signature });
-            let (seat, _) = signatures.ready(1).remove(0);
-            signatures.combined(seat, Combination { signature: Some(signature), culprits: Vec::new() });
-            signatures.publish(&seat);
+            let (assignment, _) = signatures.ready(1).remove(0);
+            signatures.combined(assignment, Combination { signature: Some(signature), culprits: Vec::new() });
+            signatures.publish(&assignment);
         }
         for slot in 1..3 {
             duties.state(duty(slot)).phase = Phase::Decided(PermitStatus::NotAsked);

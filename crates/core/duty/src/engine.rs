@@ -56,8 +56,8 @@ use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Answer, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output, Partial, Question, Reason, RequestId,
-    Seat,
+    Answer, Assignment, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output, Partial, Question,
+    Reason, RequestId,
 };
 
 /// The most jobs that the workers may have at the same time. A submission beyond that is refused.
@@ -173,7 +173,7 @@ pub struct Engine {
 /// The context of a worker's job, which the engine needs to handle the outcome.
 enum Job {
     /// Combining partial signatures of the duty for these seats.
-    Combine { duty: Duty, seats: Vec<Seat>, since: Time },
+    Combine { duty: Duty, assignments: Vec<Assignment>, since: Time },
     /// Verifying a submission of the validator client.
     Submission { request: RequestId, items: Vec<SubmittedItem> },
     /// Verifying the partial RANDAO reveal in the validator client's request for a block.
@@ -291,8 +291,8 @@ impl Engine {
             Input::BlockChecked { duty, block, status, position, .. } => {
                 self.handle_block_check(duty, block, status, position, out)
             }
-            Input::Published { duty, seats, accepted } => {
-                self.handle_publication_result(duty, &seats, accepted, out)
+            Input::Published { duty, assignments, accepted } => {
+                self.handle_publication_result(duty, &assignments, accepted, out)
             }
             Input::Consensus { from, message } => {
                 self.presence.note_activity(from, self.now);
@@ -343,7 +343,7 @@ impl Engine {
     pub fn open_duties(&self) -> Vec<OpenDuty> {
         let open = |(duty, state): (&Duty, &DutyState)| {
             let mut keys: BTreeSet<GroupKey> =
-                state.expected().filter(|(_, done)| !done).map(|(seat, _)| seat.key).collect();
+                state.expected().filter(|(_, done)| !done).map(|(assignment, _)| assignment.key).collect();
             let decided_block = match state.decision() {
                 Some(Content::Proposer { key: proposer, proposal }) => {
                     // The block does nothing for another validator, which a beacon node with wrong duties has named.
@@ -449,7 +449,9 @@ impl Engine {
                 Some((_, Job::Randao { request, .. } | Job::Selections { request, .. })) => {
                     refuse(request, Reason::Expired, out);
                 }
-                Some((_, Job::Combine { duty, seats, .. })) => self.combine_partials_again(duty, &seats, out),
+                Some((_, Job::Combine { duty, assignments, .. })) => {
+                    self.combine_partials_again(duty, &assignments, out)
+                }
                 Some((_, Job::Proofs(_) | Job::Share { .. })) | None => {}
             }
         }
@@ -529,14 +531,14 @@ impl Engine {
     ///
     /// A seat may have done the duty already: a node that has just started publishes what its peers' partial signatures complete, even
     /// before it knows its duties.
-    fn expect_seats(&mut self, duty: Duty, seats: Vec<Seat>, out: &mut Vec<Output>) {
-        for seat in seats {
+    fn expect_assignments(&mut self, duty: Duty, assignments: Vec<Assignment>, out: &mut Vec<Output>) {
+        for assignment in assignments {
             let state = self.duties.state(duty);
-            if state.expect(seat) {
-                out.push(Output::Event(EngineEvent::Expected { duty, key: seat.key }));
+            if state.expect(assignment) {
+                out.push(Output::Event(EngineEvent::Expected { duty, key: assignment.key }));
             }
-            if state.signatures.is_published(&seat) {
-                self.mark_done(duty, seat, out);
+            if state.signatures.is_published(&assignment) {
+                self.mark_done(duty, assignment, out);
             }
         }
     }

@@ -18,7 +18,7 @@ use slashing::{Behind, Permit, Refusal};
 
 use crate::beacon_nodes::{Clients, SyncStatus};
 use crate::{
-    BrakeRecord, ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage, Seat,
+    Assignment, BrakeRecord, ClockSample, ConsensusMessage, Duty, DutyKind, PartialSet, PeerMessage,
     ValidatorConfig, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
@@ -126,7 +126,7 @@ pub enum Input {
         /// The duty that was published.
         duty: Duty,
         /// The seats it was published for.
-        seats: Vec<Seat>,
+        assignments: Vec<Assignment>,
         /// Whether the beacon node has accepted the publication.
         accepted: bool,
     },

@@ -32,8 +32,8 @@ use crate::schedule::Schedule;
 use crate::validation::Validity;
 use crate::window::Window;
 use crate::{
-    Answer, BlockStatus, Content, Duty, DutyKind, Fetch, ProposerSlot, Publication, Question, Reason, Seat,
-    Signed, SyncMember,
+    Answer, Assignment, BlockStatus, Content, Duty, DutyKind, Fetch, ProposerSlot, Publication, Question,
+    Reason, Signed, SyncMember,
 };
 
 /// The node's state, read-only, for the steps.
@@ -54,7 +54,7 @@ pub(crate) struct View<'a> {
 /// The behaviour that is specific to one kind of duty. By default, a kind has nothing to agree on, to sign or to publish.
 pub(crate) trait Steps: Sync {
     /// The seats for which this node would do the duty.
-    fn seats(&self, _view: View<'_>, _slot: Slot) -> Vec<Seat> {
+    fn assignments(&self, _view: View<'_>, _slot: Slot) -> Vec<Assignment> {
         Vec::new()
     }
 
@@ -64,7 +64,7 @@ pub(crate) trait Steps: Sync {
     }
 
     /// What the duty still needs from other duties, for one seat or for all.
-    fn missing(&self, _view: View<'_>, _slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
+    fn missing(&self, _view: View<'_>, _slot: Slot, _assignment: Option<&Assignment>) -> Option<Reason> {
         None
     }
 
@@ -108,8 +108,8 @@ pub(crate) trait Steps: Sync {
         &self,
         _view: View<'_>,
         _slot: Slot,
-        _complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
+        _complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
         Vec::new()
     }
 }
@@ -222,7 +222,7 @@ impl<'a> View<'a> {
         self,
         slot: Slot,
         kind: DutyKind,
-    ) -> impl Iterator<Item = (&'a Seat, &'a Complete)> {
+    ) -> impl Iterator<Item = (&'a Assignment, &'a Complete)> {
         let state = self.duties.get(&Duty::new(slot, kind));
         state.into_iter().flat_map(|state| state.signatures.all_complete())
     }
@@ -232,15 +232,15 @@ impl<'a> View<'a> {
         self,
         slot: Slot,
         kind: DutyKind,
-    ) -> impl Iterator<Item = (&'a Seat, &'a eth::SignatureBytes)> {
+    ) -> impl Iterator<Item = (&'a Assignment, &'a eth::SignatureBytes)> {
         let state = self.duties.get(&Duty::new(slot, kind));
         state.into_iter().flat_map(|state| state.signatures.signatures())
     }
 
     /// Whether this node has the complete signature of the seat or, if no seat is given, of any seat.
-    fn is_complete(self, slot: Slot, kind: DutyKind, seat: Option<&Seat>) -> bool {
-        match seat {
-            Some(seat) => self.duties.signature(Duty::new(slot, kind), seat).is_some(),
+    fn is_complete(self, slot: Slot, kind: DutyKind, assignment: Option<&Assignment>) -> bool {
+        match assignment {
+            Some(assignment) => self.duties.signature(Duty::new(slot, kind), assignment).is_some(),
             None => self.signatures(slot, kind).next().is_some(),
         }
     }
@@ -279,13 +279,15 @@ pub(crate) fn is_subcommittee(subcommittee: SubcommitteeIndex) -> bool {
 
 /// One publication of all signatures, if there are any.
 fn together<T>(
-    complete: Vec<(Seat, Complete)>,
-    signed: impl Fn(&Seat, Complete) -> Option<T>,
+    complete: Vec<(Assignment, Complete)>,
+    signed: impl Fn(&Assignment, Complete) -> Option<T>,
     publication: impl FnOnce(Vec<T>) -> Publication,
-) -> Vec<(Vec<Seat>, Publication)> {
-    let signed = complete.into_iter().filter_map(|(seat, complete)| Some((seat, signed(&seat, complete)?)));
-    let (seats, items): (Vec<Seat>, Vec<T>) = signed.unzip();
-    if seats.is_empty() { Vec::new() } else { vec![(seats, publication(items))] }
+) -> Vec<(Vec<Assignment>, Publication)> {
+    let signed = complete
+        .into_iter()
+        .filter_map(|(assignment, complete)| Some((assignment, signed(&assignment, complete)?)));
+    let (assignments, items): (Vec<Assignment>, Vec<T>) = signed.unzip();
+    if assignments.is_empty() { Vec::new() } else { vec![(assignments, publication(items))] }
 }
 
 #[cfg(test)]

@@ -95,7 +95,7 @@ pub use input::{
 };
 pub use leader_shares::{Lead, LeaderShare};
 pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};
-pub use partial::{Partial, PartialSet, Seat, Signed};
+pub use partial::{Assignment, Partial, PartialSet, Signed};
 pub use peer_message::{ClusterProtocol, PeerMessage, PeerStatus, SyncHead};
 pub use preferred::Preferred;
 pub use qbft::Time;

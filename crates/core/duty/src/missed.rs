@@ -5,7 +5,7 @@ use slashing::Refusal;
 use crate::agreement::Agreement;
 use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
-use crate::{Content, Duty, DutyKind, Reason, Seat};
+use crate::{Assignment, Content, Duty, DutyKind, Reason};
 
 /// How far the signatures of one validator came.
 #[derive(Clone, Copy, Debug, Default)]
@@ -72,11 +72,11 @@ impl From<Reason> for MissCause<'_> {
 /// Why the duty was not done, for one seat if a seat is given.
 pub(crate) fn miss_cause<'a>(
     duty: Duty,
-    seat: Option<&Seat>,
+    assignment: Option<&Assignment>,
     state: Option<&'a DutyState>,
     progress: Progress,
 ) -> MissCause<'a> {
-    let stop = stopped_at(duty, seat, state, progress);
+    let stop = stopped_at(duty, assignment, state, progress);
     let Delays {
         block_late,
         decided_late,
@@ -133,7 +133,7 @@ fn follows_from_wrong_duties(duty: Duty, reason: Reason) -> bool {
 /// The step at which the duty stopped, whatever delayed the steps before it.
 fn stopped_at<'a>(
     duty: Duty,
-    seat: Option<&Seat>,
+    assignment: Option<&Assignment>,
     state: Option<&'a DutyState>,
     progress: Progress,
 ) -> MissCause<'a> {
@@ -164,7 +164,7 @@ fn stopped_at<'a>(
         | Phase::Agreeing => undecided(duty, agreement, progress),
         Phase::DecidedWithoutValue { .. } => Reason::Undecided.into(),
         Phase::Decided(PermitStatus::Refused(reason) | PermitStatus::Withheld(reason)) => (*reason).into(),
-        Phase::Decided(PermitStatus::NotAsked) => decided(duty, seat, agreement, progress).into(),
+        Phase::Decided(PermitStatus::NotAsked) => decided(duty, assignment, agreement, progress).into(),
         // A permit that was withheld until the last moment has left the ledger no time.
         Phase::Decided(PermitStatus::Asked) => {
             state.withheld_too_long.unwrap_or(Reason::LedgerUnavailable).into()
@@ -172,12 +172,14 @@ fn stopped_at<'a>(
         Phase::Decided(PermitStatus::Unavailable { refusal, .. }) => {
             MissCause { reason: Reason::LedgerUnavailable, refusal: Some(refusal) }
         }
-        Phase::Decided(PermitStatus::Denied(refused)) => match seat.map(|seat| refused.get(&seat.key)) {
-            Some(None) => Reason::OmitsValidators.into(),
-            refusal => MissCause { reason: Reason::LedgerRefused, refusal: refusal.flatten() },
-        },
-        Phase::Decided(PermitStatus::Granted { roots, refused }) => match seat {
-            Some(seat) if !roots.contains_key(&seat.key) => match refused.get(&seat.key) {
+        Phase::Decided(PermitStatus::Denied(refused)) => {
+            match assignment.map(|assignment| refused.get(&assignment.key)) {
+                Some(None) => Reason::OmitsValidators.into(),
+                refusal => MissCause { reason: Reason::LedgerRefused, refusal: refusal.flatten() },
+            }
+        }
+        Phase::Decided(PermitStatus::Granted { roots, refused }) => match assignment {
+            Some(assignment) if !roots.contains_key(&assignment.key) => match refused.get(&assignment.key) {
                 Some(refusal) => MissCause { reason: Reason::LedgerRefused, refusal: refusal.as_ref() },
                 None => Reason::OmitsValidators.into(),
             },
@@ -201,17 +203,22 @@ fn undecided(duty: Duty, agreement: &Agreement, progress: Progress) -> MissCause
 }
 
 /// Why a decided duty that needs no permit from the ledger was not done.
-fn decided(duty: Duty, seat: Option<&Seat>, agreement: &Agreement, progress: Progress) -> Reason {
-    let holds = |seat: &Seat| match agreement.decision() {
-        Some(Content::Aggregator(set)) => set.contains_key(&seat.key),
+fn decided(duty: Duty, assignment: Option<&Assignment>, agreement: &Agreement, progress: Progress) -> Reason {
+    let holds = |assignment: &Assignment| match agreement.decision() {
+        Some(Content::Aggregator(set)) => set.contains_key(&assignment.key),
         // All aggregators of a subcommittee sign the same contribution, whichever of them it is listed under.
-        Some(Content::SyncContribution(set)) => {
-            set.values().flatten().any(|contribution| contribution.subcommittee_index() == seat.subcommittee)
-        }
-        Some(Content::PayloadAttestation(votes)) => votes.contains_key(&seat.key),
+        Some(Content::SyncContribution(set)) => set
+            .values()
+            .flatten()
+            .any(|contribution| contribution.subcommittee_index() == assignment.subcommittee),
+        Some(Content::PayloadAttestation(votes)) => votes.contains_key(&assignment.key),
         _ => false,
     };
-    if seat.is_some_and(|seat| !holds(seat)) { Reason::OmitsValidators } else { unsigned(duty, progress) }
+    if assignment.is_some_and(|assignment| !holds(assignment)) {
+        Reason::OmitsValidators
+    } else {
+        unsigned(duty, progress)
+    }
 }
 
 /// Why there is no complete signature, although the message to sign was known.
@@ -438,18 +445,19 @@ mod tests {
                 agreement.values.hold(value(content));
                 agreement.decide(Hash([1; 32]));
             });
-            let seat = |number, subcommittee| Seat {
+            let assignment = |number, subcommittee| Assignment {
                 key: key(number),
                 subcommittee: SubcommitteeIndex(subcommittee),
             };
-            let why = |seat: Option<&Seat>| miss_cause(duty, seat, Some(&state), SIGNED).reason;
+            let why =
+                |assignment: Option<&Assignment>| miss_cause(duty, assignment, Some(&state), SIGNED).reason;
             assert_eq!(why(None), Reason::PartialsMissing, "{kind}");
-            assert_eq!(why(Some(&seat(1, subcommittee))), Reason::PartialsMissing, "{kind}");
+            assert_eq!(why(Some(&assignment(1, subcommittee))), Reason::PartialsMissing, "{kind}");
             if kind == DutyKind::SyncContribution {
-                assert_eq!(why(Some(&seat(2, subcommittee))), Reason::PartialsMissing);
-                assert_eq!(why(Some(&seat(1, 1))), Reason::OmitsValidators);
+                assert_eq!(why(Some(&assignment(2, subcommittee))), Reason::PartialsMissing);
+                assert_eq!(why(Some(&assignment(1, 1))), Reason::OmitsValidators);
             } else {
-                assert_eq!(why(Some(&seat(2, subcommittee))), Reason::OmitsValidators);
+                assert_eq!(why(Some(&assignment(2, subcommittee))), Reason::OmitsValidators);
             }
         }
     }

@@ -15,8 +15,8 @@ use slashing::{Request, Watermark};
 
 use crate::beacon_nodes::Ranking;
 use crate::{
-    Answer, BeaconNodeId, BrakeRecord, Duty, EngineEvent, Head, JobId, PartialSet, PeerMemory, PeerMessage,
-    RequestId, Seat, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Answer, Assignment, BeaconNodeId, BrakeRecord, Duty, EngineEvent, Head, JobId, PartialSet, PeerMemory,
+    PeerMessage, RequestId, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// What comes out of [`crate::Engine::step`].
@@ -72,7 +72,7 @@ pub enum Output {
         /// The duty.
         duty: Duty,
         /// The seats it is for, in the order of what is published.
-        seats: Vec<Seat>,
+        assignments: Vec<Assignment>,
         /// What to publish.
         what: Publication,
     },

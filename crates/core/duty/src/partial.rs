@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bls::ShareIndex;
 use cluster::GroupKey;
-pub use cluster::{Seat, Signed};
+pub use cluster::{Assignment, Signed};
 use eth::{AttestationData, Container, DomainType, Root, SignatureBytes, Spec};
 
 use crate::Duty;

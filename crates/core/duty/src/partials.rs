@@ -7,7 +7,7 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use eth::{Root, SignatureBytes, SubcommitteeIndex};
 
-use crate::{Combination, Combine, Duty, DutyKind, Partial, PartialSet, Seat, Signed};
+use crate::{Assignment, Combination, Combine, Duty, DutyKind, Partial, PartialSet, Signed};
 
 /// The partial signatures of one duty.
 ///
@@ -15,14 +15,14 @@ use crate::{Combination, Combine, Duty, DutyKind, Partial, PartialSet, Seat, Sig
 /// the first. Hence memory is bounded by seats × shares, and by the shares alone if a single validator has the duty.
 #[derive(Debug, Default)]
 pub(crate) struct PartialSignatures {
-    seats: BTreeMap<Seat, Gathered>,
+    assignments: BTreeMap<Assignment, Gathered>,
     /// For how many seats a share can sign. If only one validator has the duty, this keeps a peer from filling the memory with
     /// signatures for other validators.
-    most_seats: usize,
+    max_assignments: usize,
     /// Whether a share's signature may be replaced. This is true only for proposer preferences, because a reorganisation changes the
     /// block on which they depend.
     may_change: bool,
-    /// The seats that have left `seats`, where they took five times the memory, in their order. `None` until the duty is over.
+    /// The seats that have left `assignments`, where they took five times the memory, in their order. `None` until the duty is over.
     settled: Option<Box<[Settled]>>,
 }
 
@@ -58,7 +58,7 @@ struct Stored {
 /// What remains of a seat with a complete signature when its duty is over.
 #[derive(Debug)]
 struct Settled {
-    seat: Seat,
+    assignment: Assignment,
     signature: SignatureBytes,
     /// Of a published attestation: the root that each share has signed, in the order of the shares. Late shares still count as
     /// participation. `None` for a selection proof.
@@ -118,26 +118,26 @@ pub(crate) enum SignatureStatus {
 
 impl PartialSignatures {
     pub(crate) fn new(duty: Duty) -> PartialSignatures {
-        let most_seats = match duty.kind {
+        let max_assignments = match duty.kind {
             DutyKind::Proposer | DutyKind::Payload => 1,
             DutyKind::Randao | DutyKind::ProposerPreferences => PROPOSERS,
             DutyKind::BuilderRequests => PROPOSERS * cluster::builders::BUILDERS_MAX,
             _ => usize::MAX,
         };
         let may_change = duty.kind == DutyKind::ProposerPreferences;
-        PartialSignatures { seats: BTreeMap::new(), most_seats, may_change, settled: None }
+        PartialSignatures { assignments: BTreeMap::new(), max_assignments, may_change, settled: None }
     }
 
     /// Stores a partial signature over the signing root.
     pub(crate) fn add(&mut self, key: GroupKey, root: Root, partial: Partial) -> Added {
-        let seat = partial.signed.seat(key);
-        if self.signs_for_too_many(&seat, partial.share) {
+        let assignment = partial.signed.assignment(key);
+        if self.signs_for_too_many(&assignment, partial.share) {
             return Added::OtherValidator;
         }
-        if let (Some(place), Some(settled)) = (self.place_of(&seat), &mut self.settled) {
+        if let (Some(place), Some(settled)) = (self.place_of(&assignment), &mut self.settled) {
             return settled[place].add(partial.share, root);
         }
-        let gathered = self.seats.entry(seat).or_default();
+        let gathered = self.assignments.entry(assignment).or_default();
         if gathered.culprits.contains(&partial.share) {
             return Added::Conflicting;
         }
@@ -154,20 +154,23 @@ impl PartialSignatures {
         }
     }
 
-    fn signs_for_too_many(&self, to_sign: &Seat, share: ShareIndex) -> bool {
-        if self.most_seats == usize::MAX {
+    fn signs_for_too_many(&self, to_sign: &Assignment, share: ShareIndex) -> bool {
+        if self.max_assignments == usize::MAX {
             return false;
         }
         let has_signed =
             |gathered: &Gathered| gathered.of(share).is_some() || gathered.culprits.contains(&share);
-        let others = self.seats.iter().filter(|(seat, gathered)| *seat != to_sign && has_signed(gathered));
-        others.count() >= self.most_seats
+        let others = self
+            .assignments
+            .iter()
+            .filter(|(assignment, gathered)| *assignment != to_sign && has_signed(gathered));
+        others.count() >= self.max_assignments
     }
 
     /// Starts combining for each seat where a threshold of shares has signed one root that is neither combined nor being combined.
-    pub(crate) fn ready(&mut self, threshold: usize) -> Vec<(Seat, Combine)> {
+    pub(crate) fn ready(&mut self, threshold: usize) -> Vec<(Assignment, Combine)> {
         let mut ready = Vec::new();
-        for (seat, gathered) in &mut self.seats {
+        for (assignment, gathered) in &mut self.assignments {
             if gathered.complete.is_some() && !self.may_change || gathered.combining.is_some() {
                 continue;
             }
@@ -179,7 +182,7 @@ impl PartialSignatures {
             gathered.combining = Some(Box::new((root, count)));
             let over_root = gathered.partials.iter().filter(|stored| gathered.message(stored).0 == root);
             let partials = over_root.map(|stored| (stored.share, stored.signature)).collect();
-            ready.push((*seat, Combine { key: seat.key, signing_root: root, partials }));
+            ready.push((*assignment, Combine { key: assignment.key, signing_root: root, partials }));
         }
         ready
     }
@@ -187,62 +190,64 @@ impl PartialSignatures {
     /// Keeps only the signature of each seat that has a complete one, and takes no more partial signatures for it. For selection proofs
     /// that have been reported, and are not sent again.
     pub(crate) fn keep_only_complete(&mut self) {
-        self.settle(|seat, gathered| {
-            Some(Settled { seat, signature: gathered.complete.as_ref()?.signature, signers: None })
+        self.settle(|assignment, gathered| {
+            Some(Settled { assignment, signature: gathered.complete.as_ref()?.signature, signers: None })
         });
     }
 
     /// Keeps of each published seat only its signature, and who has signed which root. For attestations that are not sent again.
     pub(crate) fn keep_only_signers(&mut self) {
-        self.settle(|seat, gathered| {
+        self.settle(|assignment, gathered| {
             if !gathered.is_published || !gathered.culprits.is_empty() {
                 return None;
             }
             let signature = gathered.complete.as_ref()?.signature;
             let signers = gathered.partials.iter().map(|stored| (stored.share, gathered.message(stored).0));
-            Some(Settled { seat, signature, signers: Some(signers.collect()) })
+            Some(Settled { assignment, signature, signers: Some(signers.collect()) })
         });
     }
 
     /// Replaces seats by what remains of them. Only the first call has an effect.
-    fn settle(&mut self, remains: impl Fn(Seat, &Gathered) -> Option<Settled>) {
+    fn settle(&mut self, remains: impl Fn(Assignment, &Gathered) -> Option<Settled>) {
         if self.settled.is_none() {
-            let mut settled = Vec::with_capacity(self.seats.len());
-            self.seats.retain(|seat, gathered| remains(*seat, gathered).map(|it| settled.push(it)).is_none());
+            let mut settled = Vec::with_capacity(self.assignments.len());
+            self.assignments.retain(|assignment, gathered| {
+                remains(*assignment, gathered).map(|it| settled.push(it)).is_none()
+            });
             self.settled = Some(settled.into());
         }
     }
 
-    fn place_of(&self, seat: &Seat) -> Option<usize> {
-        self.settled.as_ref()?.binary_search_by_key(seat, |settled| settled.seat).ok()
+    fn place_of(&self, assignment: &Assignment) -> Option<usize> {
+        self.settled.as_ref()?.binary_search_by_key(assignment, |settled| settled.assignment).ok()
     }
 
-    fn settled(&self, seat: &Seat) -> Option<&Settled> {
-        self.settled.as_ref()?.get(self.place_of(seat)?)
+    fn settled(&self, assignment: &Assignment) -> Option<&Settled> {
+        self.settled.as_ref()?.get(self.place_of(assignment)?)
     }
 
     /// The beacon node took the complete signature of that seat.
-    pub(crate) fn publish(&mut self, seat: &Seat) {
-        if let Some(gathered) = self.seats.get_mut(seat) {
+    pub(crate) fn publish(&mut self, assignment: &Assignment) {
+        if let Some(gathered) = self.assignments.get_mut(assignment) {
             gathered.is_published = true;
         }
     }
 
-    pub(crate) fn is_published(&self, seat: &Seat) -> bool {
-        self.seats.get(seat).is_some_and(|gathered| gathered.is_published)
-            || self.settled(seat).is_some_and(|settled| settled.signers.is_some())
+    pub(crate) fn is_published(&self, assignment: &Assignment) -> bool {
+        self.assignments.get(assignment).is_some_and(|gathered| gathered.is_published)
+            || self.settled(assignment).is_some_and(|settled| settled.signers.is_some())
     }
 
     /// Notes that the result of combining will never arrive, so that combining may be tried again.
-    pub(crate) fn give_up_combining(&mut self, seat: &Seat) {
-        if let Some(gathered) = self.seats.get_mut(seat) {
+    pub(crate) fn give_up_combining(&mut self, assignment: &Assignment) {
+        if let Some(gathered) = self.assignments.get_mut(assignment) {
             gathered.combining = None;
         }
     }
 
     /// Processes the result of combining. Returns the complete signature if there is one.
-    pub(crate) fn combined(&mut self, seat: Seat, combination: Combination) -> Option<Complete> {
-        let gathered = self.seats.get_mut(&seat)?;
+    pub(crate) fn combined(&mut self, assignment: Assignment, combination: Combination) -> Option<Complete> {
+        let gathered = self.assignments.get_mut(&assignment)?;
         let (root, count) = *gathered.combining.take()?;
         let Combination { signature, culprits } = combination;
         // The signed message is looked up before the culprits' signatures are removed, because no other signature may be left.
@@ -256,63 +261,70 @@ impl PartialSignatures {
     }
 
     /// Stores a verified complete signature. Returns false, and changes nothing, if the seat already has one.
-    pub(crate) fn learn(&mut self, seat: Seat, complete: &Complete) -> bool {
-        let is_new = self.signature(&seat).is_none();
+    pub(crate) fn learn(&mut self, assignment: Assignment, complete: &Complete) -> bool {
+        let is_new = self.signature(&assignment).is_none();
         if is_new {
-            self.seats.entry(seat).or_default().set_complete(complete);
+            self.assignments.entry(assignment).or_default().set_complete(complete);
         }
         is_new
     }
 
     /// The complete signature of the seat.
-    pub(crate) fn signature(&self, seat: &Seat) -> Option<SignatureBytes> {
-        match self.settled(seat) {
+    pub(crate) fn signature(&self, assignment: &Assignment) -> Option<SignatureBytes> {
+        match self.settled(assignment) {
             Some(settled) => Some(settled.signature),
-            None => Some(self.seats.get(seat)?.complete.as_ref()?.signature),
+            None => Some(self.assignments.get(assignment)?.complete.as_ref()?.signature),
         }
     }
 
     /// All complete signatures.
-    pub(crate) fn signatures(&self) -> impl Iterator<Item = (&Seat, &SignatureBytes)> {
-        let settled = self.settled.iter().flatten().map(|settled| (&settled.seat, &settled.signature));
-        settled.chain(self.all_complete().map(|(seat, complete)| (seat, &complete.signature)))
+    pub(crate) fn signatures(&self) -> impl Iterator<Item = (&Assignment, &SignatureBytes)> {
+        let settled = self.settled.iter().flatten().map(|settled| (&settled.assignment, &settled.signature));
+        settled.chain(self.all_complete().map(|(assignment, complete)| (assignment, &complete.signature)))
     }
 
     /// The complete signatures with their messages, for their publication. Settled seats are not among them.
-    pub(crate) fn all_complete(&self) -> impl Iterator<Item = (&Seat, &Complete)> {
-        self.seats.iter().filter_map(|(seat, gathered)| Some((seat, gathered.complete.as_deref()?)))
+    pub(crate) fn all_complete(&self) -> impl Iterator<Item = (&Assignment, &Complete)> {
+        self.assignments
+            .iter()
+            .filter_map(|(assignment, gathered)| Some((assignment, gathered.complete.as_deref()?)))
     }
 
     /// How many different roots the shares have signed for the seat.
-    pub(crate) fn roots(&self, seat: &Seat) -> usize {
-        let messages = self.seats.get(seat).into_iter().flat_map(Gathered::messages);
+    pub(crate) fn roots(&self, assignment: &Assignment) -> usize {
+        let messages = self.assignments.get(assignment).into_iter().flat_map(Gathered::messages);
         messages.map(|(root, _)| root).collect::<BTreeSet<Root>>().len()
     }
 
     /// The largest number of different roots that the shares have signed for any one seat.
     pub(crate) fn most_roots(&self) -> usize {
-        self.seats.keys().map(|seat| self.roots(seat)).max().unwrap_or_default()
+        self.assignments.keys().map(|assignment| self.roots(assignment)).max().unwrap_or_default()
     }
 
     /// The shares that have signed for the seat.
-    pub(crate) fn shares(&self, seat: &Seat) -> Vec<ShareIndex> {
-        let signers = self.settled(seat).and_then(|settled| settled.signers.as_ref()).into_iter().flatten();
-        let stored = self.seats.get(seat).into_iter().flat_map(|gathered| &gathered.partials);
+    pub(crate) fn shares(&self, assignment: &Assignment) -> Vec<ShareIndex> {
+        let signers =
+            self.settled(assignment).and_then(|settled| settled.signers.as_ref()).into_iter().flatten();
+        let stored = self.assignments.get(assignment).into_iter().flat_map(|gathered| &gathered.partials);
         signers.map(|(share, _)| *share).chain(stored.map(|stored| stored.share)).collect()
     }
 
     /// How the share's signature over the root compares with the stored one.
     pub(crate) fn signature_status(
         &self,
-        seat: &Seat,
+        assignment: &Assignment,
         share: ShareIndex,
         root: Root,
         signature: &SignatureBytes,
     ) -> SignatureStatus {
-        if self.settled(seat).and_then(|settled| settled.root_of(share)).is_some_and(|known| known != root) {
+        if self
+            .settled(assignment)
+            .and_then(|settled| settled.root_of(share))
+            .is_some_and(|known| known != root)
+        {
             return SignatureStatus::Otherwise;
         }
-        match self.seats.get(seat).and_then(|gathered| gathered.of(share)) {
+        match self.assignments.get(assignment).and_then(|gathered| gathered.of(share)) {
             None => SignatureStatus::New,
             Some(stored) if stored == (root, *signature) => SignatureStatus::Known,
             // Another signature over the same root is no conflict: if it is wrong, verification will reject it.
@@ -324,20 +336,20 @@ impl PartialSignatures {
 
     /// Whether nothing was ever stored here.
     pub(crate) fn is_empty(&self) -> bool {
-        self.seats.is_empty() && self.signatures().next().is_none()
+        self.assignments.is_empty() && self.signatures().next().is_none()
     }
 
     /// How many partial signatures are here.
     pub(crate) fn len(&self) -> usize {
-        self.seats.values().map(|gathered| gathered.partials.len()).sum()
+        self.assignments.values().map(|gathered| gathered.partials.len()).sum()
     }
 
     /// The signatures of one share, to send them again.
     pub(crate) fn of_share(&self, share: ShareIndex) -> Vec<(GroupKey, Partial)> {
-        let own = self.seats.iter().filter_map(|(seat, gathered)| {
+        let own = self.assignments.iter().filter_map(|(assignment, gathered)| {
             let stored = gathered.partials.iter().find(|stored| stored.share == share)?;
             Some((
-                seat.key,
+                assignment.key,
                 Partial { share, signed: gathered.message(stored).1.clone(), signature: stored.signature },
             ))
         });
@@ -346,17 +358,17 @@ impl PartialSignatures {
 
     /// For each seat, a message that at least `shares` shares have signed, if there is one.
     pub(crate) fn signed_alike(&self, shares: usize) -> Vec<(GroupKey, Signed)> {
-        let alike = |(seat, gathered): (&Seat, &Gathered)| {
+        let alike = |(assignment, gathered): (&Assignment, &Gathered)| {
             let (root, _) = gathered.root_with(shares)?;
-            Some((seat.key, gathered.over(root)?))
+            Some((assignment.key, gathered.over(root)?))
         };
-        self.seats.iter().filter_map(alike).collect()
+        self.assignments.iter().filter_map(alike).collect()
     }
 
     /// The validators for which the share has signed.
     pub(crate) fn signed_by(&self, share: ShareIndex) -> impl Iterator<Item = GroupKey> {
-        let signed = self.seats.iter().filter(move |(_, gathered)| gathered.of(share).is_some());
-        signed.map(|(seat, _)| seat.key)
+        let signed = self.assignments.iter().filter(move |(_, gathered)| gathered.of(share).is_some());
+        signed.map(|(assignment, _)| assignment.key)
     }
 }
 
@@ -449,7 +461,7 @@ impl PartialSet {
     pub(crate) fn of(duty: Duty, partials: Vec<(GroupKey, Partial)>) -> Vec<PartialSet> {
         let mut validators: BTreeMap<GroupKey, BTreeMap<SubcommitteeIndex, Partial>> = BTreeMap::new();
         for (key, partial) in partials {
-            let subcommittee = partial.signed.seat(key).subcommittee;
+            let subcommittee = partial.signed.assignment(key).subcommittee;
             validators.entry(key).or_default().insert(subcommittee, partial);
         }
         let most = validators.values().map(BTreeMap::len).max().unwrap_or(0);

@@ -8,7 +8,7 @@ use eth::{
 };
 use qbft::Time;
 
-use crate::{Duty, DutyKind, RequestId, Seat, Signed};
+use crate::{Assignment, Duty, DutyKind, RequestId, Signed};
 
 /// The most requests that are held at the same time. Some clients send one for each validator and slot.
 const MAX_HELD: usize = 16_384;
@@ -22,7 +22,7 @@ struct Held {
     asked: Asked,
     answer_by: Time,
     /// The proofs that are not complete yet.
-    missing: BTreeSet<(Duty, Seat)>,
+    missing: BTreeSet<(Duty, Assignment)>,
 }
 
 /// The contents of a request.
@@ -103,14 +103,14 @@ impl Selections {
         &mut self,
         request: RequestId,
         asked: Asked,
-        missing: BTreeSet<(Duty, Seat)>,
+        missing: BTreeSet<(Duty, Assignment)>,
         answer_by: Time,
     ) {
         self.0.insert(request, Held { asked, answer_by, missing });
     }
 
     /// Notes that these proofs are complete. Removes and returns the requests that lack no proof any more.
-    pub(crate) fn completed(&mut self, complete: &[(Duty, Seat)]) -> Vec<(RequestId, Asked)> {
+    pub(crate) fn completed(&mut self, complete: &[(Duty, Assignment)]) -> Vec<(RequestId, Asked)> {
         for held in self.0.values_mut() {
             for proof in complete {
                 held.missing.remove(proof);
@@ -147,7 +147,7 @@ mod tests {
 
     use super::*;
 
-    fn proof(slot: u64, validator: u8) -> (Duty, Seat) {
+    fn proof(slot: u64, validator: u8) -> (Duty, Assignment) {
         let key = GroupKey(PublicKeyBytes([validator; 48]));
         (Duty::new(Slot(slot), DutyKind::PrepareAggregator), key.into())
     }
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn a_request_leaves_with_its_last_proof_or_in_time() {
         let mut selections = Selections::default();
-        let mut hold = |id, proofs: &[(Duty, Seat)], answer_by| {
+        let mut hold = |id, proofs: &[(Duty, Assignment)], answer_by| {
             let missing = proofs.iter().copied().collect();
             selections.hold(RequestId(id), Asked::Committee(vec![]), missing, Time(answer_by));
         };

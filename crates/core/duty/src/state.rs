@@ -9,7 +9,7 @@ use crate::held_payload::WholeBlocks;
 use crate::partials::PartialSignatures;
 use crate::permit::PermitStatus;
 use crate::sync_heads::SyncHeads;
-use crate::{Content, Duty, Question, Reason, RequestId, Seat};
+use crate::{Assignment, Content, Duty, Question, Reason, RequestId};
 
 /// The state of one duty, from its first message or event until it is over.
 #[derive(Default)]
@@ -36,11 +36,11 @@ pub(crate) struct DutyState {
     /// Whether none of this node's beacon nodes was healthy when the cluster decided.
     pub(crate) is_decided_while_unhealthy: bool,
     /// The seats whose signatures this node expects to be published, and whether they were.
-    expected: BTreeMap<Seat, bool>,
+    expected: BTreeMap<Assignment, bool>,
     /// When the duty's steps ended, to explain why the duty was missed.
     pub(crate) times: Times,
     /// The peers that signed for an expected seat after the deadline.
-    late: BTreeSet<(Seat, PeerIndex)>,
+    late: BTreeSet<(Assignment, PeerIndex)>,
 }
 
 /// When the steps of a duty first ended.
@@ -140,45 +140,45 @@ impl DutyState {
     }
 
     /// Expects the duty of that seat; false when it was expected before.
-    pub(crate) fn expect(&mut self, seat: Seat) -> bool {
-        let is_new = !self.expected.contains_key(&seat);
-        self.expected.entry(seat).or_insert(false);
+    pub(crate) fn expect(&mut self, assignment: Assignment) -> bool {
+        let is_new = !self.expected.contains_key(&assignment);
+        self.expected.entry(assignment).or_insert(false);
         is_new
     }
 
     /// Gives the duty to this seat in place of the one that was expected and has not done it; false when there is no such seat.
-    pub(crate) fn reassign(&mut self, seat: Seat) -> bool {
+    pub(crate) fn reassign(&mut self, assignment: Assignment) -> bool {
         let Some(former) = self.expected.first_entry() else { return false };
         let is_done = *former.get();
         if is_done {
             return false;
         }
         former.remove();
-        self.expect(seat)
+        self.expect(assignment)
     }
 
     /// Marks the duty of that seat as done; false when it was done or not expected.
-    pub(crate) fn mark_done(&mut self, seat: &Seat) -> bool {
-        let Some(is_done) = self.expected.get_mut(seat) else { return false };
+    pub(crate) fn mark_done(&mut self, assignment: &Assignment) -> bool {
+        let Some(is_done) = self.expected.get_mut(assignment) else { return false };
         let was_done = std::mem::replace(is_done, true);
         !was_done
     }
 
     /// The seats that were expected, and whether they are done.
-    pub(crate) fn expected(&self) -> impl ExactSizeIterator<Item = (&Seat, bool)> {
-        self.expected.iter().map(|(seat, done)| (seat, *done))
+    pub(crate) fn expected(&self) -> impl ExactSizeIterator<Item = (&Assignment, bool)> {
+        self.expected.iter().map(|(assignment, done)| (assignment, *done))
     }
 
     /// Notes that a peer's partial signature came after the deadline, if the seat is expected.
-    pub(crate) fn note_late_partial(&mut self, seat: Seat, peer: PeerIndex) {
-        if self.expected.contains_key(&seat) {
-            self.late.insert((seat, peer));
+    pub(crate) fn note_late_partial(&mut self, assignment: Assignment, peer: PeerIndex) {
+        if self.expected.contains_key(&assignment) {
+            self.late.insert((assignment, peer));
         }
     }
 
     /// The peers whose partial signature for the seat came after the deadline.
-    pub(crate) fn late_peers(&self, seat: Seat) -> impl Iterator<Item = PeerIndex> {
-        self.late.range((seat, PeerIndex(0))..=(seat, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
+    pub(crate) fn late_peers(&self, assignment: Assignment) -> impl Iterator<Item = PeerIndex> {
+        self.late.range((assignment, PeerIndex(0))..=(assignment, PeerIndex(u8::MAX))).map(|(_, peer)| *peer)
     }
 
     /// Clears the expected seats, once the outcome of the duty has been reported.

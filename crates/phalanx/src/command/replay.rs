@@ -211,7 +211,9 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
             )
         }
         Output::CheckBlock { duty, block } => format!("{duty}: check whether block {block} is known"),
-        Output::Publish { duty, seats, .. } => format!("{duty}: publish for {} validators", seats.len()),
+        Output::Publish { duty, assignments, .. } => {
+            format!("{duty}: publish for {} validators", assignments.len())
+        }
         Output::Send { to, duty, draft, .. } => {
             format!("{duty}: send {:?} for round {} to {}", draft.kind, draft.round, recipient(*to))
         }

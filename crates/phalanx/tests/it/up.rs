@@ -99,19 +99,20 @@ fn written(path: &Path, is_complete: impl Fn(&str) -> bool) -> String {
 #[ignore = "takes over five seconds"]
 fn four_machines_of_one_owner_need_one_command_each() {
     let machines = Machines::new();
-    let seats = machines.place.path().join("seats");
-    let mut nodes = vec![Running::start(&mut machines.first(&["--seats", &seats.display().to_string()]))];
+    let assignments = machines.place.path().join("seats");
+    let mut nodes =
+        vec![Running::start(&mut machines.first(&["--seats", &assignments.display().to_string()]))];
     for machine in 1..4 {
-        let seat = seats.join(format!("seat{machine}.txt"));
-        written(&seat, |text| text.ends_with('\n'));
-        nodes.push(Running::start(&mut machines.up(machine, &["--seat", &seat.display().to_string()])));
+        let assignment = assignments.join(format!("seat{machine}.txt"));
+        written(&assignment, |text| text.ends_with('\n'));
+        nodes.push(Running::start(&mut machines.up(machine, &["--seat", &assignment.display().to_string()])));
     }
     // One is killed while keys are made, and started again with the same command.
     let mut victim = nodes.pop().expect("four");
     victim.wait_for("generating keys");
     victim.end("KILL");
-    let seat = seats.join("seat3.txt").display().to_string();
-    nodes.push(Running::start(&mut machines.up(3, &["--seat", &seat])));
+    let assignment = assignments.join("seat3.txt").display().to_string();
+    nodes.push(Running::start(&mut machines.up(3, &["--seat", &assignment])));
     machines.check(&mut nodes);
 }
 

@@ -61,7 +61,7 @@ pub(crate) struct Aggregate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SyncSignature {
     /// The seats that signed, rising.
-    pub(crate) seats: Vec<usize>,
+    pub(crate) positions: Vec<usize>,
     pub(crate) signature: SignatureBytes,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct SyncSignature {
 pub(crate) struct PayloadVotes {
     pub(crate) data: PayloadAttestationData,
     /// The seats that voted, rising.
-    pub(crate) seats: Vec<usize>,
+    pub(crate) positions: Vec<usize>,
     pub(crate) signature: SignatureBytes,
 }
 
@@ -130,7 +130,7 @@ pub(crate) const PAYLOAD_VOTES: usize = 4;
 impl SyncSignature {
     /// An empty sync aggregate.
     pub(crate) fn empty() -> SyncSignature {
-        SyncSignature { seats: Vec::new(), signature: SignatureBytes::INFINITY }
+        SyncSignature { positions: Vec::new(), signature: SignatureBytes::INFINITY }
     }
 }
 

@@ -239,7 +239,7 @@ impl Chain {
     /// The members of the sync committee that signs in a slot, by position. In the last slot of a period that is the
     /// next period's committee, as on a real chain.
     pub fn sync_committee(&self, slot: Slot) -> Vec<ValidatorIndex> {
-        self.shared.state().schedule().sync_committee_signing(slot).seats().to_vec()
+        self.shared.state().schedule().sync_committee_signing(slot).positions().to_vec()
     }
 
     /// Whether a validator has attester and proposer duties in an epoch. After its exit it may still be in the sync

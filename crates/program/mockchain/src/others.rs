@@ -90,7 +90,8 @@ async fn vote(shared: &Arc<Shared>, spec: &Spec, slot: Slot) {
         let signature = sign(spec, validator_index, DomainType::SyncCommittee, slot, beacon_block_root);
         SyncCommitteeMessage { slot, beacon_block_root, validator_index, signature }
     };
-    let messages: Vec<_> = others.filter(|one| sync_committee.seats().contains(one)).map(message).collect();
+    let messages: Vec<_> =
+        others.filter(|one| sync_committee.positions().contains(one)).map(message).collect();
     if !is_over(shared, spec, slot) {
         validation::messages(shared, messages).await;
     }

@@ -121,12 +121,12 @@ impl Schedule {
         if attesters.is_empty() {
             return attesters;
         }
-        let seats = match self.spec.preset {
+        let positions = match self.spec.preset {
             Preset::Mainnet => mainnet::preset::PTC_SIZE,
             Preset::Minimal => minimal::preset::PTC_SIZE,
         };
         let words = self.words(b"payload committee", slot.0, self.reshuffles_until(self.spec.epoch_of(slot)));
-        words.take(seats).map(|word| attesters[(word % attesters.len() as u64) as usize]).collect()
+        words.take(positions).map(|word| attesters[(word % attesters.len() as u64) as usize]).collect()
     }
 
     /// The sync committee of an epoch, drawn from the validators that were active a period before.
@@ -233,12 +233,12 @@ impl Schedule {
         let drawn_in = period.saturating_sub(1).saturating_mul(self.spec.epochs_per_sync_committee_period);
         let mut words = self.words(b"sync committee", period, 0);
         let size = self.spec.preset.sync_subcommittee_size() as usize;
-        let mut seats = Vec::new();
+        let mut positions = Vec::new();
         for subcommittee in SyncCommittee::subcommittees() {
             let candidates = self.candidates(Epoch(drawn_in), subcommittee);
-            seats.extend(words.by_ref().take(size).map(|word| candidates.at(word)));
+            positions.extend(words.by_ref().take(size).map(|word| candidates.at(word)));
         }
-        SyncCommittee::new(seats)
+        SyncCommittee::new(positions)
     }
 
     /// Who may sit in a subcommittee. If too few validators are active to keep them apart, all may.

@@ -31,9 +31,9 @@ pub(crate) struct Block {
     /// Those of them who attested in the slot before, to the correct target and head.
     pub(crate) head_votes: Vec<ValidatorIndex>,
     /// The sync committee's seats whose signatures this block included.
-    pub(crate) sync_seats: Vec<usize>,
+    pub(crate) sync_positions: Vec<usize>,
     /// The payload committee's seats whose payload attestations for the parent this block included.
-    pub(crate) payload_seats: Vec<usize>,
+    pub(crate) payload_positions: Vec<usize>,
     /// In the epoch of this block.
     pub(crate) finality: Finality,
     /// If the chain holds the block invalid, the slot in which its fork begins. Such a block is never the head.
@@ -98,8 +98,8 @@ impl Tree {
             target_votes: BTreeMap::new(),
             included: Vec::new(),
             head_votes: Vec::new(),
-            sync_seats: Vec::new(),
-            payload_seats: Vec::new(),
+            sync_positions: Vec::new(),
+            payload_positions: Vec::new(),
             finality: Finality::default(),
             other_fork: None,
         };

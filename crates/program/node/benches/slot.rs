@@ -256,10 +256,10 @@ impl<'a> Node<'a> {
                 black_box(self.scene.codec.encode_bundle(&set));
                 return None;
             }
-            Output::Publish { duty, seats, what } => {
+            Output::Publish { duty, assignments, what } => {
                 let Publication::Attestations(attestations) = what else { return None };
                 self.published += attestations.len();
-                Input::Published { duty, seats, accepted: true }
+                Input::Published { duty, assignments, accepted: true }
             }
             _ => return None,
         })

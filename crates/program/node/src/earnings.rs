@@ -5,7 +5,7 @@ mod execution;
 mod fee_check;
 mod query;
 pub(crate) mod rebuild;
-mod sync_seats;
+mod sync_positions;
 #[cfg(test)]
 mod tests;
 

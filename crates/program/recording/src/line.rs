@@ -7,8 +7,8 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::beacon_nodes::{ClientCode, Clients, SyncStatus};
 use duty::{
-    BeaconNodeId, BlockPosition, BlockStatus, ClockSample, Combination, Content, Duty, DutyKind, EpochDuties,
-    FetchInfo, HeadPayload, Input, JobId, PayloadMember, ProposerSlot, RequestId, Seat, Submission,
+    Assignment, BeaconNodeId, BlockPosition, BlockStatus, ClockSample, Combination, Content, Duty, DutyKind,
+    EpochDuties, FetchInfo, HeadPayload, Input, JobId, PayloadMember, ProposerSlot, RequestId, Submission,
     SyncMember, ValidatorConfig, Value, WatermarkQueryId,
 };
 use eth::{
@@ -105,9 +105,12 @@ impl Line {
                 checkpoint: position.checkpoint,
             }
             .of_beacon_node(source.unwrap_or_default()),
-            Input::Published { duty, seats, accepted } => Line::Published {
+            Input::Published { duty, assignments, accepted } => Line::Published {
                 duty: duty_name(*duty),
-                seats: seats.iter().map(|seat| (seat.key.0, seat.subcommittee)).collect(),
+                assignments: assignments
+                    .iter()
+                    .map(|assignment| (assignment.key.0, assignment.subcommittee))
+                    .collect(),
                 accepted: *accepted,
             },
             Input::Connected(peer) => Line::Connected(peer.0),
@@ -265,9 +268,13 @@ impl Line {
                 duty: duty(name)?,
                 payload: HeadPayload { block, hash, is_present: present },
             },
-            Line::Published { duty: name, seats, accepted } => {
-                let seat = |(key, subcommittee)| Seat { key: GroupKey(key), subcommittee };
-                Input::Published { duty: duty(name)?, seats: seats.into_iter().map(seat).collect(), accepted }
+            Line::Published { duty: name, assignments, accepted } => {
+                let assignment = |(key, subcommittee)| Assignment { key: GroupKey(key), subcommittee };
+                Input::Published {
+                    duty: duty(name)?,
+                    assignments: assignments.into_iter().map(assignment).collect(),
+                    accepted,
+                }
             }
             Line::Consensus(bytes) => {
                 let message = codec.consensus_message(&bytes.0).map_err(text)?;

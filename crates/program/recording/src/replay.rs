@@ -350,8 +350,8 @@ fn shown(input: &Input) -> String {
             };
             format!("{duty}: the beacon node {status} the block")
         }
-        Input::Published { duty, seats, accepted } => {
-            format!("{duty}: published for {}, accepted: {accepted}", seats.len())
+        Input::Published { duty, assignments, accepted } => {
+            format!("{duty}: published for {}, accepted: {accepted}", assignments.len())
         }
         Input::Consensus { message, .. } => {
             let duty::ConsensusMessage { duty, message, .. } = message;

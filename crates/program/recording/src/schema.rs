@@ -236,7 +236,8 @@ pub(crate) enum Line {
     },
     Published {
         duty: DutyName,
-        seats: Vec<(PublicKeyBytes, SubcommitteeIndex)>,
+        #[serde(rename = "seats")]
+        assignments: Vec<(PublicKeyBytes, SubcommitteeIndex)>,
         accepted: bool,
     },
     /// A consensus message in Charon's encoding, which has all values that it names.

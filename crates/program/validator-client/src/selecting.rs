@@ -143,17 +143,17 @@ impl<N: Node> Client<N> {
         let keys: BTreeMap<ValidatorIndex, PublicKeyBytes> =
             duties.iter().map(|duty| (duty.validator_index, duty.pubkey)).collect();
         let preset = self.parts.spec.preset;
-        let seats = duties.iter().flat_map(|duty| {
+        let positions = duties.iter().flat_map(|duty| {
             duty.subcommittees(preset).into_iter().map(move |subcommittee_index| (duty, subcommittee_index))
         });
-        let seats: Vec<(&SyncDuty, SubcommitteeIndex)> = seats.collect();
+        let positions: Vec<(&SyncDuty, SubcommitteeIndex)> = positions.collect();
         let message = |(duty, subcommittee_index): &(&SyncDuty, SubcommitteeIndex)| {
             let data = SyncAggregatorSelectionData { slot, subcommittee_index: *subcommittee_index };
             (duty.pubkey, Signed::SyncSelection { data, validator: duty.validator_index })
         };
-        let signed = self.sign_until(slot, self.sync_selection_deadline(slot), seats.iter().map(message));
+        let signed = self.sign_until(slot, self.sync_selection_deadline(slot), positions.iter().map(message));
         let selection = |(position, selection_proof): (usize, SignatureBytes)| {
-            let (SyncDuty { validator_index, .. }, subcommittee_index) = seats[position];
+            let (SyncDuty { validator_index, .. }, subcommittee_index) = positions[position];
             SyncCommitteeSelection {
                 validator_index: *validator_index,
                 slot,
@@ -171,7 +171,7 @@ impl<N: Node> Client<N> {
                 return Err(Failure::OtherDuty("no selection proofs in time".to_owned()));
             }
         };
-        let are_all = complete.len() == seats.len();
+        let are_all = complete.len() == positions.len();
         let mut selected: BySubcommittee = BTreeMap::new();
         for each in complete {
             let SyncCommitteeSelection { validator_index: validator, selection_proof: proof, .. } = each;

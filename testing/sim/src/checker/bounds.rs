@@ -12,7 +12,7 @@ const KINDS_AGREED: usize = 5;
 const KINDS_SIGNED: usize = 13;
 
 /// Seats of a validator: it may be in every sync subcommittee.
-const SEATS: usize = 4;
+const MAX_ASSIGNMENTS: usize = 4;
 
 /// Exits that are kept for a validator and share.
 const EXITS: usize = 8;
@@ -38,7 +38,7 @@ pub(crate) fn held(node: usize, engine: &Engine, peers: usize, validators: usize
     } = engine.holdings();
     let most_agreements = SLOTS_ALIVE * KINDS_AGREED;
     let most_collections = SLOTS_ALIVE * KINDS_SIGNED + validators * peers * EXITS;
-    let most_partials = most_collections * peers * validators * SEATS;
+    let most_partials = most_collections * peers * validators * MAX_ASSIGNMENTS;
     let bounds = [
         ("epochs", epochs, 6),
         ("agreements", agreements, most_agreements),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use duty::{Duty, DutyKind, Publication, Seat, Signed};
+use duty::{Assignment, Duty, DutyKind, Publication, Signed};
 use eth::{Root, SignatureBytes, Spec, ValidatorIndex};
 
 use super::invariant::{Invariant, Verdict, ensure};
@@ -18,16 +18,16 @@ pub(crate) struct Combination {
     /// How signatures are made.
     cryptography: Cryptography,
     /// The nodes that released a partial signature of a root, by duty and seat.
-    signed: BTreeMap<(Duty, Seat), BTreeMap<Root, BTreeSet<usize>>>,
+    signed: BTreeMap<(Duty, Assignment), BTreeMap<Root, BTreeSet<usize>>>,
     /// What a node signed for a seat since its last restart.
-    once: BTreeMap<(Process, Duty, Seat), Root>,
-    completed: BTreeSet<(Process, Duty, Seat)>,
-    published: BTreeMap<(Duty, Seat), (Root, BTreeSet<usize>)>,
+    once: BTreeMap<(Process, Duty, Assignment), Root>,
+    completed: BTreeSet<(Process, Duty, Assignment)>,
+    published: BTreeMap<(Duty, Assignment), (Root, BTreeSet<usize>)>,
 }
 
 /// One signature of a publication.
 pub(crate) struct Item {
-    seat: Seat,
+    assignment: Assignment,
     validator: ValidatorIndex,
     root: Root,
     signature: SignatureBytes,
@@ -43,14 +43,20 @@ impl Combination {
     }
 
     /// A node releases a partial signature.
-    pub(crate) fn signed(&mut self, process: Process, duty: Duty, seat: Seat, root: Root) -> Verdict {
-        let first = self.once.entry((process, duty, seat)).or_insert(root);
+    pub(crate) fn signed(
+        &mut self,
+        process: Process,
+        duty: Duty,
+        assignment: Assignment,
+        root: Root,
+    ) -> Verdict {
+        let first = self.once.entry((process, duty, assignment)).or_insert(root);
         // A reorganisation changes the block that a proposer's preferences name.
         let may_change = duty.kind == DutyKind::ProposerPreferences;
         ensure(*first == root || may_change, Invariant::SignedOnce, || {
-            format!("node {} signed twice for {duty} of {seat:?}", process.0)
+            format!("node {} signed twice for {duty} of {assignment:?}", process.0)
         })?;
-        self.signed.entry((duty, seat)).or_default().entry(root).or_default().insert(process.0);
+        self.signed.entry((duty, assignment)).or_default().entry(root).or_default().insert(process.0);
         Ok(())
     }
 
@@ -62,17 +68,17 @@ impl Combination {
         items: &[Item],
         could_complete: impl Fn(&BTreeSet<usize>) -> bool,
     ) -> Verdict {
-        for Item { seat, validator, root, signature } in items {
-            let is_first = self.completed.insert((process, duty, *seat));
+        for Item { assignment, validator, root, signature } in items {
+            let is_first = self.completed.insert((process, duty, *assignment));
             ensure(is_first || duty.kind == DutyKind::ProposerPreferences, Invariant::PublishedOnce, || {
-                format!("node {} publishes {duty} of {seat:?} twice", process.0)
+                format!("node {} publishes {duty} of {assignment:?} twice", process.0)
             })?;
             ensure(
-                *validator == validator_index(seat.key.0.0[0]),
+                *validator == validator_index(assignment.key.0.0[0]),
                 Invariant::DecisionsMatchTheirDuty,
-                || format!("{duty} of {seat:?} names {validator:?}"),
+                || format!("{duty} of {assignment:?} names {validator:?}"),
             )?;
-            self.complete(duty, *seat, *root, signature, &could_complete)?;
+            self.complete(duty, *assignment, *root, signature, &could_complete)?;
         }
         Ok(())
     }
@@ -81,79 +87,84 @@ impl Combination {
     pub(crate) fn complete(
         &self,
         duty: Duty,
-        seat: Seat,
+        assignment: Assignment,
         root: Root,
         signature: &SignatureBytes,
         could_complete: impl Fn(&BTreeSet<usize>) -> bool,
     ) -> Verdict {
         ensure(
-            *signature == self.cryptography.group_sign(&seat.key, root),
+            *signature == self.cryptography.group_sign(&assignment.key, root),
             Invariant::GroupSignaturesVerify,
-            || format!("the signature of {duty} of {seat:?} is wrong"),
+            || format!("the signature of {duty} of {assignment:?} is wrong"),
         )?;
-        let over_root = self.signed.get(&(duty, seat)).and_then(|signed| signed.get(&root));
+        let over_root = self.signed.get(&(duty, assignment)).and_then(|signed| signed.get(&root));
         let nodes = over_root.cloned().unwrap_or_default();
         ensure(could_complete(&nodes), Invariant::CompletedByAThreshold, || {
-            format!("{duty} of {seat:?} was completed though only nodes {nodes:?} signed it")
+            format!("{duty} of {assignment:?} was completed though only nodes {nodes:?} signed it")
         })
     }
 
     pub(crate) fn published(&mut self, node: usize, duty: Duty, items: &[Item]) -> Verdict {
-        for Item { seat, root, .. } in items {
-            let (known, nodes) = self.published.entry((duty, *seat)).or_insert((*root, BTreeSet::new()));
+        for Item { assignment, root, .. } in items {
+            let (known, nodes) =
+                self.published.entry((duty, *assignment)).or_insert((*root, BTreeSet::new()));
             // A restarted client may see another head than before. Sync committee messages are not slashable, nor are
             // preferences.
             let may_change = matches!(duty.kind, DutyKind::SyncMessage | DutyKind::ProposerPreferences);
             let is_one = *known == *root || may_change;
             nodes.insert(node);
             ensure(is_one, Invariant::PublishedOnce, || {
-                format!("two signatures were published for {duty} of {seat:?}")
+                format!("two signatures were published for {duty} of {assignment:?}")
             })?;
         }
         Ok(())
     }
 
     /// All roots that any node signed for the seat.
-    pub(crate) fn roots(&self, duty: Duty, seat: Seat) -> BTreeSet<Root> {
-        self.signed.get(&(duty, seat)).into_iter().flat_map(BTreeMap::keys).copied().collect()
+    pub(crate) fn roots(&self, duty: Duty, assignment: Assignment) -> BTreeSet<Root> {
+        self.signed.get(&(duty, assignment)).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
     /// The nodes that published the duty of the seat.
-    pub(crate) fn publishers(&self, duty: Duty, seat: Seat) -> usize {
-        self.published.get(&(duty, seat)).map_or(0, |(_, nodes)| nodes.len())
+    pub(crate) fn publishers(&self, duty: Duty, assignment: Assignment) -> usize {
+        self.published.get(&(duty, assignment)).map_or(0, |(_, nodes)| nodes.len())
     }
 
     /// Whether the node published the duty of the seat.
-    pub(crate) fn has_published(&self, node: usize, duty: Duty, seat: Seat) -> bool {
-        self.published.get(&(duty, seat)).is_some_and(|(_, nodes)| nodes.contains(&node))
+    pub(crate) fn has_published(&self, node: usize, duty: Duty, assignment: Assignment) -> bool {
+        self.published.get(&(duty, assignment)).is_some_and(|(_, nodes)| nodes.contains(&node))
     }
 
-    pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Seat)> {
+    pub(crate) fn all_published(&self) -> impl Iterator<Item = (Duty, Assignment)> {
         self.published.keys().copied()
     }
 
     /// The seats for which the duty was published.
-    pub(crate) fn published_seats(&self, duty: Duty) -> impl Iterator<Item = Seat> {
-        self.published.keys().filter(move |(of, _)| *of == duty).map(|(_, seat)| *seat)
+    pub(crate) fn published_assignments(&self, duty: Duty) -> impl Iterator<Item = Assignment> {
+        self.published.keys().filter(move |(of, _)| *of == duty).map(|(_, assignment)| *assignment)
     }
 }
 
 /// The signatures of a publication, by seat.
-pub(crate) fn items(spec: &Spec, seats: &[Seat], what: &Publication) -> Result<Vec<Item>, super::Violation> {
-    let signed = signed(what, seats);
-    ensure(seats.len() == signed.len(), Invariant::PublishedOnce, || {
-        format!("{} signatures for {} seats", signed.len(), seats.len())
+pub(crate) fn items(
+    spec: &Spec,
+    assignments: &[Assignment],
+    what: &Publication,
+) -> Result<Vec<Item>, super::Violation> {
+    let signed = signed(what, assignments);
+    ensure(assignments.len() == signed.len(), Invariant::PublishedOnce, || {
+        format!("{} signatures for {} seats", signed.len(), assignments.len())
     })?;
-    let item = |(seat, (signed, validator, signature)): (&Seat, (Signed, ValidatorIndex, _))| {
-        ensure(signed.seat(seat.key) == *seat, Invariant::DecisionsMatchTheirDuty, || {
-            format!("{seat:?} is named for {signed:?}")
+    let item = |(assignment, (signed, validator, signature)): (&Assignment, (Signed, ValidatorIndex, _))| {
+        ensure(signed.assignment(assignment.key) == *assignment, Invariant::DecisionsMatchTheirDuty, || {
+            format!("{assignment:?} is named for {signed:?}")
         })?;
-        Ok(Item { seat: *seat, validator, root: signed.signing_root(spec), signature })
+        Ok(Item { assignment: *assignment, validator, root: signed.signing_root(spec), signature })
     };
-    seats.iter().zip(signed).map(item).collect()
+    assignments.iter().zip(signed).map(item).collect()
 }
 
-fn signed(what: &Publication, seats: &[Seat]) -> Vec<(Signed, ValidatorIndex, SignatureBytes)> {
+fn signed(what: &Publication, assignments: &[Assignment]) -> Vec<(Signed, ValidatorIndex, SignatureBytes)> {
     match what {
         Publication::Attestations(attestations) => {
             let item = |single: &eth::SingleAttestation| {
@@ -211,11 +222,11 @@ fn signed(what: &Publication, seats: &[Seat]) -> Vec<(Signed, ValidatorIndex, Si
         }
         Publication::BuilderRequests(requests) => {
             // They name no validator.
-            let item = |(one, seat): (&eth::SignedBuilderRequestAuth, &Seat)| {
+            let item = |(one, assignment): (&eth::SignedBuilderRequestAuth, &Assignment)| {
                 let signed = Signed::BuilderRequest(one.message.clone());
-                (signed, validator_index(seat.key.0.0[0]), one.signature)
+                (signed, validator_index(assignment.key.0.0[0]), one.signature)
             };
-            requests.iter().zip(seats).map(item).collect()
+            requests.iter().zip(assignments).map(item).collect()
         }
         Publication::Exit(exit) => {
             vec![(Signed::Exit(exit.message), exit.message.validator_index, exit.signature)]
@@ -233,11 +244,12 @@ mod tests {
     #[test]
     fn a_group_signature_without_a_threshold_is_found() {
         let mut combination = Combination::default();
-        let (duty, seat, root) = (Duty::new(Slot(7), DutyKind::Attester), Seat::from(key(1)), Root([1; 32]));
-        let right = combination.cryptography().group_sign(&seat.key, root);
+        let (duty, assignment, root) =
+            (Duty::new(Slot(7), DutyKind::Attester), Assignment::from(key(1)), Root([1; 32]));
+        let right = combination.cryptography().group_sign(&assignment.key, root);
         let mut broken = |signer: usize, signature: &SignatureBytes| {
-            combination.signed((signer, 0), duty, seat, root).expect("each signs once");
-            let verdict = combination.complete(duty, seat, root, signature, |nodes| nodes.len() >= 3);
+            combination.signed((signer, 0), duty, assignment, root).expect("each signs once");
+            let verdict = combination.complete(duty, assignment, root, signature, |nodes| nodes.len() >= 3);
             verdict.err().map(|violation| violation.invariant)
         };
         assert_eq!(broken(0, &right), Some(Invariant::CompletedByAThreshold));

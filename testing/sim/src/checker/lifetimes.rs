@@ -46,8 +46,8 @@ impl Lifetimes {
         };
         match output {
             Output::Event(EngineEvent::Expected { duty, .. }) => {
-                let (seats, since) = self.open.entry((node, *duty)).or_default();
-                (*seats, *since) = (*seats + 1, now);
+                let (assignments, since) = self.open.entry((node, *duty)).or_default();
+                (*assignments, *since) = (*assignments + 1, now);
                 Ok(())
             }
             Output::Event(EngineEvent::Over(report)) => self.reported(node, report.duty),
@@ -63,8 +63,8 @@ impl Lifetimes {
 
     fn reported(&mut self, node: usize, duty: Duty) -> Verdict {
         let open = self.open.remove(&(node, duty));
-        if let Some((seats @ 2.., since)) = open {
-            self.open.insert((node, duty), (seats - 1, since));
+        if let Some((assignments @ 2.., since)) = open {
+            self.open.insert((node, duty), (assignments - 1, since));
         }
         ensure(open.is_some(), Invariant::EveryDutyEndsOnce, || {
             format!("node {node} reports {duty} more often than it expected it")

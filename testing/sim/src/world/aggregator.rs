@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use duty::{Duty, DutyKind, Question, Seat, Signed, Submission, Time};
+use duty::{Assignment, Duty, DutyKind, Question, Signed, Submission, Time};
 use eth::{
     AggregateAndProof, AggregatorQuery, Attestation, AttestationData, AttesterDuty, BeaconCommitteeSelection,
     ContributionAndProof, Epoch, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncAggregatorSelectionData,
@@ -189,8 +189,8 @@ impl World {
         validator: ValidatorIndex,
         proof: &SignatureBytes,
     ) {
-        let seat: Seat = signed.seat(key((validator.0 - 1_000) as u8));
-        self.checks.proven(duty, seat, signed.signing_root(&self.spec), proof);
+        let assignment: Assignment = signed.assignment(key((validator.0 - 1_000) as u8));
+        self.checks.proven(duty, assignment, signed.signing_root(&self.spec), proof);
     }
 
     /// The client gets the head, if the beacon node answers. A node of the fast protocol chooses it, unless the client follows events.
@@ -272,7 +272,8 @@ impl World {
             Asked::Contribution(slot, subcommittee) => {
                 let preset = self.spec.preset;
                 let proofs = self.nodes[node].memory.sync_selections.iter();
-                let mut proofs = proofs.filter(|((of, seat, _), _)| (*of, *seat) == (slot, subcommittee));
+                let mut proofs =
+                    proofs.filter(|((of, assignment, _), _)| (*of, *assignment) == (slot, subcommittee));
                 proofs.any(|(_, proof)| eth::is_sync_committee_aggregator(preset, proof))
             }
             _ => true,

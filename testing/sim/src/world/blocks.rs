@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use duty::chain::block_to_propose;
 use duty::{
-    BeaconNodeId, Content, Duty, DutyKind, Fetch, Input, PartialSet, PeerMessage, Publication, Seat, Signed,
-    Value,
+    Assignment, BeaconNodeId, Content, Duty, DutyKind, Fetch, Input, PartialSet, PeerMessage, Publication,
+    Signed, Value,
 };
 use eth::{Address, Fork, Proposal, Root, Slot};
 
@@ -160,8 +160,8 @@ impl World {
             let finds = self.speaks_fast(node) && it.has_beacon() && self.is_on_chain(duty);
             let Some(engine) = it.engine.as_ref().filter(|_| finds) else { continue };
             if let Some(open) = engine.open_duties().into_iter().find(|open| open.duty == duty) {
-                let seats = open.keys.into_iter().map(Seat::from).collect();
-                self.input_from_beacon(node, Input::Published { duty, seats, accepted: true });
+                let assignments = open.keys.into_iter().map(Assignment::from).collect();
+                self.input_from_beacon(node, Input::Published { duty, assignments, accepted: true });
             }
         }
     }

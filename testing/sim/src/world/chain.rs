@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use duty::{EpochDuties, Head, ProposerSlot, Seat, Signed, SyncMember};
+use duty::{Assignment, EpochDuties, Head, ProposerSlot, Signed, SyncMember};
 use eth::containers::minimal::fulu::{BlindedBeaconBlock, BlockContents};
 use eth::{
     Address, AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Proposal, Root,
@@ -186,8 +186,9 @@ impl Chain {
         let member = |place: u8| {
             let turn = u64::from(self.sync_members) * period + u64::from(place);
             let validator = (turn % u64::from(self.validators)) as u8;
-            let seats = if place % 3 == 2 { 2 } else { 1 };
-            let subcommittees = (0..seats).map(|seat| SubcommitteeIndex(u64::from(place + seat) % 4));
+            let assignments = if place % 3 == 2 { 2 } else { 1 };
+            let subcommittees =
+                (0..assignments).map(|assignment| SubcommitteeIndex(u64::from(place + assignment) % 4));
             SyncMember {
                 key: key(validator),
                 validator: validator_index(validator),
@@ -206,18 +207,19 @@ impl Chain {
     }
 
     /// The seats that are selected to contribute in the slot, and their validators.
-    pub fn contributors(&self, slot: Slot) -> Vec<(Seat, ValidatorIndex)> {
-        let seats = |member: SyncMember| {
-            let seat = move |subcommittee| (Seat { key: member.key, subcommittee }, member.validator);
-            member.subcommittees.into_iter().map(seat)
+    pub fn contributors(&self, slot: Slot) -> Vec<(Assignment, ValidatorIndex)> {
+        let assignments = |member: SyncMember| {
+            let assignment =
+                move |subcommittee| (Assignment { key: member.key, subcommittee }, member.validator);
+            member.subcommittees.into_iter().map(assignment)
         };
-        let is_selected = |(seat, validator): &(Seat, ValidatorIndex)| {
-            let data = SyncAggregatorSelectionData { slot, subcommittee_index: seat.subcommittee };
+        let is_selected = |(assignment, validator): &(Assignment, ValidatorIndex)| {
+            let data = SyncAggregatorSelectionData { slot, subcommittee_index: assignment.subcommittee };
             let signed = Signed::SyncSelection { data, validator: *validator };
-            let proof = self.cryptography.group_sign(&seat.key, signed.signing_root(&self.spec));
+            let proof = self.cryptography.group_sign(&assignment.key, signed.signing_root(&self.spec));
             eth::is_sync_committee_aggregator(self.spec.preset, &proof)
         };
-        self.signing_members(slot).into_iter().flat_map(seats).filter(is_selected).collect()
+        self.signing_members(slot).into_iter().flat_map(assignments).filter(is_selected).collect()
     }
 
     /// The duties of an epoch, as a beacon node reports them.

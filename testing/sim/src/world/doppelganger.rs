@@ -34,7 +34,7 @@ impl World {
         let is_seen =
             |duty: &Duty| self.spec.epoch_of(duty.slot) == epoch && SIGNS_OF_LIFE.contains(&duty.kind);
         let published = self.checks.all_published().filter(|(duty, _)| is_seen(duty));
-        let mut live: BTreeSet<_> = published.map(|(_, seat)| seat.key).collect();
+        let mut live: BTreeSet<_> = published.map(|(_, assignment)| assignment.key).collect();
         if self.has_other_client(epoch) {
             live.extend(keys(self.settings.validators));
         }

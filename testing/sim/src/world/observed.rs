@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use cluster::GroupKey;
-use duty::{Duty, DutyKind, EngineEvent, Reason, Seat, Signed, Time};
+use duty::{Assignment, Duty, DutyKind, EngineEvent, Reason, Signed, Time};
 use eth::{AttestationData, Root, Slot};
 use qbft::PeerIndex;
 
@@ -31,7 +31,9 @@ impl World {
     }
 
     pub(crate) fn check_everything(&self, slots: Range<u64>) -> Verdict {
-        self.expected(slots).into_iter().try_for_each(|(duty, seat)| self.check_published(duty, seat))
+        self.expected(slots)
+            .into_iter()
+            .try_for_each(|(duty, assignment)| self.check_published(duty, assignment))
     }
 
     pub(crate) fn check_votes(&self, slots: Range<u64>) -> Verdict {
@@ -41,7 +43,7 @@ impl World {
             !matches!(duty.kind, Aggregator | SyncContribution | ProposerPreferences)
         };
         let votes = self.expected(slots).into_iter().filter(|(duty, _)| is_vote(duty));
-        votes.into_iter().try_for_each(|(duty, seat)| self.check_published(duty, seat))
+        votes.into_iter().try_for_each(|(duty, assignment)| self.check_published(duty, assignment))
     }
 
     /// With liars: every attestation is published, and decided by every honest node. Liars cannot delay it for an epoch. They can delay
@@ -49,13 +51,15 @@ impl World {
     pub(crate) fn check_attestations(&self, slots: Range<u64>) -> Verdict {
         let expected = self.expected(slots).into_iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
         let honest = |node: &usize| self.nodes[*node].engine.is_some() && self.is_honest(*node);
-        for (duty, seat) in expected.filter(|(duty, seat)| !self.has_voted_elsewhere(*duty, *seat)) {
-            self.check_published(duty, seat)?;
+        for (duty, assignment) in
+            expected.filter(|(duty, assignment)| !self.has_voted_elsewhere(*duty, *assignment))
+        {
+            self.check_published(duty, assignment)?;
             for node in (0..self.nodes.len()).filter(honest) {
                 ensure(self.decided_in(node, duty).is_some(), Invariant::EveryNodeDecides, || {
                     format!("node {node} has not decided {duty}")
                 })?;
-                self.check_completed(node, duty, seat)?;
+                self.check_completed(node, duty, assignment)?;
             }
         }
         Ok(())
@@ -65,13 +69,15 @@ impl World {
     pub(crate) fn check_completions(&self, slots: Range<u64>) -> Verdict {
         let is_validated = |duty: &Duty| duty.kind.is_slashable() || duty.kind == DutyKind::SyncMessage;
         let expected = self.expected(slots).into_iter().filter(|(duty, _)| is_validated(duty));
-        for (duty, seat) in expected.filter(|(duty, seat)| !self.has_voted_elsewhere(*duty, *seat)) {
-            self.able_nodes(duty).try_for_each(|node| self.check_completed(node, duty, seat))?;
+        for (duty, assignment) in
+            expected.filter(|(duty, assignment)| !self.has_voted_elsewhere(*duty, *assignment))
+        {
+            self.able_nodes(duty).try_for_each(|node| self.check_completed(node, duty, assignment))?;
         }
         Ok(())
     }
 
-    fn check_completed(&self, node: usize, duty: Duty, seat: Seat) -> Verdict {
+    fn check_completed(&self, node: usize, duty: Duty, assignment: Assignment) -> Verdict {
         // Only the node that holds the payload can publish the block. The others must learn that it has.
         let is_reported = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == duty && report.missed.is_none());
         let is_left_to_builder = duty.kind == DutyKind::Proposer
@@ -79,10 +85,10 @@ impl World {
             && self.builder_of(duty.slot).is_some_and(|builder| builder != node);
         let is_done = match is_left_to_builder {
             true => self.when(node, is_reported).is_some() || self.has_lost_its_builder(duty),
-            false => self.checks.has_published(node, duty, seat) || self.has_lost_its_builder(duty),
+            false => self.checks.has_published(node, duty, assignment) || self.has_lost_its_builder(duty),
         };
         ensure(is_done, Invariant::EveryNodeCompletesEveryVote, || {
-            format!("node {node} has not published {duty} of {seat:?}")
+            format!("node {node} has not published {duty} of {assignment:?}")
         })
     }
 
@@ -109,9 +115,9 @@ impl World {
     }
 
     /// Whether the validator voted in another slot of the epoch, while nodes knew other duties. It cannot vote again.
-    pub(crate) fn has_voted_elsewhere(&self, duty: Duty, seat: Seat) -> bool {
+    pub(crate) fn has_voted_elsewhere(&self, duty: Duty, assignment: Assignment) -> bool {
         let epoch = self.spec.epoch_of(duty.slot);
-        duty.kind == DutyKind::Attester && self.checks.has_voted_otherwise(duty, seat, epoch)
+        duty.kind == DutyKind::Attester && self.checks.has_voted_otherwise(duty, assignment, epoch)
     }
 
     /// Whether the duty needs a payload whose only holder has crashed in the slot.
@@ -122,18 +128,20 @@ impl World {
             && self.builder_of(duty.slot).is_some_and(|builder| self.has_crashed_in(builder, duty.slot))
     }
 
-    fn check_published(&self, duty: Duty, seat: Seat) -> Verdict {
-        let is_done = self.checks.is_published(duty, seat)
-            || self.has_voted_elsewhere(duty, seat)
+    fn check_published(&self, duty: Duty, assignment: Assignment) -> Verdict {
+        let is_done = self.checks.is_published(duty, assignment)
+            || self.has_voted_elsewhere(duty, assignment)
             || self.has_lost_its_builder(duty);
         ensure(is_done, Invariant::EveryDutyIsPublished, || {
             let reports = self.nodes.iter().flat_map(|node| &node.events);
             let whys = reports.filter_map(|(_, event)| match event {
-                EngineEvent::Over(report) if report.duty == duty && report.key == seat.key => report.missed,
+                EngineEvent::Over(report) if report.duty == duty && report.key == assignment.key => {
+                    report.missed
+                }
                 _ => None,
             });
             let whys = whys.map(Reason::code).collect::<Vec<_>>();
-            format!("{duty} of {seat:?} was missed: {whys:?}")
+            format!("{duty} of {assignment:?} was missed: {whys:?}")
         })
     }
 
@@ -141,8 +149,10 @@ impl World {
     /// time.
     pub(crate) fn check_decisions(&self, slots: Range<u64>) -> Verdict {
         let is_agreed_on = |duty: &Duty| duty.kind.is_slashable();
-        let expected =
-            self.expected(slots).into_iter().filter(|(duty, seat)| !self.has_voted_elsewhere(*duty, *seat));
+        let expected = self
+            .expected(slots)
+            .into_iter()
+            .filter(|(duty, assignment)| !self.has_voted_elsewhere(*duty, *assignment));
         let duties: BTreeSet<Duty> =
             expected.into_iter().map(|(duty, _)| duty).filter(is_agreed_on).collect();
         for duty in duties {
@@ -215,23 +225,27 @@ impl World {
     }
 
     /// The cluster's duties in these slots.
-    pub fn expected(&self, slots: Range<u64>) -> Vec<(Duty, Seat)> {
+    pub fn expected(&self, slots: Range<u64>) -> Vec<(Duty, Assignment)> {
         let mut expected = Vec::new();
         for slot in slots.map(Slot) {
-            let mut expect = |kind, seats: Vec<Seat>| {
-                expected.extend(seats.into_iter().map(|seat| (Duty::new(slot, kind), seat)));
+            let mut expect = |kind, assignments: Vec<Assignment>| {
+                expected
+                    .extend(assignments.into_iter().map(|assignment| (Duty::new(slot, kind), assignment)));
             };
-            let seats = |duties: Vec<eth::AttesterDuty>| {
+            let assignments = |duties: Vec<eth::AttesterDuty>| {
                 duties.iter().map(|duty| GroupKey(duty.pubkey).into()).collect()
             };
-            expect(DutyKind::Attester, seats(self.chain.attesters(slot)));
+            expect(DutyKind::Attester, assignments(self.chain.attesters(slot)));
             let proposer = self.chain.proposer(slot).filter(|_| slot.0 > 0);
             expect(DutyKind::Proposer, proposer.map(|proposer| proposer.key.into()).into_iter().collect());
-            expect(DutyKind::Aggregator, seats(self.chain.aggregators(slot)));
+            expect(DutyKind::Aggregator, assignments(self.chain.aggregators(slot)));
             let members = self.chain.signing_members(slot);
             expect(DutyKind::SyncMessage, members.iter().map(|member| member.key.into()).collect());
             let contributors = self.chain.contributors(slot);
-            expect(DutyKind::SyncContribution, contributors.into_iter().map(|(seat, _)| seat).collect());
+            expect(
+                DutyKind::SyncContribution,
+                contributors.into_iter().map(|(assignment, _)| assignment).collect(),
+            );
             let members = self.chain.payload_members(slot);
             expect(DutyKind::PayloadAttestation, members.iter().map(|member| member.key.into()).collect());
             let proposer = self.chain.proposer(slot).filter(|_| self.chain.is_gloas(slot));
@@ -278,7 +292,7 @@ impl World {
 
     /// What the cluster has attested to in the slot, if it has published that.
     pub fn vote_in(&self, slot: u64) -> Option<AttestationData> {
-        self.checks.published_seats(attesting(slot)).first()?;
+        self.checks.published_assignments(attesting(slot)).first()?;
         let honest = self.nodes.iter().filter(|node| node.program.is_none());
         honest.filter_map(|node| node.memory.attested.get(&Slot(slot))).next().copied()
     }

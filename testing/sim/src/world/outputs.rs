@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use duty::{
-    ConsensusMessage, Duty, DutyFault, DutyKind, EngineEvent, Input, Marker, Output, PartialSet, PeerMessage,
-    Publication, Seat, To, Value,
+    Assignment, ConsensusMessage, Duty, DutyFault, DutyKind, EngineEvent, Input, Marker, Output, PartialSet,
+    PeerMessage, Publication, To, Value,
 };
 use eth::SignedProposal;
 use qbft::{Draft, Hash};
@@ -51,12 +51,12 @@ impl World {
             Output::StoreBrake(record) => self.store_brake(node, record),
             Output::Register(epoch) => self.nodes[node].registrations.push((self.now, epoch)),
             Output::Subscribe(aggregators) => self.nodes[node].subscriptions.extend(aggregators),
-            Output::Publish { duty, seats, what } => {
+            Output::Publish { duty, assignments, what } => {
                 if self.is_honest(node) {
                     let restarts = self.nodes[node].restarts;
-                    self.checks.completed((node, restarts), &self.spec, duty, &seats, &what);
+                    self.checks.completed((node, restarts), &self.spec, duty, &assignments, &what);
                 }
-                self.publish(node, duty, seats, what);
+                self.publish(node, duty, assignments, what);
             }
             Output::Send { to, duty, draft, values, sends_value } => {
                 self.send(node, to, duty, draft, (values, sends_value))
@@ -125,7 +125,13 @@ impl World {
         self.input_in(node, after_ms, input);
     }
 
-    pub(super) fn publish(&mut self, node: usize, duty: Duty, seats: Vec<Seat>, what: Publication) {
+    pub(super) fn publish(
+        &mut self,
+        node: usize,
+        duty: Duty,
+        assignments: Vec<Assignment>,
+        what: Publication,
+    ) {
         let is_spare_copy =
             duty.kind == DutyKind::Proposer && self.is_payload_held(duty.slot) && self.is_on_chain(duty);
         let is_refused = self.is_refused_once(node, "publication", duty);
@@ -136,19 +142,19 @@ impl World {
                 self.nodes[node].blocks.push(SignedProposal::clone(block));
             }
             if self.is_honest(node) {
-                self.checks.published(node, duty, &seats, &what, &self.spec);
+                self.checks.published(node, duty, &assignments, &what, &self.spec);
             }
             let at = (!is_spare_copy).then(|| self.moment(duty));
             self.meter.published(node, duty, at);
-            return self.input_from_beacon(node, Input::Published { duty, seats, accepted: true });
+            return self.input_from_beacon(node, Input::Published { duty, assignments, accepted: true });
         }
         let again = self.now.plus_ms(500);
         let deadline = self.nodes[node].engine.as_ref().map(|engine| engine.deadline_of(duty));
         if deadline.is_some_and(|deadline| again < deadline) {
             let (restarts, what) = (self.nodes[node].restarts, Box::new(what));
-            return self.schedule(again, Event::PublishAgain { node, restarts, duty, seats, what });
+            return self.schedule(again, Event::PublishAgain { node, restarts, duty, assignments, what });
         }
-        self.input_from_beacon(node, Input::Published { duty, seats, accepted: false });
+        self.input_from_beacon(node, Input::Published { duty, assignments, accepted: false });
     }
 
     fn send(

@@ -26,14 +26,15 @@ impl World {
         (request, fault): (BeaconRequest, TransientFault),
     ) {
         let delay_ms = fault.delay_ms(request);
-        if let Output::Publish { duty, seats, what } = output {
+        if let Output::Publish { duty, assignments, what } = output {
             if fault == TransientFault::Empty {
-                return self.input_from_beacon(node, duty::Input::Published { duty, seats, accepted: true });
+                return self
+                    .input_from_beacon(node, duty::Input::Published { duty, assignments, accepted: true });
             }
             let is_refused = !matches!(fault, TransientFault::NoAnswer | TransientFault::Late);
             let backoff_ms = if is_refused { 250 } else { 0 };
             let restarts = self.nodes[node].restarts;
-            let again = Event::PublishAgain { node, restarts, duty, seats, what: Box::new(what) };
+            let again = Event::PublishAgain { node, restarts, duty, assignments, what: Box::new(what) };
             return self.schedule(self.now.plus_ms(delay_ms + backoff_ms), again);
         }
         let slot = self.slot();

@@ -151,7 +151,7 @@ impl Placement {
         };
         if astray + liars <= nodes - world.settings.threshold() {
             // Liars can cost rounds, but not the epoch.
-            assert!(!world.checks.published_seats(attesting(TARGETS_DIFFER)).is_empty(), "{self:?}");
+            assert!(!world.checks.published_assignments(attesting(TARGETS_DIFFER)).is_empty(), "{self:?}");
             assert!(happened == Harm::Nothing || liars > 0, "{self:?}");
         }
         if liars == 0 {

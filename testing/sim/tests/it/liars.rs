@@ -28,7 +28,7 @@ fn a_cluster_tolerates_each_liar() {
         // A liar can delay a block until it is too late, but votes have an epoch.
         let missed = (3..8).filter(|slot| {
             let duty = duty::Duty::new(eth::Slot(*slot), duty::DutyKind::Attester);
-            world.checks.published_seats(duty).len() < world.chain.attesters(eth::Slot(*slot)).len()
+            world.checks.published_assignments(duty).len() < world.chain.attesters(eth::Slot(*slot)).len()
         });
         assert_eq!(missed.collect::<Vec<u64>>(), Vec::<u64>::new(), "{liar:?}, {:?}", rules.protocol);
     }

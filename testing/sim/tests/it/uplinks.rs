@@ -12,7 +12,7 @@ fn propose(rules: ConsensusRules, blobs: u8, uplink_mbit: u64) -> (u64, bool) {
     world.run_until_slot(4);
     let before = sent(&world);
     world.run_until_slot(5);
-    (sent(&world) - before, !world.checks.published_seats(proposing(4)).is_empty())
+    (sent(&world) - before, !world.checks.published_assignments(proposing(4)).is_empty())
 }
 
 /// In Charon's protocol the proposal, each PREPARE and COMMIT and each partial signature bring the whole block to three peers.

@@ -150,7 +150,7 @@ impl Run {
         let world = &self.cluster.world;
         let mut due =
             world.expected(slot..slot + 1).into_iter().filter(|(duty, _)| duty.kind == DutyKind::Attester);
-        due.any(|(duty, seat)| !world.checks.is_published(duty, seat))
+        due.any(|(duty, assignment)| !world.checks.is_published(duty, assignment))
     }
 
     fn has_cause(&self, reader: usize, key: &str) -> bool {

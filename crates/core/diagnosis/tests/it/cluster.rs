@@ -260,11 +260,11 @@ impl Cluster {
         }
 
         let has_slashed = self.world.nodes.iter().any(|node| node.beacon.reports_slashing);
-        self.world.expected(slot..slot + 1).into_iter().any(|(duty, seat)| {
+        self.world.expected(slot..slot + 1).into_iter().any(|(duty, assignment)| {
             let is_paid =
                 matches!(duty.kind, DutyKind::Attester | DutyKind::Proposer | DutyKind::SyncMessage);
-            let is_slashed = has_slashed && seat.key == key(0);
-            is_paid && !is_slashed && !self.world.checks.is_published(duty, seat)
+            let is_slashed = has_slashed && assignment.key == key(0);
+            is_paid && !is_slashed && !self.world.checks.is_published(duty, assignment)
         })
     }
 

@@ -6,7 +6,7 @@ use super::Engine;
 use crate::kinds::{self, steps};
 use crate::permit::PermitStatus;
 use crate::state::{DutyState, Phase};
-use crate::{Content, Duty, DutyKind, Output, Seat};
+use crate::{Assignment, Content, Duty, DutyKind, Output};
 
 /// How long after the start of aggregating a response is still exchanged for a more complete one. A second request to a slower beacon
 /// node would outlast the first round, and so delay the validators that the response has.
@@ -16,12 +16,12 @@ impl Engine {
     /// Begins to aggregate, or waits until a validator is known to be selected.
     pub(super) fn begin_aggregating(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let proving = kinds::proving(duty);
-        self.expect_seats(proving, self.seats(proving), out);
-        let proved = self.view().signatures(proving.slot, proving.kind).map(|(seat, _)| *seat);
-        for seat in proved.collect::<Vec<_>>() {
-            self.mark_done(proving, seat, out);
+        self.expect_assignments(proving, self.assignments(proving), out);
+        let proved = self.view().signatures(proving.slot, proving.kind).map(|(assignment, _)| *assignment);
+        for assignment in proved.collect::<Vec<_>>() {
+            self.mark_done(proving, assignment, out);
         }
-        if self.seats(duty).is_empty() && self.duties.agreement(&duty).is_none() {
+        if self.assignments(duty).is_empty() && self.duties.agreement(&duty).is_none() {
             self.duties.state(duty).phase = Phase::AwaitingSelection;
         } else {
             self.begin_agreement(duty, out);
@@ -49,13 +49,13 @@ impl Engine {
     /// Begins or continues to aggregate after selection proofs were completed.
     pub(super) fn aggregate_after_selection(&mut self, proving: Duty, out: &mut Vec<Output>) {
         let duty = kinds::aggregating(proving);
-        if self.seats(duty).is_empty() {
+        if self.assignments(duty).is_empty() {
             return;
         }
         if self.awaits_selection(duty) {
             self.begin_agreement(duty, out);
         } else if self.is_agreeing(duty) {
-            self.expect_seats(duty, self.seats(duty), out);
+            self.expect_assignments(duty, self.assignments(duty), out);
             self.fetch_own_value(duty, out);
             self.validate_open_values(duty, out);
         }
@@ -94,15 +94,18 @@ impl Engine {
     pub(super) fn subscribe_aggregators(
         &self,
         slots: impl IntoIterator<Item = Slot>,
-        is_wanted: impl Fn(&Seat) -> bool,
+        is_wanted: impl Fn(&Assignment) -> bool,
         out: &mut Vec<Output>,
     ) {
         let mut aggregators = Vec::new();
         for slot in slots {
             let Some(on_duty) = self.schedule.attesters(&self.window, slot) else { continue };
-            let seats = self.seats(Duty::new(slot, DutyKind::Aggregator));
+            let assignments = self.assignments(Duty::new(slot, DutyKind::Aggregator));
             aggregators.extend(
-                seats.iter().filter(|seat| is_wanted(seat)).filter_map(|seat| on_duty.get(&seat.key)),
+                assignments
+                    .iter()
+                    .filter(|assignment| is_wanted(assignment))
+                    .filter_map(|assignment| on_duty.get(&assignment.key)),
             );
         }
         if !aggregators.is_empty() {

@@ -86,7 +86,8 @@ impl Engine {
             }));
         }
         self.duties.state(duty).whole_blocks.of_peers.insert(from, block);
-        let complete = self.view().complete(duty.slot, duty.kind).map(|(seat, one)| (*seat, one.clone()));
+        let complete =
+            self.view().complete(duty.slot, duty.kind).map(|(assignment, one)| (*assignment, one.clone()));
         self.publish_signatures(duty, complete.collect(), out);
     }
 
@@ -95,9 +96,9 @@ impl Engine {
         let state = self.duties.get(&duty)?;
         let block = self.decided_block(duty)?;
         let root = block.block_root();
-        let (seat, _) =
+        let (assignment, _) =
             self.view().complete(duty.slot, duty.kind).find(|(_, one)| one.signed.root() == root)?;
-        let is_seen = state.signatures.is_published(seat) || self.heads.announced(root).is_some();
+        let is_seen = state.signatures.is_published(assignment) || self.heads.announced(root).is_some();
         if !needs_payload(block) || self.has_decided_payload(duty) || is_seen {
             return None;
         }

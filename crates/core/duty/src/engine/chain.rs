@@ -10,8 +10,8 @@ use crate::state::{DutyState, Phase, PlannedStep};
 use crate::validation::{OwnBlock, Validity};
 use crate::window::Window;
 use crate::{
-    BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EngineEvent, EpochDuties, FetchInfo,
-    Head, Output, Reason, Seat, Value,
+    Assignment, BeaconNodeId, BlockPosition, BlockStatus, Content, Duty, DutyKind, EngineEvent, EpochDuties,
+    FetchInfo, Head, Output, Reason, Value,
 };
 
 /// How long the exchange of priorities waits for late peers, as in Charon. In short slots it waits half of the slot.
@@ -82,13 +82,13 @@ impl Engine {
             }
             DutyKind::BuilderRegistration => {}
             // There is nothing to agree on: nodes with the same head sign the same.
-            DutyKind::SyncMessage => self.expect_seats(duty, self.seats(duty), out),
+            DutyKind::SyncMessage => self.expect_assignments(duty, self.assignments(duty), out),
             DutyKind::Aggregator | DutyKind::SyncContribution => self.begin_aggregating(duty, out),
             DutyKind::PayloadAttestation => self.await_block(duty, out),
             DutyKind::Proposer => {
                 // Proposer preferences are due before the slot. Late ones are of no use, but the operator should learn of the miss.
                 let preferences = Duty::new(duty.slot, DutyKind::ProposerPreferences);
-                self.expect_seats(preferences, self.seats(preferences), out);
+                self.expect_assignments(preferences, self.assignments(preferences), out);
                 self.begin_agreement(duty, out);
             }
             _ => self.begin_agreement(duty, out),
@@ -135,7 +135,7 @@ impl Engine {
     }
 
     fn start_agreement(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        self.expect_seats(duty, self.seats(duty), out);
+        self.expect_assignments(duty, self.assignments(duty), out);
         out.push(Output::Event(EngineEvent::Started(duty)));
         let now = self.now;
         let agreement = self.agreement(duty);
@@ -147,8 +147,8 @@ impl Engine {
     }
 
     /// The seats for which this node would do the duty.
-    pub(super) fn seats(&self, duty: Duty) -> Vec<Seat> {
-        steps(duty.kind).seats(self.view(), duty.slot)
+    pub(super) fn assignments(&self, duty: Duty) -> Vec<Assignment> {
+        steps(duty.kind).assignments(self.view(), duty.slot)
     }
 
     /// Requests a value from the local beacon node, unless a request is running or the value would be of no use.

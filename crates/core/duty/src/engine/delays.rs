@@ -6,7 +6,7 @@ use qbft::{PeerIndex, Time};
 use super::{Engine, share_of};
 use crate::missed::{Delays, MissCause};
 use crate::state::Times;
-use crate::{Duty, DutyKind, PartialSet, Seat};
+use crate::{Assignment, Duty, DutyKind, PartialSet};
 
 /// Signing and the exchange of partial signatures need about one twelfth of a slot.
 const SIGNING_PART: i64 = 12;
@@ -29,14 +29,14 @@ impl Engine {
     }
 
     /// What delayed the duty, for one seat where one is named.
-    pub(super) fn delays(&self, duty: Duty, seat: Option<&Seat>) -> Delays {
+    pub(super) fn delays(&self, duty: Duty, assignment: Option<&Assignment>) -> Delays {
         let Some(state) = self.duties.get(&duty) else { return Delays::default() };
         let sign_from = self.window.deadline(duty).0.saturating_sub(self.window.slot_ns() / SIGNING_PART);
         let is_of_sync_committee =
             matches!(duty.kind, DutyKind::SyncMessage | DutyKind::PrepareSyncContribution);
-        let late_shares = |seat: &Seat| {
-            let in_time = state.signatures.shares(seat);
-            state.late_peers(*seat).filter(|peer| !in_time.contains(&share_of(*peer))).count()
+        let late_shares = |assignment: &Assignment| {
+            let in_time = state.signatures.shares(assignment);
+            state.late_peers(*assignment).filter(|peer| !in_time.contains(&share_of(*peer))).count()
         };
         let lacks_block_of_peers = duty.kind == DutyKind::Proposer
             && self.beacon.cluster.peers_head_slot(self.config.me) == Some(duty.slot)
@@ -47,12 +47,14 @@ impl Engine {
             _ => Some(state),
         };
         let turned_away = asked_for.and_then(|state| state.turned_away()).map(MissCause::from);
-        let is_off_duty = |seat: &Seat| {
+        let is_off_duty = |assignment: &Assignment| {
             let attesters = self.schedule.attesters(&self.window, duty.slot);
-            attesters.is_some_and(|attesters| !attesters.contains_key(&seat.key))
+            attesters.is_some_and(|attesters| !attesters.contains_key(&assignment.key))
         };
-        let names_another = |seat: &Seat| {
-            self.schedule.proposer(&self.window, duty.slot).is_none_or(|proposer| proposer.key != seat.key)
+        let names_another = |assignment: &Assignment| {
+            self.schedule
+                .proposer(&self.window, duty.slot)
+                .is_none_or(|proposer| proposer.key != assignment.key)
         };
         Delays {
             block_late: duty.kind == DutyKind::Proposer && self.is_block_late(duty, state.times),
@@ -61,12 +63,12 @@ impl Engine {
             head_optimistic: is_of_sync_committee && self.schedule.was_optimistic(duty.slot),
             beacon_nodes_ail: self.beacon.local.are_all_unhealthy() || lacks_block_of_peers,
             duties_in_doubt: match duty.kind {
-                DutyKind::Attester => state.is_decided_while_unhealthy || seat.is_some_and(is_off_duty),
-                DutyKind::Proposer => seat.is_some_and(names_another),
+                DutyKind::Attester => state.is_decided_while_unhealthy || assignment.is_some_and(is_off_duty),
+                DutyKind::Proposer => assignment.is_some_and(names_another),
                 _ => false,
             },
-            late_shares: seat.map_or(0, late_shares),
-            turned_away: turned_away.or_else(|| self.doppelganger_miss_cause(duty, &seat?.key)),
+            late_shares: assignment.map_or(0, late_shares),
+            turned_away: turned_away.or_else(|| self.doppelganger_miss_cause(duty, &assignment?.key)),
         }
     }
 
@@ -106,7 +108,7 @@ impl Engine {
             && let Some(state) = self.duties.get_mut(&set.duty)
         {
             for (key, partial) in &set.partials {
-                state.note_late_partial(partial.signed.seat(*key), from);
+                state.note_late_partial(partial.signed.assignment(*key), from);
             }
         }
     }

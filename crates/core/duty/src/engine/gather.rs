@@ -10,7 +10,7 @@ use crate::kinds::steps;
 use crate::partial::SigningRoots;
 use crate::partials::Added;
 use crate::{
-    Combination, Duty, DutyFault, DutyKind, EngineEvent, JobId, Output, Partial, PartialSet, Seat, To,
+    Assignment, Combination, Duty, DutyFault, DutyKind, EngineEvent, JobId, Output, Partial, PartialSet, To,
 };
 
 impl Engine {
@@ -75,7 +75,7 @@ impl Engine {
             }
             self.combine_partials(duty, out);
             self.plan_to_follow_peers(duty);
-            shown.retain(|proof| stored.contains(&proof.seat.key));
+            shown.retain(|proof| stored.contains(&proof.assignment.key));
             self.verify_proofs(shown, out);
         }
     }
@@ -195,16 +195,21 @@ impl Engine {
         if items.is_empty() {
             return;
         }
-        let (seats, items) = items.into_iter().unzip();
-        let job = self.register_job(Job::Combine { duty, seats, since: self.now });
+        let (assignments, items) = items.into_iter().unzip();
+        let job = self.register_job(Job::Combine { duty, assignments, since: self.now });
         out.push(Output::Combine { job, items });
     }
 
     /// Combines the seats' partial signatures again, after a worker has lost the job.
-    pub(super) fn combine_partials_again(&mut self, duty: Duty, seats: &[Seat], out: &mut Vec<Output>) {
+    pub(super) fn combine_partials_again(
+        &mut self,
+        duty: Duty,
+        assignments: &[Assignment],
+        out: &mut Vec<Output>,
+    ) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
-        for seat in seats {
-            state.signatures.give_up_combining(seat);
+        for assignment in assignments {
+            state.signatures.give_up_combining(assignment);
         }
         if self.now < self.window.deadline(duty) {
             self.combine_partials(duty, out);
@@ -217,16 +222,16 @@ impl Engine {
         outcomes: Vec<Combination>,
         out: &mut Vec<Output>,
     ) {
-        let Some((_, Job::Combine { duty, seats, since })) = self.jobs.remove(&job) else { return };
+        let Some((_, Job::Combine { duty, assignments, since })) = self.jobs.remove(&job) else { return };
         let Some(state) = self.duties.get_mut(&duty) else { return };
         let mut complete = Vec::new();
-        for (seat, outcome) in seats.into_iter().zip(outcomes) {
+        for (assignment, outcome) in assignments.into_iter().zip(outcomes) {
             for culprit in &outcome.culprits {
                 let peer = PeerIndex(culprit.number() - 1);
                 out.push(fault_event(peer, duty, DutyFault::WrongPartial));
             }
-            if let Some(signature) = state.signatures.combined(seat, outcome) {
-                complete.push((seat, signature));
+            if let Some(signature) = state.signatures.combined(assignment, outcome) {
+                complete.push((assignment, signature));
             }
         }
         if !complete.is_empty() {

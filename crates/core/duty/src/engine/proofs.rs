@@ -9,12 +9,12 @@ use eth::{SignatureBytes, SyncAggregatorSelectionData};
 use super::{Engine, Job, MAX_JOBS};
 use crate::kinds;
 use crate::partials::Complete;
-use crate::{Duty, DutyKind, Output, PartialSet, Seat, Signed, Verify};
+use crate::{Assignment, Duty, DutyKind, Output, PartialSet, Signed, Verify};
 
 /// A proof that a peer has shown.
 pub(super) struct ShownProof {
     duty: Duty,
-    pub(super) seat: Seat,
+    pub(super) assignment: Assignment,
     complete: Complete,
 }
 
@@ -27,13 +27,13 @@ impl Engine {
         let duty = kinds::proving(set.duty);
         let shown = |(key, signed): (&GroupKey, &Signed)| {
             let (selection, signature) = selection_in(signed)?;
-            let seat = selection.seat(*key);
+            let assignment = selection.assignment(*key);
             let is_of_duty = kinds::steps(duty.kind).is_signed(self.view(), duty.slot, key, &selection);
-            if !is_of_duty || self.duties.signature(duty, &seat).is_some() {
+            if !is_of_duty || self.duties.signature(duty, &assignment).is_some() {
                 return None;
             }
             let root = selection.signing_root(self.window.spec());
-            Some(ShownProof { duty, seat, complete: Complete { root, signed: selection, signature } })
+            Some(ShownProof { duty, assignment, complete: Complete { root, signed: selection, signature } })
         };
         set.partials.iter().filter_map(|(key, partial)| shown((key, &partial.signed))).collect()
     }
@@ -43,8 +43,8 @@ impl Engine {
         if proofs.is_empty() || self.jobs.len() >= MAX_JOBS {
             return;
         }
-        let verify = |ShownProof { seat, complete, .. }: &ShownProof| Verify {
-            key: seat.key,
+        let verify = |ShownProof { assignment, complete, .. }: &ShownProof| Verify {
+            key: assignment.key,
             share: None,
             signing_root: complete.root,
             signature: complete.signature,
@@ -60,15 +60,15 @@ impl Engine {
         good: &[bool],
         out: &mut Vec<Output>,
     ) {
-        let mut complete: BTreeMap<Duty, Vec<(Seat, Complete)>> = BTreeMap::new();
+        let mut complete: BTreeMap<Duty, Vec<(Assignment, Complete)>> = BTreeMap::new();
         for (proof, is_valid) in proofs.into_iter().zip(good) {
-            let ShownProof { duty, seat, complete: proof } = proof;
+            let ShownProof { duty, assignment, complete: proof } = proof;
             if !is_valid || !self.window.admits(duty, self.now) {
                 continue;
             }
-            let is_new = self.duties.state(duty).signatures.learn(seat, &proof);
+            let is_new = self.duties.state(duty).signatures.learn(assignment, &proof);
             if is_new {
-                complete.entry(duty).or_default().push((seat, proof));
+                complete.entry(duty).or_default().push((assignment, proof));
             }
         }
         for (duty, proofs) in complete {

@@ -3,20 +3,24 @@
 use super::Engine;
 use crate::kinds::steps;
 use crate::partials::Complete;
-use crate::{Content, Duty, DutyKind, Output, Seat, Signed};
+use crate::{Assignment, Content, Duty, DutyKind, Output, Signed};
 
 impl Engine {
     /// Publishes the complete signatures, and continues the duties and requests that have waited for them.
     pub(super) fn publish_signatures(
         &mut self,
         duty: Duty,
-        complete: Vec<(Seat, Complete)>,
+        complete: Vec<(Assignment, Complete)>,
         out: &mut Vec<Output>,
     ) {
         self.note_time(duty, |times| &mut times.complete);
-        let seats: Vec<Seat> = complete.iter().map(|(seat, _)| *seat).collect();
+        let assignments: Vec<Assignment> = complete.iter().map(|(assignment, _)| *assignment).collect();
         let publications = steps(duty.kind).publications(self.view(), duty.slot, complete);
-        out.extend(publications.into_iter().map(|(seats, what)| Output::Publish { duty, seats, what }));
+        out.extend(publications.into_iter().map(|(assignments, what)| Output::Publish {
+            duty,
+            assignments,
+            what,
+        }));
         match duty.kind {
             DutyKind::Randao => {
                 let proposing = Duty::new(duty.slot, DutyKind::Proposer);
@@ -24,13 +28,17 @@ impl Engine {
                 self.validate_open_values(proposing, out);
             }
             DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution => {
-                for seat in &seats {
-                    self.mark_done(duty, *seat, out);
+                for assignment in &assignments {
+                    self.mark_done(duty, *assignment, out);
                 }
-                let proofs: Vec<_> = seats.iter().map(|seat| (duty, *seat)).collect();
+                let proofs: Vec<_> = assignments.iter().map(|assignment| (duty, *assignment)).collect();
                 self.answer_completed_selections(&proofs, out);
                 if duty.kind == DutyKind::PrepareAggregator {
-                    self.subscribe_aggregators([duty.slot], |seat| seats.contains(seat), out);
+                    self.subscribe_aggregators(
+                        [duty.slot],
+                        |assignment| assignments.contains(assignment),
+                        out,
+                    );
                 }
                 self.aggregate_after_selection(duty, out);
             }
@@ -55,7 +63,8 @@ impl Engine {
         let is_unpublished =
             |one: &Complete| matches!(one.signed, Signed::BlockRoot { root, .. } if Some(root) != own);
         let complete = self.view().complete(duty.slot, duty.kind).filter(|(_, one)| is_unpublished(one));
-        let complete: Vec<(Seat, Complete)> = complete.map(|(seat, one)| (*seat, one.clone())).collect();
+        let complete: Vec<(Assignment, Complete)> =
+            complete.map(|(assignment, one)| (*assignment, one.clone())).collect();
         if !complete.is_empty() {
             self.publish_signatures(duty, complete, out);
         } else if self.view().complete(duty.slot, duty.kind).next().is_some() {
@@ -73,21 +82,24 @@ impl Engine {
         let is_reassigned = self.duties.state(duty).reassign(key.into());
         if is_reassigned {
             // The block may be published already.
-            self.expect_seats(duty, vec![key.into()], out);
+            self.expect_assignments(duty, vec![key.into()], out);
         }
     }
 
     /// Expects the proposer to sign its payload too, if the decided block has one. Its signature may be complete already.
     pub(super) fn expect_payload(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        let seats = self.seats(duty);
-        if seats.is_empty() {
+        let assignments = self.assignments(duty);
+        if assignments.is_empty() {
             return;
         }
         self.duties.state(duty).lacks_envelope =
             !self.has_decided_payload(Duty::new(duty.slot, DutyKind::Proposer));
-        self.expect_seats(duty, seats, out);
-        let complete: Vec<(Seat, Complete)> =
-            self.view().complete(duty.slot, duty.kind).map(|(seat, one)| (*seat, one.clone())).collect();
+        self.expect_assignments(duty, assignments, out);
+        let complete: Vec<(Assignment, Complete)> = self
+            .view()
+            .complete(duty.slot, duty.kind)
+            .map(|(assignment, one)| (*assignment, one.clone()))
+            .collect();
         if !complete.is_empty() {
             self.publish_signatures(duty, complete, out);
         }
@@ -96,27 +108,27 @@ impl Engine {
     pub(super) fn handle_publication_result(
         &mut self,
         duty: Duty,
-        seats: &[Seat],
+        assignments: &[Assignment],
         accepted: bool,
         out: &mut Vec<Output>,
     ) {
         if !accepted {
             return;
         }
-        for seat in seats {
+        for assignment in assignments {
             if let Some(state) = self.duties.get_mut(&duty) {
-                state.signatures.publish(seat);
+                state.signatures.publish(assignment);
             }
-            self.mark_done(duty, *seat, out);
+            self.mark_done(duty, *assignment, out);
         }
     }
 
     /// Marks the seat's duty as done, and reports that the first time.
-    pub(super) fn mark_done(&mut self, duty: Duty, seat: Seat, out: &mut Vec<Output>) {
+    pub(super) fn mark_done(&mut self, duty: Duty, assignment: Assignment, out: &mut Vec<Output>) {
         let Some(state) = self.duties.get_mut(&duty) else { return };
-        let is_newly_done = state.mark_done(&seat);
+        let is_newly_done = state.mark_done(&assignment);
         if is_newly_done && let Some(state) = self.duties.get(&duty) {
-            out.push(self.duty_report(duty, state, seat, None));
+            out.push(self.duty_report(duty, state, assignment, None));
         }
     }
 }

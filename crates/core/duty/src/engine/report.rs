@@ -9,7 +9,7 @@ use crate::config::share_of;
 use crate::kinds::{randao_reveal, steps};
 use crate::missed::{MissCause, Progress, miss_cause};
 use crate::state::DutyState;
-use crate::{Duty, DutyKind, DutyReport, EngineEvent, Output, Reason, Seat, Tally};
+use crate::{Assignment, Duty, DutyKind, DutyReport, EngineEvent, Output, Reason, Tally};
 
 impl Engine {
     pub(super) fn report_missed(&mut self, duty: Duty, out: &mut Vec<Output>) {
@@ -21,14 +21,14 @@ impl Engine {
         let mut missed = BTreeSet::new();
         let slashed: BTreeSet<_> =
             self.brake.slashed().filter_map(|index| self.schedule.key_of(index)).collect();
-        for (seat, _) in state.expected().filter(|(_, done)| !done) {
-            let cause = if slashed.contains(&seat.key) {
+        for (assignment, _) in state.expected().filter(|(_, done)| !done) {
+            let cause = if slashed.contains(&assignment.key) {
                 Reason::ValidatorSlashed.into()
             } else {
-                miss_cause(duty, Some(seat), Some(state), self.progress(duty, state, seat))
+                miss_cause(duty, Some(assignment), Some(state), self.progress(duty, state, assignment))
             };
             missed.insert(cause.reason);
-            out.push(self.duty_report(duty, state, *seat, Some(cause)));
+            out.push(self.duty_report(duty, state, *assignment, Some(cause)));
         }
         out.push(Output::Event(EngineEvent::Closed(self.tally(duty, state, missed))));
         if let Some(state) = self.duties.get_mut(&duty) {
@@ -38,10 +38,10 @@ impl Engine {
 
     fn tally(&self, duty: Duty, state: &DutyState, missed: BTreeSet<Reason>) -> Tally {
         let mut tally = Tally { duty, expected: 0, done: 0, missed, partials: vec![0; self.config.peers] };
-        for (seat, done) in state.expected() {
+        for (assignment, done) in state.expected() {
             tally.expected += 1;
             tally.done += usize::from(done);
-            for share in state.signatures.shares(seat) {
+            for share in state.signatures.shares(assignment) {
                 if let Some(count) = tally.partials.get_mut(usize::from(share.number()) - 1) {
                     *count += 1;
                 }
@@ -54,11 +54,11 @@ impl Engine {
         &self,
         duty: Duty,
         state: &DutyState,
-        seat: Seat,
+        assignment: Assignment,
         cause: Option<MissCause<'_>>,
     ) -> Output {
-        let participants = state.signatures.shares(&seat);
-        let is_late = |peer: &PeerIndex| state.late_peers(seat).any(|late| late == *peer);
+        let participants = state.signatures.shares(&assignment);
+        let is_late = |peer: &PeerIndex| state.late_peers(assignment).any(|late| late == *peer);
         let is_absent = |peer: &PeerIndex| !participants.contains(&share_of(*peer)) && !is_late(peer);
         let absent = (0..self.config.peers).filter_map(|peer| u8::try_from(peer).ok().map(PeerIndex));
         let absent = absent.filter(is_absent).collect();
@@ -66,7 +66,7 @@ impl Engine {
         let refusal = cause.and_then(|cause| cause.refusal).cloned();
         Output::Event(EngineEvent::Over(DutyReport {
             duty,
-            key: seat.key,
+            key: assignment.key,
             missed,
             refusal,
             participants,
@@ -74,19 +74,19 @@ impl Engine {
         }))
     }
 
-    fn progress(&self, duty: Duty, state: &DutyState, seat: &Seat) -> Progress {
-        let participants = state.signatures.shares(seat);
+    fn progress(&self, duty: Duty, state: &DutyState, assignment: &Assignment) -> Progress {
+        let participants = state.signatures.shares(assignment);
         Progress {
             own_partial: participants.contains(&self.my_share()),
-            complete: state.signatures.signature(seat).is_some(),
-            randao_incomplete: randao_reveal(self.view(), duty.slot, &seat.key).is_none(),
+            complete: state.signatures.signature(assignment).is_some(),
+            randao_incomplete: randao_reveal(self.view(), duty.slot, &assignment.key).is_none(),
             duties_known: self.schedule.knows(&self.window, duty),
             duties_from_lagging_node: self.schedule.is_from_lagging_node(&self.window, duty),
-            roots: state.signatures.roots(seat),
+            roots: state.signatures.roots(assignment),
             shares: participants.len(),
             threshold: self.config.threshold,
-            prerequisite: steps(duty.kind).missing(self.view(), duty.slot, Some(seat)),
-            delays: self.delays(duty, Some(seat)),
+            prerequisite: steps(duty.kind).missing(self.view(), duty.slot, Some(assignment)),
+            delays: self.delays(duty, Some(assignment)),
         }
     }
 }

@@ -11,7 +11,7 @@ use super::{Engine, Job, MAX_JOBS, refuse};
 use crate::kinds::is_subcommittee;
 use crate::partials::SignatureStatus;
 use crate::selections::{Asked, AskedItem};
-use crate::{Answer, Duty, Output, Partial, Reason, RequestId, Seat};
+use crate::{Answer, Assignment, Duty, Output, Partial, Reason, RequestId};
 
 impl Engine {
     pub(super) fn serve_selections(&mut self, request: RequestId, asked: Asked, out: &mut Vec<Output>) {
@@ -45,21 +45,21 @@ impl Engine {
     fn check_selection(&self, item: AskedItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
         let AskedItem { duty, validator, signed, signature } = item;
         let key = self.view().key_of(validator)?;
-        let seat = signed.seat(key);
+        let assignment = signed.assignment(key);
         if self.window.is_ahead(duty, self.now) {
             return Err(Reason::TooEarly);
         }
         if !self.window.admits(duty, self.now) {
             return Err(Reason::Expired);
         }
-        if !is_subcommittee(seat.subcommittee) {
+        if !is_subcommittee(assignment.subcommittee) {
             return Err(Reason::WrongCommittee);
         }
-        if self.duties.signature(duty, &seat).is_some() {
+        if self.duties.signature(duty, &assignment).is_some() {
             return Ok(None);
         }
         let root = signed.signing_root(self.window.spec());
-        match self.signature_status(duty, &seat, root, &signature) {
+        match self.signature_status(duty, &assignment, root, &signature) {
             SignatureStatus::Known => Ok(None),
             SignatureStatus::New | SignatureStatus::Otherwise => {
                 Ok(Some((duty, key, Partial { share: self.my_share(), signed, signature })))
@@ -95,12 +95,13 @@ impl Engine {
     /// Holds the request until each of its proofs that has a partial signature is complete.
     fn hold_selections(&mut self, request: RequestId, asked: Asked, out: &mut Vec<Output>) {
         let proofs = asked.items().into_iter().filter_map(|item| {
-            let seat = item.signed.seat(self.view().key_of(item.validator).ok()?);
+            let assignment = item.signed.assignment(self.view().key_of(item.validator).ok()?);
             let signatures = &self.duties.get(&item.duty)?.signatures;
-            let is_open = signatures.signature(&seat).is_none() && !signatures.shares(&seat).is_empty();
-            if is_open { Some((item.duty, seat)) } else { None }
+            let is_open =
+                signatures.signature(&assignment).is_none() && !signatures.shares(&assignment).is_empty();
+            if is_open { Some((item.duty, assignment)) } else { None }
         });
-        let missing: BTreeSet<(Duty, Seat)> = proofs.collect();
+        let missing: BTreeSet<(Duty, Assignment)> = proofs.collect();
         if missing.is_empty() {
             return self.answer_selections(request, &asked, out);
         }
@@ -117,7 +118,11 @@ impl Engine {
     }
 
     /// Answers the requests that waited for these proofs and for no others.
-    pub(super) fn answer_completed_selections(&mut self, proofs: &[(Duty, Seat)], out: &mut Vec<Output>) {
+    pub(super) fn answer_completed_selections(
+        &mut self,
+        proofs: &[(Duty, Assignment)],
+        out: &mut Vec<Output>,
+    ) {
         for (request, asked) in self.selections.completed(proofs) {
             self.answer_selections(request, &asked, out);
         }
@@ -166,8 +171,8 @@ impl Engine {
     }
 
     fn complete_proof(&self, item: &AskedItem) -> Option<SignatureBytes> {
-        let seat = item.signed.seat(self.view().key_of(item.validator).ok()?);
-        self.duties.signature(item.duty, &seat)
+        let assignment = item.signed.assignment(self.view().key_of(item.validator).ok()?);
+        self.duties.signature(item.duty, &assignment)
     }
 
     /// The query lacks the size of the committee, so the size is taken from the duties that the local beacon node has reported.

@@ -9,7 +9,9 @@ use super::{Engine, Job, MAX_JOBS, SubmittedItem};
 use crate::kinds::{self, Submitted};
 use crate::partial::SigningRoots;
 use crate::partials::SignatureStatus;
-use crate::{Answer, Duty, DutyKind, Output, Partial, Reason, RequestId, Seat, Signed, Submission, Verify};
+use crate::{
+    Answer, Assignment, Duty, DutyKind, Output, Partial, Reason, RequestId, Signed, Submission, Verify,
+};
 
 impl Engine {
     pub(super) fn handle_submission(
@@ -68,7 +70,7 @@ impl Engine {
         (selection, proof): (Signed, SignatureBytes),
     ) -> Option<Box<EmbeddedProof>> {
         let proving = kinds::proving(duty);
-        let complete = self.duties.signature(proving, &selection.seat(key));
+        let complete = self.duties.signature(proving, &selection.assignment(key));
         if complete == Some(proof) {
             return None;
         }
@@ -100,7 +102,7 @@ impl Engine {
         }
         let signing_root = roots.of(&signed);
         self.admit_signature(duty, &key, signing_root)?;
-        match self.signature_status(duty, &signed.seat(key), signing_root, &signature) {
+        match self.signature_status(duty, &signed.assignment(key), signing_root, &signature) {
             SignatureStatus::Known => Ok(SubmittedItem::Known),
             SignatureStatus::Otherwise => Err(Reason::SignedOtherwise),
             SignatureStatus::New => {
@@ -115,13 +117,13 @@ impl Engine {
     pub(super) fn signature_status(
         &self,
         duty: Duty,
-        seat: &Seat,
+        assignment: &Assignment,
         root: Root,
         signature: &SignatureBytes,
     ) -> SignatureStatus {
         let state = self.duties.get(&duty);
         state.map_or(SignatureStatus::New, |state| {
-            state.signatures.signature_status(seat, self.my_share(), root, signature)
+            state.signatures.signature_status(assignment, self.my_share(), root, signature)
         })
     }
 

@@ -10,7 +10,7 @@ use super::attester::attester;
 use super::{Proposed, Steps, Submitted, View, decided_attestation, steps, together};
 use crate::partials::Complete;
 use crate::validation::{self, AggregatorView, Validity};
-use crate::{Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed};
+use crate::{Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed};
 
 /// Every attester has a selection proof; a few of them turn out to aggregate.
 pub(super) struct PrepareAggregator;
@@ -18,8 +18,8 @@ pub(super) struct PrepareAggregator;
 pub(super) struct Aggregator;
 
 impl Steps for PrepareAggregator {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
-        steps(DutyKind::Attester).seats(view, slot)
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
+        steps(DutyKind::Attester).assignments(view, slot)
     }
 
     fn is_signed(&self, _view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {
@@ -28,11 +28,11 @@ impl Steps for PrepareAggregator {
 }
 
 impl Steps for Aggregator {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
         selected(view, slot)
             .into_iter()
             .filter(|(_, is_selected)| *is_selected)
-            .map(|(seat, _)| seat)
+            .map(|(assignment, _)| assignment)
             .collect()
     }
 
@@ -40,10 +40,10 @@ impl Steps for Aggregator {
         steps(DutyKind::Attester).has_no_validator(view, slot)
     }
 
-    fn missing(&self, view: View<'_>, slot: Slot, seat: Option<&Seat>) -> Option<Reason> {
-        if !view.is_complete(slot, DutyKind::PrepareAggregator, seat) {
+    fn missing(&self, view: View<'_>, slot: Slot, assignment: Option<&Assignment>) -> Option<Reason> {
+        if !view.is_complete(slot, DutyKind::PrepareAggregator, assignment) {
             Some(Reason::SelectionsMissing)
-        } else if seat.is_none() && self.seats(view, slot).is_empty() {
+        } else if assignment.is_none() && self.assignments(view, slot).is_empty() {
             Some(Reason::NotAnAggregator)
         } else if decided_attestation(view, slot).is_none() {
             Some(Reason::AttestationUndecided)
@@ -56,7 +56,7 @@ impl Steps for Aggregator {
         let data_root = decided_attestation(view, slot)?.root();
         let on_duty = view.attesters(slot)?;
         let mut committees: BTreeMap<_, Vec<GroupKey>> = BTreeMap::new();
-        for Seat { key, .. } in self.seats(view, slot) {
+        for Assignment { key, .. } in self.assignments(view, slot) {
             committees.entry(on_duty.get(&key)?.committee_index).or_default().push(key);
         }
         if committees.is_empty() { None } else { Some(Fetch::Aggregates { data_root, committees }) }
@@ -103,8 +103,8 @@ impl Steps for Aggregator {
         let on_duty = view.attesters(slot)?.iter();
         let mut sits = on_duty.filter(|(_, place)| place.committee_index == *committee).peekable();
         let selected = selected(view, slot);
-        let is_nobody =
-            sits.peek().is_some() && sits.all(|(key, _)| selected.get(&Seat::from(*key)) == Some(&false));
+        let is_nobody = sits.peek().is_some()
+            && sits.all(|(key, _)| selected.get(&Assignment::from(*key)) == Some(&false));
         if is_nobody { Some(Reason::NotAnAggregator) } else { None }
     }
 
@@ -120,9 +120,9 @@ impl Steps for Aggregator {
         &self,
         _view: View<'_>,
         _slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
-        let aggregate = |_: &Seat, Complete { signed, signature, .. }| match signed {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
+        let aggregate = |_: &Assignment, Complete { signed, signature, .. }| match signed {
             Signed::Aggregate(aggregate) => Some(Arc::unwrap_or_clone(aggregate).sign(signature)),
             _ => None,
         };
@@ -131,12 +131,12 @@ impl Steps for Aggregator {
 }
 
 /// For each seat whose complete selection proof this node has: whether the seat aggregates in that slot.
-fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Seat, bool> {
+fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     let Some(on_duty) = view.attesters(slot) else { return BTreeMap::new() };
     let proofs = view.signatures(slot, DutyKind::PrepareAggregator);
-    let selected = proofs.filter_map(|(seat, proof)| {
-        let place = on_duty.get(&seat.key)?;
-        Some((*seat, eth::is_aggregator(place.committee_length, proof)))
+    let selected = proofs.filter_map(|(assignment, proof)| {
+        let place = on_duty.get(&assignment.key)?;
+        Some((*assignment, eth::is_aggregator(place.committee_length, proof)))
     });
     selected.collect()
 }

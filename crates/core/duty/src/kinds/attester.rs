@@ -8,13 +8,13 @@ use eth::{AttestationData, Root, SingleAttestation, Slot};
 use super::{Proposed, Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::validation::{self, AttesterView, Validity};
-use crate::{Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed};
+use crate::{Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed};
 
 pub(super) struct Attester;
 
 impl Steps for Attester {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
-        view.attesters(slot).into_iter().flat_map(BTreeMap::keys).copied().map(Seat::from).collect()
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
+        view.attesters(slot).into_iter().flat_map(BTreeMap::keys).copied().map(Assignment::from).collect()
     }
 
     fn has_no_validator(&self, view: View<'_>, slot: Slot) -> bool {
@@ -64,13 +64,13 @@ impl Steps for Attester {
         &self,
         view: View<'_>,
         slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
         let on_duty = view.attesters(slot);
-        let attestation = |seat: &Seat, Complete { signed, signature, .. }| {
+        let attestation = |assignment: &Assignment, Complete { signed, signature, .. }| {
             let Signed::Attestation { data, validator, committee } = signed else { return None };
             // The indices are not signed, so those from the local beacon node take precedence over a peer's.
-            let known = on_duty.and_then(|on_duty| on_duty.get(&seat.key));
+            let known = on_duty.and_then(|on_duty| on_duty.get(&assignment.key));
             let place = known.map(|duty| (duty.validator_index, duty.committee_index));
             let (attester_index, committee_index) = place.or(validator.map(|index| (index, committee)))?;
             Some(SingleAttestation { committee_index, attester_index, data, signature })

@@ -6,7 +6,7 @@ use eth::{BuilderRequestAuth, Fork, SignedBuilderRequestAuth, Slot};
 
 use super::{Steps, Submitted, View, together};
 use crate::partials::Complete;
-use crate::{Duty, DutyKind, Publication, Reason, Seat, Signed};
+use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
 /// The allowed length of an authorization's data, in bytes. Peers may send authorizations for two epochs ahead, so longer data would
 /// fill the memory.
@@ -23,9 +23,9 @@ impl Steps for BuilderRequests {
         &self,
         _view: View<'_>,
         _slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
-        let request = |_: &Seat, Complete { signed, signature, .. }| match signed {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
+        let request = |_: &Assignment, Complete { signed, signature, .. }| match signed {
             Signed::BuilderRequest(message) => Some(SignedBuilderRequestAuth { message, signature }),
             _ => None,
         };

@@ -12,7 +12,8 @@ use super::{Proposed, Steps, Submitted, View, is_subcommittee, together};
 use crate::partials::Complete;
 use crate::validation::{self, ContributionView, Validity};
 use crate::{
-    Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed, WantedContribution,
+    Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed,
+    WantedContribution,
 };
 
 /// Every seat has a selection proof; a few of them turn out to aggregate.
@@ -21,13 +22,13 @@ pub(super) struct PrepareSyncContribution;
 pub(super) struct SyncContribution;
 
 impl Steps for PrepareSyncContribution {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
         let members = view.sync_members(slot).values();
-        let seats = members.flat_map(|member| {
+        let assignments = members.flat_map(|member| {
             let subcommittees = member.subcommittees.iter();
-            subcommittees.map(|subcommittee| Seat { key: member.key, subcommittee: *subcommittee })
+            subcommittees.map(|subcommittee| Assignment { key: member.key, subcommittee: *subcommittee })
         });
-        seats.collect()
+        assignments.collect()
     }
 
     fn is_signed(&self, view: View<'_>, slot: Slot, key: &GroupKey, signed: &Signed) -> bool {
@@ -39,14 +40,15 @@ impl Steps for PrepareSyncContribution {
 }
 
 impl Steps for SyncContribution {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
         let selected = selected(view, slot).into_iter();
-        let selected = selected.filter(|(_, is_selected)| *is_selected).map(|(seat, _)| seat);
+        let selected = selected.filter(|(_, is_selected)| *is_selected).map(|(assignment, _)| assignment);
         if all_read_plurals(view) {
             return selected.collect();
         }
         // Of a validator's several subcommittees, an older Charon handles only the last (docs/protocol/wire.md 5.4).
-        let last: BTreeMap<GroupKey, Seat> = selected.map(|seat| (seat.key, seat)).collect();
+        let last: BTreeMap<GroupKey, Assignment> =
+            selected.map(|assignment| (assignment.key, assignment)).collect();
         last.into_values().collect()
     }
 
@@ -54,10 +56,10 @@ impl Steps for SyncContribution {
         view.knows(slot, DutyKind::SyncContribution) && view.sync_members(slot).is_empty()
     }
 
-    fn missing(&self, view: View<'_>, slot: Slot, seat: Option<&Seat>) -> Option<Reason> {
-        if !view.is_complete(slot, DutyKind::PrepareSyncContribution, seat) {
+    fn missing(&self, view: View<'_>, slot: Slot, assignment: Option<&Assignment>) -> Option<Reason> {
+        if !view.is_complete(slot, DutyKind::PrepareSyncContribution, assignment) {
             Some(Reason::SelectionsMissing)
-        } else if seat.is_none() && self.seats(view, slot).is_empty() {
+        } else if assignment.is_none() && self.assignments(view, slot).is_empty() {
             Some(Reason::NotAnAggregator)
         } else if signed_blocks(view, slot).is_empty() {
             Some(Reason::SyncMessageIncomplete)
@@ -68,9 +70,10 @@ impl Steps for SyncContribution {
 
     fn fetch(&self, view: View<'_>, slot: Slot) -> Option<Fetch> {
         let blocks = signed_blocks(view, slot);
-        let wanted = self.seats(view, slot).into_iter().filter_map(|Seat { key, subcommittee }| {
-            Some(WantedContribution { key, subcommittee, block: *blocks.get(&key)? })
-        });
+        let wanted =
+            self.assignments(view, slot).into_iter().filter_map(|Assignment { key, subcommittee }| {
+                Some(WantedContribution { key, subcommittee, block: *blocks.get(&key)? })
+            });
         let wanted: Vec<_> = wanted.collect();
         if wanted.is_empty() { None } else { Some(Fetch::Contributions(wanted)) }
     }
@@ -119,7 +122,7 @@ impl Steps for SyncContribution {
         let mut sits = members.filter(|member| member.subcommittees.contains(subcommittee)).peekable();
         let selected = selected(view, slot);
         let is_unselected =
-            |key: GroupKey| selected.get(&Seat { key, subcommittee: *subcommittee }) == Some(&false);
+            |key: GroupKey| selected.get(&Assignment { key, subcommittee: *subcommittee }) == Some(&false);
         let is_nobody = sits.peek().is_some() && sits.all(|member| is_unselected(member.key));
         if is_nobody { Some(Reason::NotAnAggregator) } else { None }
     }
@@ -133,9 +136,9 @@ impl Steps for SyncContribution {
         &self,
         _view: View<'_>,
         _slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
-        let contribution = |_: &Seat, Complete { signed, signature, .. }| match signed {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
+        let contribution = |_: &Assignment, Complete { signed, signature, .. }| match signed {
             Signed::Contribution(contribution) => Some(Arc::unwrap_or_clone(contribution).sign(signature)),
             _ => None,
         };
@@ -144,14 +147,19 @@ impl Steps for SyncContribution {
 }
 
 /// For each seat whose complete selection proof this node has: whether the seat aggregates in that slot.
-fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Seat, bool> {
+fn selected(view: View<'_>, slot: Slot) -> BTreeMap<Assignment, bool> {
     let members = view.sync_members(slot);
-    let sits = |seat: &Seat| {
-        members.get(&seat.key).is_some_and(|member| member.subcommittees.contains(&seat.subcommittee))
+    let sits = |assignment: &Assignment| {
+        members
+            .get(&assignment.key)
+            .is_some_and(|member| member.subcommittees.contains(&assignment.subcommittee))
     };
     let preset = view.spec().preset;
-    let proofs = view.signatures(slot, DutyKind::PrepareSyncContribution).filter(|(seat, _)| sits(seat));
-    proofs.map(|(seat, proof)| (*seat, eth::is_sync_committee_aggregator(preset, proof))).collect()
+    let proofs =
+        view.signatures(slot, DutyKind::PrepareSyncContribution).filter(|(assignment, _)| sits(assignment));
+    proofs
+        .map(|(assignment, proof)| (*assignment, eth::is_sync_committee_aggregator(preset, proof)))
+        .collect()
 }
 
 /// Whether several contributions of one validator can be proposed: a quorum is known to accept them, and no peer is known to accept
@@ -188,9 +196,9 @@ pub(crate) fn submitted(
     let contribution = message.contribution();
     let is_listed_for_validator = set.get(&key).is_some_and(|decided| decided.contains(&contribution));
     let is_listed_for_subcommittee = || {
-        let seat = Seat { key, subcommittee: subcommittee_index };
+        let assignment = Assignment { key, subcommittee: subcommittee_index };
         set.values().any(|decided| decided.contains(&contribution))
-            && SyncContribution.seats(view, duty.slot).contains(&seat)
+            && SyncContribution.assignments(view, duty.slot).contains(&assignment)
     };
     if !is_listed_for_validator && !is_listed_for_subcommittee() {
         return Err(Reason::NotTheDecidedValue);

@@ -9,7 +9,7 @@ use eth::{SignedVoluntaryExit, Slot};
 use super::{Steps, Submitted, View};
 use crate::config::share_of;
 use crate::partials::Complete;
-use crate::{Duty, DutyKind, Publication, Reason, Seat, Signed};
+use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
 /// The most exits of one validator that one share may have pending. There can be several, because operators who chose different epochs
 /// try again.
@@ -38,11 +38,11 @@ impl Steps for Exit {
         &self,
         _view: View<'_>,
         _slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
-        let exit = |(seat, Complete { signed, signature, .. })| match signed {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
+        let exit = |(assignment, Complete { signed, signature, .. })| match signed {
             Signed::Exit(message) => {
-                Some((vec![seat], Publication::Exit(SignedVoluntaryExit { message, signature })))
+                Some((vec![assignment], Publication::Exit(SignedVoluntaryExit { message, signature })))
             }
             _ => None,
         };

@@ -9,17 +9,17 @@ use eth::{OwnPayload, PayloadSignature, Proposal, Root, Slot};
 use super::{Steps, Submitted, View};
 use crate::partials::Complete;
 use crate::state::DutyState;
-use crate::{Content, Duty, DutyKind, Publication, Reason, Seat, Signed};
+use crate::{Assignment, Content, Duty, DutyKind, Publication, Reason, Signed};
 
 pub(super) struct Payload;
 
 impl Steps for Payload {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
         let decided = decided(view, slot).filter(|(_, proposal)| proposal.own_payload_root().is_some());
-        decided.map(|(key, _)| Seat::from(*key)).into_iter().collect()
+        decided.map(|(key, _)| Assignment::from(*key)).into_iter().collect()
     }
 
-    fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
+    fn missing(&self, view: View<'_>, slot: Slot, _assignment: Option<&Assignment>) -> Option<Reason> {
         let state = view.duties.get(&Duty::new(slot, DutyKind::Payload))?;
         if state.lacks_envelope { Some(Reason::LeaderDidNotPublish) } else { None }
     }
@@ -37,14 +37,14 @@ impl Steps for Payload {
         &self,
         view: View<'_>,
         slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
         let Some(payload) = whole(view, slot).and_then(|block| block.own_payload()) else {
             return Vec::new();
         };
-        let publication = |(seat, Complete { signed, signature, .. })| match signed {
+        let publication = |(assignment, Complete { signed, signature, .. })| match signed {
             Signed::Payload { root, .. } if root == payload.root() => {
-                Some((vec![seat], Publication::Payload(Box::new(payload.clone().sign(signature)))))
+                Some((vec![assignment], Publication::Payload(Box::new(payload.clone().sign(signature)))))
             }
             _ => None,
         };

@@ -9,13 +9,18 @@ use super::{Proposed, Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::state::Phase;
 use crate::validation::{self, PayloadVoteView, Validity};
-use crate::{Answer, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Seat, Signed};
+use crate::{Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed};
 
 pub(super) struct PayloadAttestation;
 
 impl Steps for PayloadAttestation {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
-        view.payload_committee(slot).into_iter().flat_map(BTreeMap::keys).copied().map(Seat::from).collect()
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
+        view.payload_committee(slot)
+            .into_iter()
+            .flat_map(BTreeMap::keys)
+            .copied()
+            .map(Assignment::from)
+            .collect()
     }
 
     fn has_no_validator(&self, view: View<'_>, slot: Slot) -> bool {
@@ -62,13 +67,13 @@ impl Steps for PayloadAttestation {
         &self,
         view: View<'_>,
         slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
         let members = view.payload_committee(slot);
-        let message = |seat: &Seat, Complete { signed, signature, .. }| match signed {
+        let message = |assignment: &Assignment, Complete { signed, signature, .. }| match signed {
             Signed::PayloadAttestation { data, validator } => {
                 // The index is not signed, so the one from the local beacon node takes precedence over a peer's.
-                let known = members.and_then(|members| members.get(&seat.key)).copied();
+                let known = members.and_then(|members| members.get(&assignment.key)).copied();
                 Some(PayloadAttestationMessage {
                     validator_index: known.unwrap_or(validator),
                     data,

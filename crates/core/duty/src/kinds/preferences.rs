@@ -6,14 +6,14 @@ use eth::{Fork, SignedProposerPreferences, Slot};
 
 use super::{Steps, Submitted, View, together};
 use crate::partials::Complete;
-use crate::{Duty, DutyKind, Publication, Reason, Seat, Signed};
+use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
 pub(super) struct Preferences;
 
 impl Steps for Preferences {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
         match view.proposer(slot) {
-            Some(proposer) if view.fork(slot) >= Fork::Gloas => vec![Seat::from(proposer.key)],
+            Some(proposer) if view.fork(slot) >= Fork::Gloas => vec![Assignment::from(proposer.key)],
             _ => Vec::new(),
         }
     }
@@ -26,9 +26,9 @@ impl Steps for Preferences {
         &self,
         _view: View<'_>,
         _slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
-        let preferences = |_: &Seat, Complete { signed, signature, .. }| match signed {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
+        let preferences = |_: &Assignment, Complete { signed, signature, .. }| match signed {
             Signed::ProposerPreferences(message) => Some(SignedProposerPreferences { message, signature }),
             _ => None,
         };

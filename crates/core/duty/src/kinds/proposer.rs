@@ -13,8 +13,8 @@ use crate::partials::Complete;
 use crate::priority::CommonPriorities;
 use crate::validation::{self, ProposerView, Validity};
 use crate::{
-    Answer, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Protocol, Publication, Question,
-    Reason, Seat, Signed,
+    Answer, Assignment, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Protocol, Publication,
+    Question, Reason, Signed,
 };
 
 pub(super) struct Proposer;
@@ -23,15 +23,15 @@ pub(super) struct Proposer;
 pub(super) struct Randao;
 
 impl Steps for Proposer {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
-        view.proposer(slot).map(|duty| Seat::from(duty.key)).into_iter().collect()
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
+        view.proposer(slot).map(|duty| Assignment::from(duty.key)).into_iter().collect()
     }
 
     fn has_no_validator(&self, view: View<'_>, slot: Slot) -> bool {
         view.knows(slot, DutyKind::Proposer) && view.proposer(slot).is_none()
     }
 
-    fn missing(&self, view: View<'_>, slot: Slot, _seat: Option<&Seat>) -> Option<Reason> {
+    fn missing(&self, view: View<'_>, slot: Slot, _assignment: Option<&Assignment>) -> Option<Reason> {
         let state = view.duties.get(&Duty::new(slot, DutyKind::Proposer))?;
         let Content::Proposer { proposal, .. } = state.decision()? else { return None };
         if needs_payload(proposal) && state.whole_blocks.whole_of(proposal).is_none() {
@@ -115,14 +115,14 @@ impl Steps for Proposer {
         &self,
         view: View<'_>,
         slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
         let Some(state) = view.duties.get(&Duty::new(slot, DutyKind::Proposer)) else { return Vec::new() };
         let decided = match state.agreement.as_deref().and_then(Agreement::decision) {
             Some(Content::Proposer { proposal, .. }) => Some(proposal),
             _ => None,
         };
-        let block = |(seat, Complete { signed, signature, .. }): (Seat, Complete)| {
+        let block = |(assignment, Complete { signed, signature, .. }): (Assignment, Complete)| {
             let is_signed = |block: &&Arc<Proposal>| block.block_root() == signed.root();
             let own = state.whole_blocks.own.as_ref().filter(is_signed);
             let proposal = match (decided.filter(is_signed), &signed) {
@@ -131,7 +131,7 @@ impl Steps for Proposer {
                 (None, Signed::Block(of_peer)) => own.unwrap_or(of_peer),
                 (None, _) => own?,
             };
-            Some((vec![seat], Publication::Block(Box::new(Proposal::clone(proposal).sign(signature)))))
+            Some((vec![assignment], Publication::Block(Box::new(Proposal::clone(proposal).sign(signature)))))
         };
         complete.into_iter().filter_map(block).collect()
     }
@@ -159,7 +159,7 @@ fn is_head_old(view: View<'_>, slot: Slot) -> bool {
 
 /// The validator's complete RANDAO reveal for a block in that slot.
 pub(crate) fn randao_reveal(view: View<'_>, slot: Slot, key: &GroupKey) -> Option<SignatureBytes> {
-    view.duties.signature(Duty::new(slot, DutyKind::Randao), &Seat::from(*key))
+    view.duties.signature(Duty::new(slot, DutyKind::Randao), &Assignment::from(*key))
 }
 
 pub(crate) fn submitted(view: View<'_>, block: &SignedProposal) -> Result<Submitted, Reason> {

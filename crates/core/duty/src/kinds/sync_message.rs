@@ -7,13 +7,13 @@ use eth::{Root, Slot, SyncCommitteeMessage};
 
 use super::{Steps, Submitted, View, together};
 use crate::partials::Complete;
-use crate::{Duty, DutyKind, Publication, Reason, Seat, Signed};
+use crate::{Assignment, Duty, DutyKind, Publication, Reason, Signed};
 
 pub(super) struct SyncMessage;
 
 impl Steps for SyncMessage {
-    fn seats(&self, view: View<'_>, slot: Slot) -> Vec<Seat> {
-        view.sync_members(slot).keys().copied().map(Seat::from).collect()
+    fn assignments(&self, view: View<'_>, slot: Slot) -> Vec<Assignment> {
+        view.sync_members(slot).keys().copied().map(Assignment::from).collect()
     }
 
     fn is_signed(&self, _view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {
@@ -24,13 +24,14 @@ impl Steps for SyncMessage {
         &self,
         view: View<'_>,
         slot: Slot,
-        complete: Vec<(Seat, Complete)>,
-    ) -> Vec<(Vec<Seat>, Publication)> {
+        complete: Vec<(Assignment, Complete)>,
+    ) -> Vec<(Vec<Assignment>, Publication)> {
         let members = view.schedule.sync_committee(view.window, slot);
-        let message = |seat: &Seat, Complete { signed, signature, .. }| match signed {
+        let message = |assignment: &Assignment, Complete { signed, signature, .. }| match signed {
             Signed::SyncMessage { slot, block: beacon_block_root, validator } => {
                 // The index is not signed, so the one from the local beacon node takes precedence over a peer's.
-                let validator_index = members.get(&seat.key).map_or(validator, |member| member.validator);
+                let validator_index =
+                    members.get(&assignment.key).map_or(validator, |member| member.validator);
                 Some(SyncCommitteeMessage { slot, beacon_block_root, validator_index, signature })
             }
             _ => None,
@@ -42,9 +43,11 @@ impl Steps for SyncMessage {
 /// The blocks that the validators' complete messages of the slot name.
 pub(super) fn signed_blocks(view: View<'_>, slot: Slot) -> BTreeMap<GroupKey, Root> {
     let blocks =
-        view.complete(slot, DutyKind::SyncMessage).filter_map(|(seat, complete)| match complete.signed {
-            Signed::SyncMessage { block, .. } => Some((seat.key, block)),
-            _ => None,
+        view.complete(slot, DutyKind::SyncMessage).filter_map(|(assignment, complete)| {
+            match complete.signed {
+                Signed::SyncMessage { block, .. } => Some((assignment.key, block)),
+                _ => None,
+            }
         });
     blocks.collect()
 }

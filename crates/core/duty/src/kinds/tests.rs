@@ -127,7 +127,7 @@ impl Node {
         }
         assert_eq!(signatures.ready(3).len(), 1);
         let combination = Combination { signature: Some(proof), culprits: vec![] };
-        assert!(signatures.combined(signed.seat(key(number)), combination).is_some());
+        assert!(signatures.combined(signed.assignment(key(number)), combination).is_some());
     }
 }
 
@@ -141,7 +141,7 @@ fn nobody_attests_only_where_the_beacon_node_said_so() {
     let attester = steps(DutyKind::Attester);
     assert!(!attester.has_no_validator(node.view(), SLOT), "it is not known yet");
     node.resolve(&[1]);
-    assert_eq!(attester.seats(node.view(), SLOT), [Seat::from(key(1))]);
+    assert_eq!(attester.assignments(node.view(), SLOT), [Assignment::from(key(1))]);
     assert!(!attester.has_no_validator(node.view(), SLOT));
     assert!(attester.has_no_validator(node.view(), Slot(18)));
 }
@@ -210,10 +210,12 @@ fn a_contribution_is_answered_to_its_own_subcommittee_and_block() {
 fn a_member_proves_its_selection_for_each_of_its_subcommittees() {
     let mut node = Node::new();
     node.resolve_both(&[], &[(1, &[0]), (2, &[1, 3])]);
-    let seat =
-        |(number, subcommittee)| Seat { key: key(number), subcommittee: SubcommitteeIndex(subcommittee) };
-    let seats = steps(DutyKind::PrepareSyncContribution).seats(node.view(), SLOT);
-    assert_eq!(seats, [(1, 0), (2, 1), (2, 3)].map(seat));
+    let assignment = |(number, subcommittee)| Assignment {
+        key: key(number),
+        subcommittee: SubcommitteeIndex(subcommittee),
+    };
+    let assignments = steps(DutyKind::PrepareSyncContribution).assignments(node.view(), SLOT);
+    assert_eq!(assignments, [(1, 0), (2, 1), (2, 3)].map(assignment));
 }
 
 /// On the main network one member in eight is selected.

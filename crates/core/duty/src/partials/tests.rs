@@ -38,9 +38,10 @@ fn a_set_for_further_subcommittees_has_only_their_members() {
     let signed = vec![selection(1, 0), selection(1, 2), selection(2, 1), selection(3, 0), selection(3, 3)];
     let sets = PartialSet::of(Duty::new(Slot(1), DutyKind::PrepareSyncContribution), signed);
     let places = |set: &PartialSet| {
-        let seat =
-            |(key, partial): (&GroupKey, &Partial)| (key.0.0[0], partial.signed.seat(*key).subcommittee.0);
-        set.partials.iter().map(seat).collect::<Vec<_>>()
+        let assignment = |(key, partial): (&GroupKey, &Partial)| {
+            (key.0.0[0], partial.signed.assignment(*key).subcommittee.0)
+        };
+        set.partials.iter().map(assignment).collect::<Vec<_>>()
     };
     let places: Vec<_> = sets.iter().map(places).collect();
     assert_eq!(places, [vec![(1, 2), (2, 1), (3, 3)], vec![(1, 0), (3, 0)]]);
@@ -91,7 +92,7 @@ fn equal_messages_are_kept_once_and_each_share_keeps_its_own() {
     let signed = [(3, ROOT, 8), (2, ROOT, 7), (1, ROOT, 7), (4, OTHER, 7)];
     let message =
         |validator| Signed::CommitteeSelection { slot: Slot(1), validator: eth::ValidatorIndex(validator) };
-    let (mut signatures, seat) = (signatures(DutyKind::PrepareAggregator), Seat::from(key(1)));
+    let (mut signatures, assignment) = (signatures(DutyKind::PrepareAggregator), Assignment::from(key(1)));
     for (number, root, validator) in signed {
         signatures.add(key(1), root, Partial { signed: message(validator), ..partial(number) });
     }
@@ -100,17 +101,19 @@ fn equal_messages_are_kept_once_and_each_share_keeps_its_own() {
             let own = signatures.of_share(share(number)).remove(0).1;
             assert!(are_alike((root, &own.signed), (root, &message(validator))), "share {number}");
             assert_eq!(
-                signatures.signature_status(&seat, own.share, root, &own.signature),
+                signatures.signature_status(&assignment, own.share, root, &own.signature),
                 SignatureStatus::Known
             );
         }
-        let messages = signatures.seats[&seat].partials.iter().filter_map(|stored| stored.message.as_ref());
+        let messages =
+            signatures.assignments[&assignment].partials.iter().filter_map(|stored| stored.message.as_ref());
         messages.map(Arc::as_ptr).collect::<BTreeSet<_>>().len()
     };
     assert_eq!((copies(&signatures), signatures.ready(3).len()), (3, 1));
-    signatures.combined(seat, Combination { signature: Some(SignatureBytes([9; 96])), culprits: vec![] });
+    signatures
+        .combined(assignment, Combination { signature: Some(SignatureBytes([9; 96])), culprits: vec![] });
     assert_eq!(copies(&signatures), 2, "that of the first two shares is the complete signature's");
-    assert_eq!(signatures.shares(&seat), [1, 2, 3, 4].map(share));
+    assert_eq!(signatures.shares(&assignment), [1, 2, 3, 4].map(share));
 }
 
 #[test]
@@ -119,14 +122,15 @@ fn a_duty_that_is_over_keeps_partial_signatures_only_where_no_complete_one_is() 
     for (validator, number) in [(1, 1), (1, 2), (1, 3), (2, 1), (2, 2)] {
         signatures.add(key(validator), ROOT, partial(number));
     }
-    let (seat, _) = signatures.ready(3).remove(0);
-    signatures.combined(seat, Combination { signature: Some(SignatureBytes([9; 96])), culprits: vec![] });
+    let (assignment, _) = signatures.ready(3).remove(0);
+    signatures
+        .combined(assignment, Combination { signature: Some(SignatureBytes([9; 96])), culprits: vec![] });
     signatures.keep_only_complete();
     signatures.keep_only_complete();
-    assert_eq!(signatures.signature(&seat), Some(SignatureBytes([9; 96])));
-    assert_eq!(Vec::from_iter(signatures.signatures()), [(&seat, &SignatureBytes([9; 96]))]);
+    assert_eq!(signatures.signature(&assignment), Some(SignatureBytes([9; 96])));
+    assert_eq!(Vec::from_iter(signatures.signatures()), [(&assignment, &SignatureBytes([9; 96]))]);
     let again = Complete { root: ROOT, signed: partial(1).signed, signature: SignatureBytes([8; 96]) };
-    assert!(!signatures.learn(seat, &again));
+    assert!(!signatures.learn(assignment, &again));
     assert_eq!(
         [1, 2].map(|validator| signatures.add(key(validator), ROOT, partial(4))),
         [Added::Known, Added::New]
@@ -143,15 +147,15 @@ fn of_a_published_attestation_only_its_signers_remain() {
         [1, 2, 4].into_iter().for_each(|number| _ = signatures.add(key(validator), ROOT, partial(number)));
     }
     let complete = SignatureBytes([9; 96]);
-    for (seat, _) in signatures.ready(3) {
-        signatures.combined(seat, Combination { signature: Some(complete), culprits: vec![] });
+    for (assignment, _) in signatures.ready(3) {
+        signatures.combined(assignment, Combination { signature: Some(complete), culprits: vec![] });
     }
-    let (published, refused) = (Seat::from(key(1)), Seat::from(key(2)));
+    let (published, refused) = (Assignment::from(key(1)), Assignment::from(key(2)));
     signatures.publish(&published);
     signatures.keep_only_signers();
     assert_eq!(signatures.len(), 3, "the signatures of the other seat stay");
-    assert_eq!([published, refused].map(|seat| signatures.is_published(&seat)), [true, false]);
-    assert_eq!([published, refused].map(|seat| signatures.signature(&seat)), [Some(complete); 2]);
+    assert_eq!([published, refused].map(|assignment| signatures.is_published(&assignment)), [true, false]);
+    assert_eq!([published, refused].map(|assignment| signatures.signature(&assignment)), [Some(complete); 2]);
 
     let late = [(ROOT, 3), (ROOT, 3), (OTHER, 3), (ROOT, 1), (OTHER, 1)];
     assert_eq!(

@@ -10,7 +10,7 @@ use cluster::GroupKey;
 use eth::{Attestation, AttestationData, AttesterDuty, Fork, Root, Slot, SyncCommitteeContribution};
 
 use super::Validity;
-use crate::{Reason, Seat, SyncMember};
+use crate::{Assignment, Reason, SyncMember};
 
 /// What this node knows when it judges aggregates.
 pub(crate) struct AggregatorView<'a> {
@@ -22,7 +22,7 @@ pub(crate) struct AggregatorView<'a> {
     /// The validators on duty according to the local beacon node; none while unknown.
     pub(crate) on_duty: Option<&'a BTreeMap<GroupKey, AttesterDuty>>,
     /// For each seat whose complete selection proof this node has: whether the seat aggregates.
-    pub(crate) selected: &'a BTreeMap<Seat, bool>,
+    pub(crate) selected: &'a BTreeMap<Assignment, bool>,
     /// The aggregates that the local beacon node has.
     pub(crate) own: Option<&'a BTreeMap<GroupKey, Attestation>>,
     /// Whether the weaker rules hold, which takes at least f + 1 rounds. Smaller aggregates and omitted validators are then accepted.
@@ -40,7 +40,8 @@ pub(crate) fn aggregator(set: &BTreeMap<GroupKey, Attestation>, view: &Aggregato
             return Validity::Refuse(reason);
         }
     }
-    let is_omitted = |(seat, selected): (&Seat, &bool)| *selected && !set.contains_key(&seat.key);
+    let is_omitted =
+        |(assignment, selected): (&Assignment, &bool)| *selected && !set.contains_key(&assignment.key);
     if !view.is_late && view.selected.iter().any(is_omitted) {
         return Validity::Refuse(Reason::OmitsValidators);
     }
@@ -61,7 +62,7 @@ fn check_aggregator(
     key: &GroupKey,
     aggregate: &Attestation,
     on_duty: &BTreeMap<GroupKey, AttesterDuty>,
-    selected: &BTreeMap<Seat, bool>,
+    selected: &BTreeMap<Assignment, bool>,
 ) -> Result<(), Reason> {
     let duty = on_duty.get(key).ok_or(Reason::ForeignValidator)?;
     if aggregate.committees() != [duty.committee_index]
@@ -69,7 +70,7 @@ fn check_aggregator(
     {
         return Err(Reason::WrongCommittee);
     }
-    if selected.get(&Seat::from(*key)) == Some(&false) { Err(Reason::NotAnAggregator) } else { Ok(()) }
+    if selected.get(&Assignment::from(*key)) == Some(&false) { Err(Reason::NotAnAggregator) } else { Ok(()) }
 }
 
 /// The checks of aggregates that do not depend on the state of the chain.
@@ -108,7 +109,7 @@ pub(crate) struct ContributionView<'a> {
     /// The members of the sync committee according to the local beacon node; none while unknown.
     pub(crate) members: Option<&'a BTreeMap<GroupKey, SyncMember>>,
     /// For each seat whose complete selection proof this node has: whether the seat aggregates.
-    pub(crate) selected: &'a BTreeMap<Seat, bool>,
+    pub(crate) selected: &'a BTreeMap<Assignment, bool>,
     /// The blocks of the complete sync committee messages.
     pub(crate) blocks: &'a BTreeMap<GroupKey, Root>,
     /// The contributions that the local beacon node has.
@@ -141,8 +142,8 @@ pub(crate) fn contributions(
         }
     }
     // A leader may leave out some of a validator's subcommittees, because not every node accepts several contributions for one validator.
-    let is_omitted = |(seat, selected): (&Seat, &bool)| {
-        *selected && view.blocks.contains_key(&seat.key) && !set.contains_key(&seat.key)
+    let is_omitted = |(assignment, selected): (&Assignment, &bool)| {
+        *selected && view.blocks.contains_key(&assignment.key) && !set.contains_key(&assignment.key)
     };
     if !view.is_late && view.selected.iter().any(is_omitted) {
         return Validity::Refuse(Reason::OmitsValidators);
@@ -167,7 +168,7 @@ fn check_membership(
     key: &GroupKey,
     contributions: &[SyncCommitteeContribution],
     members: &BTreeMap<GroupKey, SyncMember>,
-    selected: &BTreeMap<Seat, bool>,
+    selected: &BTreeMap<Assignment, bool>,
 ) -> Result<(), Reason> {
     let member = members.get(key).ok_or(Reason::ForeignValidator)?;
     for contribution in contributions {
@@ -175,7 +176,7 @@ fn check_membership(
         if !member.subcommittees.contains(&subcommittee) {
             return Err(Reason::WrongCommittee);
         }
-        if selected.get(&Seat { key: *key, subcommittee }) == Some(&false) {
+        if selected.get(&Assignment { key: *key, subcommittee }) == Some(&false) {
             return Err(Reason::NotAnAggregator);
         }
     }
@@ -216,7 +217,7 @@ pub(super) fn intrinsic_contributions(
 ///
 /// A node that has just started may know of no aggregator: validator clients request selections once an epoch, and Charon does not
 /// repeat them. Such a node has nothing to request from the local beacon node, and its peers need its vote now.
-fn compare(is_thin: Option<bool>, selected: &BTreeMap<Seat, bool>, is_late: bool) -> Validity {
+fn compare(is_thin: Option<bool>, selected: &BTreeMap<Assignment, bool>, is_late: bool) -> Validity {
     match is_thin {
         _ if is_late => Validity::Accept,
         None if !selected.values().any(|is_selected| *is_selected) => Validity::Accept,

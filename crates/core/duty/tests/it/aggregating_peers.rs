@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{Duty, DutyFault, DutyKind, Input, Partial, PartialSet, Seat, Signed};
+use duty::{Assignment, Duty, DutyFault, DutyKind, Input, Partial, PartialSet, Signed};
 use eth::{
     AggregateAndProof, AttestationData, CommitteeIndex, ContributionAndProof, Preset, Root, SignatureBytes,
     Slot, SubcommitteeIndex, SyncAggregatorSelectionData, ValidatorIndex,
@@ -145,7 +145,7 @@ fn a_changed_unsigned_index_is_harmless_though_its_share_comes_first() {
     world.nodes[2].client = Client::Absent;
     world.run_until(world.at(9, 6_000));
     let duty = of_kind(9, DutyKind::SyncMessage);
-    assert!(world.checks.published_seats(duty).is_empty(), "two shares are not enough");
+    assert!(world.checks.published_assignments(duty).is_empty(), "two shares are not enough");
     for member in world.chain.signing_members(Slot(9)) {
         // The index of another validator; the signature is right, for it does not cover it.
         let lie = signed_by(&world, 0, &member.key, message(9, 0, validator_index(5)));
@@ -153,7 +153,7 @@ fn a_changed_unsigned_index_is_harmless_though_its_share_comes_first() {
     }
     world.run_until(world.at(9, 7_000));
     // The checks insist that each publication names its own validator.
-    assert_eq!(world.checks.published_seats(duty).len(), 3);
+    assert_eq!(world.checks.published_assignments(duty).len(), 3);
     assert!(world.faults(1).is_empty());
 }
 
@@ -179,8 +179,8 @@ fn a_wrong_proof_costs_its_sender_its_say_and_nobody_else_anything() {
     world.assert_nothing_missed(16..32);
     assert!((0..3).all(|node| world.faults(node).contains(&(index(3), DutyFault::WrongPartial))));
     let proofs = on_duty.iter().filter(|duty| {
-        let seat = Seat::from(GroupKey(duty.pubkey));
-        world.checks.publishers(Duty::new(duty.slot, DutyKind::Aggregator), seat) == 3
+        let assignment = Assignment::from(GroupKey(duty.pubkey));
+        world.checks.publishers(Duty::new(duty.slot, DutyKind::Aggregator), assignment) == 3
     });
     assert_eq!(proofs.count(), on_duty.len());
 }

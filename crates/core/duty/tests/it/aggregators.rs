@@ -40,10 +40,10 @@ fn all_committees_of_a_slot_are_aggregated_at_once() {
     let mut world = World::new(crowded());
     world.run_until_slot(11);
     world.assert_nothing_missed(8..10);
-    let seats = world.checks.published_seats(aggregating(9));
-    assert_eq!(seats.len(), 8);
-    for seat in seats {
-        assert_eq!(world.checks.publishers(aggregating(9), seat), 4);
+    let assignments = world.checks.published_assignments(aggregating(9));
+    assert_eq!(assignments.len(), 8);
+    for assignment in assignments {
+        assert_eq!(world.checks.publishers(aggregating(9), assignment), 4);
     }
     assert!((0..4).all(|node| world.decided_in(node, aggregating(9)) == Some(1)));
     assert!((0..4).all(|node| world.nodes[node].refusals.is_empty()));
@@ -57,7 +57,7 @@ fn only_those_aggregate_whose_complete_proof_says_so() {
     let mut aggregators = 0;
     for slot in 8..16 {
         let expected = world.chain.aggregators(Slot(slot));
-        assert_eq!(world.checks.published_seats(aggregating(slot)).len(), expected.len());
+        assert_eq!(world.checks.published_assignments(aggregating(slot)).len(), expected.len());
         aggregators += expected.len();
     }
     assert!((8..32).contains(&aggregators), "about one in four: {aggregators}");

@@ -76,7 +76,7 @@ fn a_validator_that_is_reported_as_slashed_signs_nothing_until_the_report_is_wit
     let mut world = World::new(Settings { validators: 16, propose_every: 0, ..Settings::default() });
     let published = |world: &World, epoch: u64| {
         (8 * epoch..8 * epoch + 8)
-            .map(|slot| world.checks.published_seats(attesting(slot)).len())
+            .map(|slot| world.checks.published_assignments(attesting(slot)).len())
             .sum::<usize>()
     };
     world.run_until_slot(8);

@@ -172,7 +172,7 @@ fn a_leader_proposes_in_the_step_that_brings_the_last_thing_its_value_needs() {
 fn a_duty_is_done_in_the_step_that_completes_its_threshold() {
     for (fork, kind) in signed_kinds() {
         let case = Case::new(fork, SLOT, kind);
-        let (duty, seats) = (case.sample.duty, case.sample.signed.len());
+        let (duty, assignments) = (case.sample.duty, case.sample.signed.len());
         let agreed = if kind == DutyKind::Payload { DutyKind::Proposer } else { kind };
         for signers in [&[Event::Client, Event::Signed(&[1, 2])][..], &[Event::Signed(&[1, 2, 3])]] {
             let mut events = [signers, &[Event::Due, Event::Answers(Responder::Workers)]].concat();
@@ -189,8 +189,12 @@ fn a_duty_is_done_in_the_step_that_completes_its_threshold() {
                         wants_to_sign = false;
                     }
                 }
-                let sent = if order.contains(&Event::Client) { seats } else { 0 };
-                assert_eq!((scene.sent(duty), scene.done(duty)), (sent, seats), "{fork} {kind}: {order:?}");
+                let sent = if order.contains(&Event::Client) { assignments } else { 0 };
+                assert_eq!(
+                    (scene.sent(duty), scene.done(duty)),
+                    (sent, assignments),
+                    "{fork} {kind}: {order:?}"
+                );
             }
         }
     }

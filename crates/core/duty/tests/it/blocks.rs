@@ -260,7 +260,7 @@ fn three_liars_among_ten_do_not_get_the_weaker_rules_by_skipped_rounds() {
     world.run_until_slot(SLOT + 2);
     assert_eq!(world.decided_in(leader(duty, 15, 10), duty), Some(15));
     let mut expected = world.expected(SLOT..SLOT + 1).into_iter().filter(|(of, _)| *of == duty);
-    assert!(expected.all(|(duty, seat)| world.checks.is_published(duty, seat)));
+    assert!(expected.all(|(duty, assignment)| world.checks.is_published(duty, assignment)));
 }
 
 /// Half of the beacon nodes have the payload of the voted block, and each half refuses the other's vote at first. Rounds 1, 3

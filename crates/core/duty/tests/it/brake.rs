@@ -22,7 +22,7 @@ fn cluster(nodes: usize) -> World {
 fn signed_in(world: &mut World, first: u64) -> usize {
     world.run_until(world.at(first + 4, -500));
     let duties = (first..first + 4).flat_map(|slot| [attesting(slot), proposing(slot)]);
-    duties.map(|duty| world.checks.published_seats(duty).len()).sum()
+    duties.map(|duty| world.checks.published_assignments(duty).len()).sum()
 }
 
 fn engaged(world: &World) -> usize {
@@ -40,7 +40,7 @@ fn f_beacon_nodes_stop_no_other_validator_and_one_more_stops_every_node() {
         world.nodes[faults].beacon.reports_slashing = true;
         world.run_until_slot(13);
         assert_eq!((signed_in(&mut world, 13), engaged(&world)), (0, nodes));
-        assert!(world.checks.published_seats(attesting(12)).is_empty());
+        assert!(world.checks.published_assignments(attesting(12)).is_empty());
     }
 }
 
@@ -67,7 +67,7 @@ fn the_brake_outlasts_the_reports_and_restarts_until_a_threshold_has_acknowledge
     world.run_until_slot(32);
     assert_eq!((signed_in(&mut world, 32), engaged(&world)), (0, 4), "a lost file comes back from the peers");
     let has_sync_messages = |world: &World, slot| {
-        !world.checks.published_seats(Duty::new(Slot(slot), DutyKind::SyncMessage)).is_empty()
+        !world.checks.published_assignments(Duty::new(Slot(slot), DutyKind::SyncMessage)).is_empty()
     };
     assert!(has_sync_messages(&world, 7) && !has_sync_messages(&world, 33));
     let names_brake = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == attesting(20) && report.missed == Some(Reason::Brake));

@@ -125,7 +125,7 @@ fn peers_whose_signatures_come_after_the_deadline_are_not_absent() {
 fn a_block_that_is_found_on_the_chain_after_its_deadline_is_not_missed() {
     let (mut node, key, _) = proposing(0, 0);
     node.at(12, 10_000);
-    let found = node.step(Input::Published { duty: DUTY, seats: vec![key.into()], accepted: true });
+    let found = node.step(Input::Published { duty: DUTY, assignments: vec![key.into()], accepted: true });
     assert_eq!(found.reported(DUTY), [(key, None)].into());
     assert!(report(&node.at(13, 0)).is_none());
 }

@@ -77,8 +77,8 @@ fn check(disagreement: &Disagreement, is_gloas: bool, sides: [usize; 4]) {
     world.run_until(world.at(SLOTS.end + slots, 1));
     world.assert_nobody_waits();
     let is_a_quorum_healthy = sides.iter().filter(|side| **side == 0).count() >= 3;
-    for (duty, seat) in world.expected(SLOTS) {
-        if world.checks.is_published(duty, seat) {
+    for (duty, assignment) in world.expected(SLOTS) {
+        if world.checks.is_published(duty, assignment) {
             continue;
         }
         // Without a block there is nothing to vote on.
@@ -92,7 +92,7 @@ fn check(disagreement: &Disagreement, is_gloas: bool, sides: [usize; 4]) {
         );
         let is_reported = |event: &EngineEvent| match event {
             EngineEvent::Over(report) => {
-                (report.duty, report.key) == (duty, seat.key) && report.missed.is_some()
+                (report.duty, report.key) == (duty, assignment.key) && report.missed.is_some()
             }
             _ => false,
         };
@@ -130,8 +130,10 @@ fn votes_on_a_payload_that_never_comes_are_published_within_their_slot() {
             let votes: Vec<_> = votes.filter(|(duty, _)| duty.kind == DutyKind::PayloadAttestation).collect();
             for (ms, is_published) in [(7_500, false), (12_000, true)] {
                 world.run_until(world.at(slot, ms));
-                let published: Vec<bool> =
-                    votes.iter().map(|(duty, seat)| world.checks.is_published(*duty, *seat)).collect();
+                let published: Vec<bool> = votes
+                    .iter()
+                    .map(|(duty, assignment)| world.checks.is_published(*duty, *assignment))
+                    .collect();
                 assert_eq!(published, [is_published], "slot {slot} after {ms} ms, dead: {dead:?}");
             }
         }

@@ -120,7 +120,7 @@ fn a_block_that_is_not_signed_stays_open_with_its_decision() {
     let decided_block = Some(proposal.block_root());
     assert!(node.decided(duty, &value(Content::Proposer { key, proposal })).permits().is_empty());
     assert_eq!(open(&node), Some(OpenDuty { duty, keys: [key].into(), decided_block }));
-    node.step(Input::Published { duty, seats: vec![key.into()], accepted: true });
+    node.step(Input::Published { duty, assignments: vec![key.into()], accepted: true });
     assert_eq!(open(&node), None);
 }
 
@@ -136,7 +136,7 @@ fn a_cluster_takes_over_from_the_former_client_and_checks_only_once() {
     world.start(0);
     assert!(!world.nodes[0].engine.as_ref().expect("it runs").is_checking_for_doppelgangers());
     world.run_until_slot(36);
-    assert!((33..36).all(|slot| !world.checks.published_seats(attesting(slot)).is_empty()));
+    assert!((33..36).all(|slot| !world.checks.published_assignments(attesting(slot)).is_empty()));
 }
 
 /// The world's beacon nodes count all of these as signs of life.
@@ -146,7 +146,8 @@ fn the_clusters_own_messages_do_not_prolong_the_check_and_no_client_is_blamed_fo
     let split_keys = Some(SplitKeys { quiet_epochs: 2, other_client_until: None });
     let mut world = World::new(Settings { split_keys, gloas_from: Some(0), ..Settings::default() });
     world.run_until_slot(36);
-    let is_published = |slot, kind| !world.checks.published_seats(Duty::new(Slot(slot), kind)).is_empty();
+    let is_published =
+        |slot, kind| !world.checks.published_assignments(Duty::new(Slot(slot), kind)).is_empty();
     for kind in [DutyKind::Attester, Aggregator, SyncMessage, SyncContribution, PayloadAttestation] {
         assert!(!(0..24).any(|slot| is_published(slot, kind)), "{kind:?} during the check");
         assert!((25..36).any(|slot| is_published(slot, kind)), "{kind:?} after it");

@@ -36,7 +36,7 @@ fn false_skips_statuses_and_requests_cost_no_duty_and_no_round_of_an_attestation
                 "{liar:?}"
             );
             assert_eq!(
-                world.checks.published_seats(of_kind(slot, DutyKind::SyncMessage)).len(),
+                world.checks.published_assignments(of_kind(slot, DutyKind::SyncMessage)).len(),
                 1,
                 "{liar:?}"
             );

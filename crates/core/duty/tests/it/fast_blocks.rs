@@ -123,7 +123,7 @@ fn a_builder_that_is_stopped_at_any_moment_loses_neither_its_block_nor_its_paylo
                 "{kind:?}, {ms} ms: the node does not stay for longer than the block takes"
             );
             world.run_until_slot(3);
-            assert_eq!(world.checks.published_seats(of_kind(2, kind)).len(), 1, "{kind:?}, {ms} ms");
+            assert_eq!(world.checks.published_assignments(of_kind(2, kind)).len(), 1, "{kind:?}, {ms} ms");
         }
     }
 }

@@ -36,7 +36,7 @@ fn messages_are_published_for_one_head_however_the_heads_are_split() {
     ];
     for (blocks_ms, slot) in cases {
         let world = after_slot(blocks_ms, |_| ());
-        assert_eq!(world.checks.published_seats(DUTY).len(), 3, "{blocks_ms:?}");
+        assert_eq!(world.checks.published_assignments(DUTY).len(), 3, "{blocks_ms:?}");
         assert_eq!(world.nodes[2].memory.heads[&DUTY.slot], block_root(Slot(slot), 0), "{blocks_ms:?}");
     }
 }
@@ -44,14 +44,14 @@ fn messages_are_published_for_one_head_however_the_heads_are_split() {
 #[test]
 fn the_old_rules_lose_the_messages_at_two_to_two() {
     let world = after_slot(&[EARLY, EARLY, NEVER, NEVER], |settings| settings.rules = ConsensusRules::CHARON);
-    assert_eq!(world.checks.published_seats(DUTY), []);
+    assert_eq!(world.checks.published_assignments(DUTY), []);
 }
 
 #[test]
 fn nodes_move_to_the_head_that_event_driven_clients_have_signed() {
     let world =
         after_slot(&[EARLY, EARLY, NEVER, NEVER], |settings| settings.event_driven_nodes = vec![0, 1]);
-    assert_eq!(world.checks.published_seats(DUTY).len(), 3);
+    assert_eq!(world.checks.published_assignments(DUTY).len(), 3);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn event_driven_clients_are_told_the_head_that_f_plus_one_peers_have() {
     let all = |settings: &mut Settings| settings.event_driven_nodes = vec![0, 1, 2, 3];
     let signed = |blocks_ms| {
         let world = after_slot(blocks_ms, all);
-        (world.checks.published_seats(DUTY).len(), world.nodes[2].memory.heads[&DUTY.slot])
+        (world.checks.published_assignments(DUTY).len(), world.nodes[2].memory.heads[&DUTY.slot])
     };
     assert_eq!(signed(&[EARLY, EARLY, NEVER, NEVER]), (3, block_root(Slot(2), 0)));
     assert_eq!(signed(&[EARLY, NEVER, NEVER, NEVER]), (3, block_root(Slot(1), 0)), "one peer may lie");
@@ -77,7 +77,7 @@ fn clients_are_not_told_a_head_while_the_older_one_can_reach_the_threshold() {
         .for_each(|(at, node)| node.beacon.block_ms = Some(if at < 2 { EARLY } else { NEVER }));
     world.run_until_slot(3);
     assert_eq!(world.nodes[2].memory.heads[&DUTY.slot], block_root(Slot(1), 0));
-    assert_eq!(world.checks.published_seats(DUTY).len(), 3);
+    assert_eq!(world.checks.published_assignments(DUTY).len(), 3);
 }
 
 /// The client asks within 10 ms and signs within 30, and the workers take twice 5.

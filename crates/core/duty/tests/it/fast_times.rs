@@ -125,7 +125,7 @@ fn split_views_cost_an_attestation_one_round_and_no_timeout() {
         assert!(took_ms <= 3 * ROUND_TRIP_MS + HANDLING_MS, "{took_ms} ms");
         assert_eq!(world.decided_in(node, duty), Some(2));
     }
-    assert_eq!(world.checks.published_seats(duty).len(), 1);
+    assert_eq!(world.checks.published_assignments(duty).len(), 1);
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn a_slot_of_31_attestations_takes_an_eighth_of_the_bytes() {
             world.run_until_slot(2);
             let before = sent(&world);
             world.run_until(world.at(2, 7_900));
-            assert_eq!(world.checks.published_seats(attesting(2)).len(), 31);
+            assert_eq!(world.checks.published_assignments(attesting(2)).len(), 31);
             sent(&world) - before
         });
         assert!(8 * new <= old, "{new} bytes instead of {old} among {nodes}");

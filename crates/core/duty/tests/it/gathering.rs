@@ -2,7 +2,8 @@
 
 use cluster::GroupKey;
 use duty::{
-    Duty, DutyFault, DutyKind, EngineEvent, Input, Output, PartialSet, Question, Reason, Seat, Signed, To,
+    Assignment, Duty, DutyFault, DutyKind, EngineEvent, Input, Output, PartialSet, Question, Reason, Signed,
+    To,
 };
 use eth::{
     AttestationData, Epoch, Slot, SubcommitteeIndex, SyncAggregatorSelectionData, SyncCommitteeSelection,
@@ -122,7 +123,7 @@ fn an_older_peer_is_sent_one_selection_of_a_validator() {
     let sent = |outputs: &Outputs| -> Vec<(To, u64)> {
         let sent = outputs.0.iter().filter_map(|output| match output {
             Output::SendPartials { to, set } => {
-                Some((*to, set.partials[&key].signed.seat(key).subcommittee.0))
+                Some((*to, set.partials[&key].signed.assignment(key).subcommittee.0))
             }
             _ => None,
         });
@@ -243,7 +244,8 @@ fn a_complete_signature_is_published_and_reported_once() {
     );
     let published = complete.0.iter().filter(|output| matches!(output, Output::Publish { duty: DUTY, .. }));
     assert_eq!(published.count(), 1);
-    let taken = |accepted| Input::Published { duty: DUTY, seats: vec![Seat::from(key)], accepted };
+    let taken =
+        |accepted| Input::Published { duty: DUTY, assignments: vec![Assignment::from(key)], accepted };
     assert!(node.step(taken(false)).reported(DUTY).is_empty(), "the beacon node did not take it");
     let outputs = node.step(taken(true));
     let [EngineEvent::Over(report)] = outputs.events()[..] else { panic!("{outputs:?}") };

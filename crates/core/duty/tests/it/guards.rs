@@ -230,8 +230,12 @@ fn assert_may_be_signed(scene: &mut Scene, sample: &Sample, may_be_signed: bool,
     scene.client_signs(sample);
     let is_accepted = scene.log.received().contains(&Ok(()));
     assert_eq!(is_accepted, may_be_signed, "{what}: the client's signature is taken");
-    let seats = if may_be_signed { sample.signed.len() } else { 0 };
-    assert_eq!(scene.sent(sample.duty), seats, "{what}: it leaves the node, {sent_before} of it earlier");
+    let assignments = if may_be_signed { sample.signed.len() } else { 0 };
+    assert_eq!(
+        scene.sent(sample.duty),
+        assignments,
+        "{what}: it leaves the node, {sent_before} of it earlier"
+    );
     // The permit of a block covers its payload too.
     if let [(_, Signed::Block(block))] = &sample.signed[..]
         && block.own_payload_root().is_some()
@@ -240,6 +244,6 @@ fn assert_may_be_signed(scene: &mut Scene, sample: &Sample, may_be_signed: bool,
         assert_eq!(asked.refusals().is_empty(), may_be_signed, "{what}: its payload is shown");
         let payload = Sample::new(&scene.node, block.slot().0, DutyKind::Payload);
         scene.client_signs(&payload);
-        assert_eq!(scene.sent(payload.duty), seats, "{what}: its payload leaves the node");
+        assert_eq!(scene.sent(payload.duty), assignments, "{what}: its payload leaves the node");
     }
 }

@@ -46,8 +46,8 @@ fn whys(world: &World, node: usize) -> Vec<DutyFault> {
     world.faults(node).into_iter().map(|(_, why)| why).collect()
 }
 
-fn is_published(world: &World, seat: impl Into<duty::Seat>) -> bool {
-    world.checks.is_published(attesting(9), seat)
+fn is_published(world: &World, assignment: impl Into<duty::Assignment>) -> bool {
+    world.checks.is_published(attesting(9), assignment)
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn a_proposer_without_preferences_is_reported() {
         if is_told {
             let complete = node.completed(ASKING, key, &Signed::ProposerPreferences(preferences));
             assert_eq!(published(&complete).len(), 1);
-            node.step(duty::Input::Published { duty: ASKING, seats: vec![key.into()], accepted: true });
+            node.step(duty::Input::Published { duty: ASKING, assignments: vec![key.into()], accepted: true });
         }
         let (begin, end) = (node.time(12, 0), node.time(15, 0));
         node.wake_through(begin);

@@ -51,10 +51,11 @@ fn messages_that_come_twice_change_nothing() {
     world.run_until_slot(10);
     world.assert_nothing_missed(0..8);
     for node in &world.nodes {
-        for (duty, seat) in world.expected(0..8) {
+        for (duty, assignment) in world.expected(0..8) {
             let holds = |set: &duty::PartialSet| {
-                let partial = set.partials.get(&seat.key);
-                set.duty == duty && partial.is_some_and(|partial| partial.signed.seat(seat.key) == seat)
+                let partial = set.partials.get(&assignment.key);
+                set.duty == duty
+                    && partial.is_some_and(|partial| partial.signed.assignment(assignment.key) == assignment)
             };
             let sent = node.sent_partials.iter().filter(|(_, set)| holds(set)).count();
             assert_eq!(sent, 1, "partials of {duty} are sent once, whatever arrives twice");

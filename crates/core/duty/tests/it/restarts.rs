@@ -54,11 +54,15 @@ fn what_a_restarted_node_published_before_the_duty_was_due_counts_as_done() {
     world.run_until(world.at(9, 3_000));
     world.start(2);
     world.run_until_slot(27);
-    for (duty, seat) in [attesting(9), of_kind(9, DutyKind::SyncMessage)].map(|duty| {
-        let seat = world.checks.published_seats(duty)[0];
-        (duty, seat)
+    for (duty, assignment) in [attesting(9), of_kind(9, DutyKind::SyncMessage)].map(|duty| {
+        let assignment = world.checks.published_assignments(duty)[0];
+        (duty, assignment)
     }) {
-        assert_eq!(world.checks.publishers(duty, seat), 4, "{duty}: it learned all of it from its peers");
+        assert_eq!(
+            world.checks.publishers(duty, assignment),
+            4,
+            "{duty}: it learned all of it from its peers"
+        );
         let missed = world.when(
             2,
             |event| matches!(event, EngineEvent::Over(report) if report.duty == duty && report.missed.is_some()),
@@ -110,8 +114,8 @@ fn a_node_restarted_in_mid_epoch_learns_from_its_peers_who_aggregates() {
     world.assert_nobody_waits();
     for slot in 12..24 {
         let duty = of_kind(slot, DutyKind::Aggregator);
-        let seat = world.checks.published_seats(duty)[0];
-        assert_eq!(world.checks.publishers(duty, seat), 4, "{duty}");
+        let assignment = world.checks.published_assignments(duty)[0];
+        assert_eq!(world.checks.publishers(duty, assignment), 4, "{duty}");
         assert!(world.has_signed(2, duty), "its client still knew its proofs");
     }
 }
@@ -133,7 +137,7 @@ fn a_cluster_that_restarts_as_a_whole_aggregates_again_when_its_clients_ask_agai
     assert!(world.nodes[0].refusals.iter().any(told), "nobody can tell who aggregates, and says so");
     let sync = of_kind(12, DutyKind::SyncContribution);
     assert_eq!(
-        world.checks.published_seats(sync).len(),
+        world.checks.published_assignments(sync).len(),
         4,
         "as sync committee members they ask in each slot"
     );

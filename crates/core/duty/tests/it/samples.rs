@@ -189,10 +189,10 @@ fn agreed_value(node: &Node, duty: Duty, beacon: &Beacon) -> Option<Value> {
         }
         DutyKind::SyncContribution => {
             let block = block_root(slot, beacon.head);
-            let seats = chain.contributors(slot).into_iter().map(|(seat, _)| seat);
-            let wanted = seats.map(|seat| WantedContribution {
-                key: seat.key,
-                subcommittee: seat.subcommittee,
+            let assignments = chain.contributors(slot).into_iter().map(|(assignment, _)| assignment);
+            let wanted = assignments.map(|assignment| WantedContribution {
+                key: assignment.key,
+                subcommittee: assignment.subcommittee,
                 block,
             });
             Fetch::Contributions(wanted.collect())
@@ -237,8 +237,8 @@ fn asked_for_by(node: &Node, value: &Value) -> Vec<(GroupKey, Signed)> {
             signed.collect()
         }
         Content::SyncContribution(set) => {
-            let seats = set.iter().flat_map(|(key, all)| all.iter().map(move |one| (key, one)));
-            let signed = seats.map(|(key, one)| {
+            let assignments = set.iter().flat_map(|(key, all)| all.iter().map(move |one| (key, one)));
+            let signed = assignments.map(|(key, one)| {
                 let (slot, subcommittee_index, validator) =
                     (one.slot(), one.subcommittee_index(), index_of(key));
                 let data = SyncAggregatorSelectionData { slot, subcommittee_index };
@@ -297,9 +297,9 @@ fn signed_without_agreement(node: &Node, duty: Duty, beacon: &Beacon) -> Vec<(Gr
                 .collect();
         }
         DutyKind::PrepareSyncContribution => {
-            let selections = chain.contributors(slot).into_iter().map(|(seat, validator)| {
-                let data = SyncAggregatorSelectionData { slot, subcommittee_index: seat.subcommittee };
-                (seat.key, Signed::SyncSelection { data, validator })
+            let selections = chain.contributors(slot).into_iter().map(|(assignment, validator)| {
+                let data = SyncAggregatorSelectionData { slot, subcommittee_index: assignment.subcommittee };
+                (assignment.key, Signed::SyncSelection { data, validator })
             });
             return selections.collect();
         }

@@ -336,11 +336,11 @@ impl Scene {
             of.kind,
             DutyKind::Randao | DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution
         );
-        let seats = self.log.0.iter().map(|output| match output {
-            Output::Publish { duty, seats, .. } if *duty == of => seats.len(),
+        let assignments = self.log.0.iter().map(|output| match output {
+            Output::Publish { duty, assignments, .. } if *duty == of => assignments.len(),
             Output::Event(EngineEvent::Aggregated { duty, count, .. }) if *duty == of && serves => *count,
             _ => 0,
         });
-        seats.sum()
+        assignments.sum()
     }
 }

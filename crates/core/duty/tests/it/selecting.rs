@@ -145,11 +145,11 @@ fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
         node.at(10, answered_ms);
         let value = node.chain.value(contributing, request, &Beacon::default()).expect("it is up");
         let answered = node.fetched(contributing, &value);
-        let seats = |(_, request): (Duty, &Fetch)| match request {
+        let assignments = |(_, request): (Duty, &Fetch)| match request {
             Fetch::Contributions(wanted) => Some(wanted.len()),
             _ => None,
         };
-        let requests: Vec<usize> = answered.fetched().into_iter().filter_map(seats).collect();
+        let requests: Vec<usize> = answered.fetched().into_iter().filter_map(assignments).collect();
         assert_eq!(requests, requested_again, "answered at {answered_ms} ms");
 
         if !requested_again.is_empty() {

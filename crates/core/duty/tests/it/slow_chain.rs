@@ -9,10 +9,10 @@ use crate::node::Node;
 
 /// Asserts that every attestation of these slots is published.
 fn assert_attests_like_a_solo_validator(world: &World, slots: std::ops::Range<u64>) {
-    for (duty, seat) in world.expected(slots) {
+    for (duty, assignment) in world.expected(slots) {
         let is_done = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == duty && report.missed.is_none());
         let is_missed = duty.kind == DutyKind::Attester && world.when(0, is_done).is_none();
-        assert!(!is_missed, "seed {}: {duty} of {seat:?}", world.settings.seed);
+        assert!(!is_missed, "seed {}: {duty} of {assignment:?}", world.settings.seed);
     }
 }
 

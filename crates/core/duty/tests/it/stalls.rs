@@ -36,9 +36,13 @@ fn a_duty_is_done_at_once_when_a_paused_part_goes_on_in_time() {
             scene.wait(delay_ms);
             scene.release(responder);
             scene.client_signs(&sample);
-            let (seats, case) =
+            let (assignments, case) =
                 (sample.signed.len(), format!("{fork} {kind}, {responder:?} for {delay_ms} ms"));
-            assert_eq!((scene.sent(sample.duty), scene.done(sample.duty)), (seats, seats), "{case}");
+            assert_eq!(
+                (scene.sent(sample.duty), scene.done(sample.duty)),
+                (assignments, assignments),
+                "{case}"
+            );
             assert_eq!(scene.permits(sample.duty), usize::from(kind.is_slashable()), "{case}");
         }
     }
@@ -93,10 +97,10 @@ fn answers_about_an_earlier_round_count_for_its_value_in_whatever_order_they_com
             scene.answer_waiting(|count| random.below(count));
             scene.client_signs(&second);
             scene.answer_waiting(|count| random.below(count));
-            let seats = second.signed.len();
+            let assignments = second.signed.len();
             assert_eq!(
                 (scene.permits(duty), scene.sent(duty), scene.done(duty)),
-                (1, seats, seats),
+                (1, assignments, assignments),
                 "{fork} {kind}, seed {seed}"
             );
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duty::{Duty, DutyKind, EngineEvent, Question, Reason, Seat, Signed, Submission, SyncMember};
+use duty::{Assignment, Duty, DutyKind, EngineEvent, Question, Reason, Signed, Submission, SyncMember};
 use eth::{
     Epoch, Slot, SubcommitteeIndex, SyncAggregatorSelectionData, SyncCommitteeMessage, SyncCommitteeSelection,
 };
@@ -47,7 +47,10 @@ fn nobody_signs_at_genesis_and_nobody_misses_it() {
             (vec![], vec![])
         );
     }
-    assert!(!world.checks.published_seats(signing(1)).is_empty(), "the first slot with a block is signed");
+    assert!(
+        !world.checks.published_assignments(signing(1)).is_empty(),
+        "the first slot with a block is signed"
+    );
     world.assert_nothing_missed(0..2);
     world.assert_nobody_waits();
 }
@@ -101,8 +104,8 @@ fn equal_heads_combine_although_one_node_saw_another() {
     assert_eq!(heads_differed(&world, 0, signing(9)), Some(2), "it is counted all the same");
     assert_eq!(heads_differed(&world, 0, signing(8)), None);
     assert!(missed(&world, 3, signing(9)).is_empty(), "the others' three shares are enough");
-    let seat = world.checks.published_seats(contributing(9))[0];
-    assert_eq!(world.checks.publishers(contributing(9), seat), 4);
+    let assignment = world.checks.published_assignments(contributing(9))[0];
+    assert_eq!(world.checks.publishers(contributing(9), assignment), 4);
 }
 
 #[test]
@@ -115,8 +118,8 @@ fn heads_that_differ_too_much_are_counted_and_reported() {
     world.nodes.iter_mut().for_each(|node| node.beacon.head = 0);
     world.run_until_slot(13);
     assert!(
-        world.checks.published_seats(signing(9)).is_empty()
-            && world.checks.published_seats(contributing(9)).is_empty()
+        world.checks.published_assignments(signing(9)).is_empty()
+            && world.checks.published_assignments(contributing(9)).is_empty()
     );
     for node in 0..4 {
         assert_eq!(heads_differed(&world, node, signing(9)), Some(3));
@@ -140,7 +143,7 @@ fn a_client_that_sees_no_head_is_reported_as_silent() {
 }
 
 /// The seats of the member with two subcommittees that contribute in slot 9, where peers read what they read.
-fn seats_of_two(reads_plurals: [Option<bool>; 4]) -> Vec<u64> {
+fn assignments_of_two(reads_plurals: [Option<bool>; 4]) -> Vec<u64> {
     let mut world = World::new(Settings::default());
     for (node, reads) in reads_plurals.into_iter().enumerate() {
         world.nodes[node].reads_plurals = reads;
@@ -152,10 +155,11 @@ fn seats_of_two(reads_plurals: [Option<bool>; 4]) -> Vec<u64> {
         world.start(node);
     }
     world.run_until_slot(11);
-    let seats = world.checks.published_seats(contributing(9)).into_iter();
-    let of_two = seats.filter(|seat| seat.key == key(2)).map(|seat| seat.subcommittee.0);
+    let assignments = world.checks.published_assignments(contributing(9)).into_iter();
+    let of_two =
+        assignments.filter(|assignment| assignment.key == key(2)).map(|assignment| assignment.subcommittee.0);
     let of_two: Vec<u64> = of_two.collect();
-    let others = world.checks.published_seats(contributing(9)).len() - of_two.len();
+    let others = world.checks.published_assignments(contributing(9)).len() - of_two.len();
     assert_eq!(others, 2, "the others have one seat each");
     assert!((0..4).all(|node| missed(&world, node, contributing(9)).is_empty()));
     of_two
@@ -163,19 +167,19 @@ fn seats_of_two(reads_plurals: [Option<bool>; 4]) -> Vec<u64> {
 
 #[test]
 fn plural_contributions_are_for_clusters_that_read_them() {
-    assert_eq!(seats_of_two([Some(true); 4]), [2, 3]);
-    assert_eq!(seats_of_two([Some(true), Some(true), Some(true), None]), [2, 3], "a quorum reads them");
+    assert_eq!(assignments_of_two([Some(true); 4]), [2, 3]);
+    assert_eq!(assignments_of_two([Some(true), Some(true), Some(true), None]), [2, 3], "a quorum reads them");
     assert_eq!(
-        seats_of_two([Some(true), Some(true), Some(true), Some(false)]),
+        assignments_of_two([Some(true), Some(true), Some(true), Some(false)]),
         [3],
         "the last, as old peers do"
     );
-    assert_eq!(seats_of_two([None; 4]), [3], "nobody told, and one of them may not read them");
+    assert_eq!(assignments_of_two([None; 4]), [3], "nobody told, and one of them may not read them");
 }
 
 /// Runs slot 9 with a leader that proposes one contribution for each validator, as Charon does in its first epoch. Validators 2 and 5
 /// aggregate in two subcommittees, and the one that the leader omits is listed under another validator. Returns the published seats.
-fn seats_with_one_contribution_proposed_each(has_older_charon: bool) -> BTreeSet<Seat> {
+fn assignments_with_one_contribution_proposed_each(has_older_charon: bool) -> BTreeSet<Assignment> {
     let duty = contributing(9);
     let mut world = World::new(Settings { sync_members: 6, ..Settings::default() });
     world.run_until(world.at(9, 7_000));
@@ -192,19 +196,27 @@ fn seats_with_one_contribution_proposed_each(has_older_charon: bool) -> BTreeSet
         assert_eq!(world.decided_in(node, duty), Some(1));
         assert_eq!(missed(&world, node, duty), []);
     }
-    world.checks.published_seats(duty).into_iter().collect()
+    world.checks.published_assignments(duty).into_iter().collect()
 }
 
 #[test]
 fn an_aggregator_signs_a_contribution_that_is_listed_under_another_validator() {
-    let seat = |validator, index| Seat { key: key(validator), subcommittee: SubcommitteeIndex(index) };
-    let last_seats = [seat(0, 0), seat(1, 1), seat(2, 3), seat(3, 3), seat(4, 0), seat(5, 2)];
-    let all_seats = last_seats.into_iter().chain([seat(2, 2), seat(5, 1)]).collect();
+    let assignment =
+        |validator, index| Assignment { key: key(validator), subcommittee: SubcommitteeIndex(index) };
+    let last_assignments = [
+        assignment(0, 0),
+        assignment(1, 1),
+        assignment(2, 3),
+        assignment(3, 3),
+        assignment(4, 0),
+        assignment(5, 2),
+    ];
+    let all_assignments = last_assignments.into_iter().chain([assignment(2, 2), assignment(5, 1)]).collect();
 
-    assert_eq!(seats_with_one_contribution_proposed_each(false), all_seats);
+    assert_eq!(assignments_with_one_contribution_proposed_each(false), all_assignments);
     assert_eq!(
-        seats_with_one_contribution_proposed_each(true),
-        last_seats.into(),
+        assignments_with_one_contribution_proposed_each(true),
+        last_assignments.into(),
         "an older Charon handles one subcommittee for each validator"
     );
 }
@@ -229,14 +241,21 @@ fn the_last_slot_of_an_epoch_is_signed_by_the_next_epochs_members() {
     world.run_until_slot(18);
     world.assert_nothing_missed(0..16);
     let keys = |slot| -> BTreeSet<_> {
-        world.checks.published_seats(signing(slot)).into_iter().map(|seat| seat.key).collect()
+        world
+            .checks
+            .published_assignments(signing(slot))
+            .into_iter()
+            .map(|assignment| assignment.key)
+            .collect()
     };
     assert_eq!(keys(6), (0..3).map(key).collect());
     assert_eq!(keys(7), (3..6).map(key).collect(), "slot 7 counts in slot 8");
     assert_eq!(keys(14), (3..6).map(key).collect());
     assert_eq!(keys(15), [6, 7, 0].map(key).into());
-    let contributors = world.checks.published_seats(contributing(15));
-    assert!(contributors.iter().all(|seat| keys(15).contains(&seat.key)) && contributors.len() == 4);
+    let contributors = world.checks.published_assignments(contributing(15));
+    assert!(
+        contributors.iter().all(|assignment| keys(15).contains(&assignment.key)) && contributors.len() == 4
+    );
 }
 
 #[test]
@@ -247,9 +266,9 @@ fn a_validator_that_has_left_still_serves_in_its_sync_committee() {
     (0..4).for_each(|node| world.start(node));
     world.run_until_slot(18);
     world.assert_nothing_missed(8..16);
-    let seat = Seat::from(key(0));
-    assert!((8..16).all(|slot| world.checks.publishers(signing(slot), seat) == 4));
-    assert!((8..16).all(|slot| !world.checks.is_published(of_kind(slot, DutyKind::Attester), seat)));
+    let assignment = Assignment::from(key(0));
+    assert!((8..16).all(|slot| world.checks.publishers(signing(slot), assignment) == 4));
+    assert!((8..16).all(|slot| !world.checks.is_published(of_kind(slot, DutyKind::Attester), assignment)));
 }
 
 #[test]

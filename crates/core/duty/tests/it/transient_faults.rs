@@ -63,7 +63,8 @@ fn losses(
     for slot in SLOT..SLOT + 2 {
         world.run_until(world.at(slot, 11_900));
         let expected = world.expected(slot..slot + 1);
-        let missed = expected.into_iter().filter(|(duty, seat)| !world.checks.is_published(*duty, *seat));
+        let missed =
+            expected.into_iter().filter(|(duty, assignment)| !world.checks.is_published(*duty, *assignment));
         lost.extend(missed.map(|(duty, _)| duty.to_string()));
         let right = world.chain.attestation_data(Slot(slot), &Beacon::default());
         if world.vote_in(slot).is_some_and(|vote| vote != right) {

@@ -10,7 +10,7 @@ use crate::api::block::Block;
 const BLOCKS: usize = 128;
 
 /// More seats than any preset has. A longer bitfield is not cached.
-const MAX_SEATS: usize = 4096;
+const MAX_POSITIONS: usize = 4096;
 
 #[derive(Default)]
 pub(super) struct SyncCache {
@@ -23,7 +23,7 @@ pub(super) struct SyncCache {
 impl SyncCache {
     pub(super) fn add_block(&mut self, block: &Block) {
         let bits = block.sync_bits();
-        if let Some(state_root) = block.state_root().filter(|_| bits.len() <= MAX_SEATS) {
+        if let Some(state_root) = block.state_root().filter(|_| bits.len() <= MAX_POSITIONS) {
             self.bits.insert((block.slot(), state_root), bits);
         }
         if self.bits.len() > BLOCKS {

@@ -113,7 +113,7 @@ async fn attestation_data_may_take_longer_than_the_timeout_only_with_patience() 
 
 /// A beacon node whose aggregate has so many votes.
 async fn with_votes(votes: usize) -> Node {
-    let bits = [0, 1, 2, 3].map(|seat| seat < votes);
+    let bits = [0, 1, 2, 3].map(|position| position < votes);
     let aggregate = Attestation::of_committee(
         Preset::Minimal,
         CommitteeIndex(0),

@@ -54,7 +54,7 @@ pub(super) struct Person {
     params_hash: String,
     shows_params_hash: bool,
     shows_qr_codes: bool,
-    seats: Option<PathBuf>,
+    invitation_dir: Option<PathBuf>,
     /// This operator's position.
     me: u8,
     /// The terms in half a sentence, at the first operator.
@@ -93,7 +93,7 @@ impl Person {
             params_hash: params_hash.to_string(),
             shows_params_hash: arguments.cluster.show_terms_hash,
             shows_qr_codes: arguments.cluster.qr,
-            seats: arguments.cluster.seats.as_deref().map(Into::into),
+            invitation_dir: arguments.cluster.seats.as_deref().map(Into::into),
             me,
             summary,
             machine,
@@ -104,8 +104,8 @@ impl Person {
 impl Operator for Person {
     fn tell(&mut self, progress: Progress) {
         let said = match progress {
-            Progress::Invitations(invitations) => match &self.seats {
-                Some(directory) => text::write_seats(&invitations, directory),
+            Progress::Invitations(invitations) => match &self.invitation_dir {
+                Some(directory) => text::write_invitation_files(&invitations, directory),
                 None => {
                     let hash = if self.shows_params_hash { Some(self.params_hash.as_str()) } else { None };
                     terminal::say(&text::invitations(&invitations, &self.summary, self.shows_qr_codes, hash))

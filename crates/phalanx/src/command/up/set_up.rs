@@ -86,9 +86,9 @@ pub(super) fn prepare(
 
 /// The files that this command reads or writes for its operator. In a container they may have no other place than the data directory.
 fn named_files(arguments: &Up) -> Vec<&Path> {
-    let Up { invitation, seat, cluster, run, .. } = arguments;
+    let Up { invitation, seat: invitation_file, cluster, run, .. } = arguments;
     let flags = [
-        seat.as_deref(),
+        invitation_file.as_deref(),
         cluster.seats.as_deref(),
         run.log.log_output_path.as_deref(),
         run.signing.validator_keys_password_file.as_deref(),

@@ -68,7 +68,10 @@ fn expiry(invitations: &BTreeMap<PeerIndex, Invitation>) -> String {
 }
 
 /// Writes a file for each of the operator's other machines.
-pub(super) fn write_seats(invitations: &BTreeMap<PeerIndex, Invitation>, place: &Path) -> anyhow::Result<()> {
+pub(super) fn write_invitation_files(
+    invitations: &BTreeMap<PeerIndex, Invitation>,
+    place: &Path,
+) -> anyhow::Result<()> {
     fs::create_dir_all(place).with_context(|| format!("cannot create directory {}", place.display()))?;
     let mut lines = vec![
         "Copy one seat file to each of your other machines, and run the matching command there:".to_owned(),

@@ -136,12 +136,13 @@ fn after_a_no_all_end_and_begin_again_with_nothing_to_remove() {
         terminal.running.ended();
     }
 
-    let seats = machines.data(0).join("seats");
-    let mut nodes = vec![Running::start(&mut machines.first(&["--seats", &seats.display().to_string()]))];
+    let assignments = machines.data(0).join("seats");
+    let mut nodes =
+        vec![Running::start(&mut machines.first(&["--seats", &assignments.display().to_string()]))];
     for machine in 1..4 {
-        let seat = seats.join(format!("seat{machine}.txt"));
-        written(&seat, |text| text.ends_with('\n'));
-        nodes.push(Running::start(&mut machines.up(machine, &["--seat", &seat.display().to_string()])));
+        let assignment = assignments.join(format!("seat{machine}.txt"));
+        written(&assignment, |text| text.ends_with('\n'));
+        nodes.push(Running::start(&mut machines.up(machine, &["--seat", &assignment.display().to_string()])));
     }
     machines.check(&mut nodes);
 }

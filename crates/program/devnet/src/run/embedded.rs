@@ -203,9 +203,9 @@ impl Embedded {
             return;
         }
 
-        let (spec, seats) = (self.spec.clone(), self.chain.sync_committee(slot));
+        let (spec, positions) = (self.spec.clone(), self.chain.sync_committee(slot));
         let secrets = Arc::clone(&self.secrets);
-        let work = move || selected::contributors(&spec, slot, &seats, &secrets);
+        let work = move || selected::contributors(&spec, slot, &positions, &secrets);
         let contributors = tokio::task::spawn_blocking(work).await.expect("signing does not panic");
         self.contributors.insert(slot, contributors);
         while self.contributors.len() as u64 > LAG + 1 {
@@ -399,7 +399,7 @@ impl Embedded {
         let size = self.spec.preset.sync_subcommittee_size();
         let contributors = self.contributors.get(&slot).filter(|_| self.is_kept(slot))?;
         let gathered = contributors.values().filter(|members| !members.is_empty()).count() as u64;
-        Some(Fraction { part: outcome.sync_seats_included? as u64, whole: gathered * size })
+        Some(Fraction { part: outcome.sync_positions_included? as u64, whole: gathered * size })
     }
 }
 

@@ -8,16 +8,16 @@ use eth::{
     ValidatorIndex, is_sync_committee_aggregator, signing_root,
 };
 
-/// The selected members of a slot by subcommittee. `seats` has the members of the whole committee by position, `keys`
+/// The selected members of a slot by subcommittee. `positions` has the members of the whole committee by position, `keys`
 /// the validators' whole keys.
 pub(super) fn contributors(
     spec: &Spec,
     slot: Slot,
-    seats: &[ValidatorIndex],
+    positions: &[ValidatorIndex],
     keys: &[SecretKey],
 ) -> BTreeMap<SubcommitteeIndex, BTreeSet<ValidatorIndex>> {
     let size = spec.preset.sync_subcommittee_size() as usize;
-    let subcommittees = (0..).map(SubcommitteeIndex).zip(seats.chunks(size));
+    let subcommittees = (0..).map(SubcommitteeIndex).zip(positions.chunks(size));
     let selected = subcommittees.map(|(subcommittee, members)| {
         let members: BTreeSet<ValidatorIndex> = members.iter().copied().collect();
         let is_selected = |member: &ValidatorIndex| {
@@ -46,8 +46,8 @@ mod tests {
     use mockchain::ChainConfig;
     use mockchain::interop_key;
 
-    fn seats(preset: Preset) -> Vec<ValidatorIndex> {
-        (0..preset.sync_committee_size()).map(|seat| ValidatorIndex(seat % 6)).collect()
+    fn positions(preset: Preset) -> Vec<ValidatorIndex> {
+        (0..preset.sync_committee_size()).map(|position| ValidatorIndex(position % 6)).collect()
     }
 
     fn keys() -> Vec<SecretKey> {
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn small_subcommittees_select_all_members() {
         let spec = ChainConfig::interop(Preset::Minimal, 3000, 0, 6).spec();
-        let selected = contributors(&spec, Slot(5), &seats(Preset::Minimal), &keys());
+        let selected = contributors(&spec, Slot(5), &positions(Preset::Minimal), &keys());
         assert_eq!(selected.len(), 4);
         assert!(selected.values().all(|members| members.len() == 6), "each has eight seats, for six");
     }
@@ -66,7 +66,7 @@ mod tests {
     fn large_subcommittees_select_few_members_and_others_in_each_slot() {
         let spec = ChainConfig::interop(Preset::Mainnet, 3000, 0, 6).spec();
         let count = |slot| -> usize {
-            contributors(&spec, Slot(slot), &seats(Preset::Mainnet), &keys())
+            contributors(&spec, Slot(slot), &positions(Preset::Mainnet), &keys())
                 .values()
                 .map(BTreeSet::len)
                 .sum()

@@ -142,7 +142,7 @@ async fn a_client_with_whole_keys_does_every_duty_and_finalizes_the_chain() {
         );
         assert!(!proposal.blinded);
         assert!(outcome.attesters.iter().all(|attester| attester.included.is_some()), "slot {slot}");
-        assert_eq!(outcome.sync_seats_included, Some(32), "slot {slot}");
+        assert_eq!(outcome.sync_positions_included, Some(32), "slot {slot}");
         let parts: BTreeSet<_> = outcome.contributions.iter().map(|part| part.subcommittee).collect();
         assert_eq!(parts.len(), 4, "every subcommittee in slot {slot}");
     }

@@ -29,7 +29,7 @@ pub struct SlotOutcome {
     pub contributions: Vec<ContributionOutcome>,
     /// How many sync committee signatures the next slot's block includes. None without such a block on the branch of
     /// the head, which is not the members' fault.
-    pub sync_seats_included: Option<usize>,
+    pub sync_positions_included: Option<usize>,
     /// The payload of the block, if the block has a bid for one (Gloas).
     pub payload: Option<PayloadOutcome>,
     /// The members of the payload committee, if a block came in time for them (Gloas).
@@ -101,11 +101,11 @@ pub struct SyncMemberOutcome {
     /// The validator.
     pub validator: ValidatorIndex,
     /// How many seats it has.
-    pub seats: usize,
+    pub positions: usize,
     /// The message, if it arrived.
     pub signed: Option<SyncSigned>,
     /// How many of its seats the next slot's block included.
-    pub seats_included: usize,
+    pub positions_included: usize,
 }
 
 /// The duty of a sync committee aggregator. In subcommittees of fewer than 32 members all aggregate; larger ones are as

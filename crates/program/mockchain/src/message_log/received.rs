@@ -60,7 +60,7 @@ pub struct Contributed {
     /// The head signed.
     pub head: Root,
     /// How many of the subcommittee's seats are in it.
-    pub seats: usize,
+    pub positions: usize,
 }
 
 /// The first registration with builders in an epoch.

@@ -39,12 +39,14 @@ impl PayloadPool {
         let votes = self.votes.get(&slot).into_iter().flatten();
         let of_block = votes.filter(|(data, _)| data.beacon_block_root == block);
         let joined = of_block.filter_map(|(data, voters)| {
-            let seats =
-                committee.iter().enumerate().filter_map(|(seat, member)| Some((seat, voters.get(member)?)));
-            let (seats, signatures): (Vec<usize>, Vec<Signature>) =
-                seats.map(|(seat, signature)| (seat, *signature)).unzip();
+            let positions = committee
+                .iter()
+                .enumerate()
+                .filter_map(|(position, member)| Some((position, voters.get(member)?)));
+            let (positions, signatures): (Vec<usize>, Vec<Signature>) =
+                positions.map(|(position, signature)| (position, *signature)).unzip();
             let signature = SignatureBytes(bls::aggregate(&signatures).ok()?.to_bytes());
-            Some(PayloadVotes { data: *data, seats, signature })
+            Some(PayloadVotes { data: *data, positions, signature })
         });
         joined.take(PAYLOAD_VOTES).collect()
     }

@@ -20,7 +20,7 @@ pub(crate) struct SyncPool {
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     /// Places within the subcommittee, rising.
-    pub(crate) seats: Vec<usize>,
+    pub(crate) positions: Vec<usize>,
     pub(crate) signature: Signature,
 }
 
@@ -39,7 +39,7 @@ impl SyncPool {
     /// Adds a valid contribution.
     pub(crate) fn add_contribution(&mut self, slot: Slot, root: Root, index: SubcommitteeIndex, part: Part) {
         let parts = self.contributions.entry((slot, root)).or_default();
-        if parts.get(&index).is_none_or(|known| known.seats.len() < part.seats.len()) {
+        if parts.get(&index).is_none_or(|known| known.positions.len() < part.positions.len()) {
             parts.insert(index, part);
         }
     }
@@ -70,7 +70,7 @@ impl SyncPool {
         contributed_only: bool,
     ) -> SyncSignature {
         let contributions = self.contributions.get(&(slot, root));
-        let mut seats = Vec::new();
+        let mut positions = Vec::new();
         let mut signatures = Vec::new();
         for index in SyncCommittee::subcommittees() {
             let contributed = contributions.and_then(|parts| parts.get(&index)).cloned();
@@ -79,11 +79,11 @@ impl SyncPool {
                 if contributed_only { contributed } else { self.add_up(slot, root, members, contributed) };
             let Some(part) = part else { continue };
             let first = index.0 as usize * committee.subcommittee_size();
-            seats.extend(part.seats.iter().map(|seat| first + seat));
+            positions.extend(part.positions.iter().map(|position| first + position));
             signatures.push(part.signature);
         }
         match bls::aggregate(&signatures) {
-            Ok(signature) => SyncSignature { seats, signature: SignatureBytes(signature.to_bytes()) },
+            Ok(signature) => SyncSignature { positions, signature: SignatureBytes(signature.to_bytes()) },
             Err(_) => SyncSignature::empty(),
         }
     }
@@ -97,18 +97,18 @@ impl SyncPool {
         start: Option<Part>,
     ) -> Option<Part> {
         let messages = self.messages.get(&(slot, root));
-        let (mut seats, mut signatures) = match start {
-            Some(part) => (part.seats, vec![part.signature]),
+        let (mut positions, mut signatures) = match start {
+            Some(part) => (part.positions, vec![part.signature]),
             None => (Vec::new(), Vec::new()),
         };
-        for (seat, member) in members.iter().enumerate() {
+        for (position, member) in members.iter().enumerate() {
             let message = messages.and_then(|messages| messages.get(member));
-            if let Some(signature) = message.filter(|_| !seats.contains(&seat)) {
-                seats.push(seat);
+            if let Some(signature) = message.filter(|_| !positions.contains(&position)) {
+                positions.push(position);
                 signatures.push(*signature);
             }
         }
-        seats.sort_unstable();
-        Some(Part { seats, signature: bls::aggregate(&signatures).ok()? })
+        positions.sort_unstable();
+        Some(Part { positions, signature: bls::aggregate(&signatures).ok()? })
     }
 }

@@ -7,34 +7,34 @@ use eth::{SYNC_SUBCOMMITTEES, SubcommitteeIndex, SyncCommitteePosition, Validato
 /// The members by position. A validator may have several positions, also in the same subcommittee.
 #[derive(Debug)]
 pub(crate) struct SyncCommittee {
-    seats: Vec<ValidatorIndex>,
+    positions: Vec<ValidatorIndex>,
 }
 
 impl SyncCommittee {
-    pub(super) fn new(seats: Vec<ValidatorIndex>) -> SyncCommittee {
-        SyncCommittee { seats }
+    pub(super) fn new(positions: Vec<ValidatorIndex>) -> SyncCommittee {
+        SyncCommittee { positions }
     }
 
     /// The members by position.
-    pub(crate) fn seats(&self) -> &[ValidatorIndex] {
-        &self.seats
+    pub(crate) fn positions(&self) -> &[ValidatorIndex] {
+        &self.positions
     }
 
     /// All members, without duplicates.
     pub(crate) fn members(&self) -> BTreeSet<ValidatorIndex> {
-        self.seats.iter().copied().collect()
+        self.positions.iter().copied().collect()
     }
 
     /// A validator's positions.
-    pub(crate) fn seats_of(&self, validator: ValidatorIndex) -> Vec<SyncCommitteePosition> {
-        let mine = self.seats.iter().enumerate().filter(|(_, member)| **member == validator);
-        mine.map(|(seat, _)| SyncCommitteePosition(seat as u64)).collect()
+    pub(crate) fn positions_of(&self, validator: ValidatorIndex) -> Vec<SyncCommitteePosition> {
+        let mine = self.positions.iter().enumerate().filter(|(_, member)| **member == validator);
+        mine.map(|(position, _)| SyncCommitteePosition(position as u64)).collect()
     }
 
     /// The members of a subcommittee by position, if it exists.
     pub(crate) fn subcommittee(&self, index: SubcommitteeIndex) -> Option<&[ValidatorIndex]> {
         let at = usize::try_from(index.0).ok().filter(|_| index.0 < SYNC_SUBCOMMITTEES)?;
-        self.seats.chunks(self.subcommittee_size()).nth(at)
+        self.positions.chunks(self.subcommittee_size()).nth(at)
     }
 
     /// Every subcommittee.
@@ -44,6 +44,6 @@ impl SyncCommittee {
 
     /// Seats in a subcommittee.
     pub(crate) fn subcommittee_size(&self) -> usize {
-        self.seats.len() / SYNC_SUBCOMMITTEES as usize
+        self.positions.len() / SYNC_SUBCOMMITTEES as usize
     }
 }

@@ -81,29 +81,30 @@ fn a_reshuffle_changes_duties_from_its_epoch_on() {
 fn sync_committees_have_the_preset_s_size_and_last_a_period() {
     for (preset, size, part, epochs) in [(Preset::Minimal, 32, 8, 8), (Preset::Mainnet, 512, 128, 256)] {
         let schedule = schedule(preset, 16);
-        let seats = |epoch| schedule.sync_committee(Epoch(epoch)).seats().to_vec();
-        assert_eq!(seats(0).len(), size);
-        assert_eq!(seats(0), seats(epochs - 1));
-        assert_ne!(seats(0), seats(epochs));
+        let positions = |epoch| schedule.sync_committee(Epoch(epoch)).positions().to_vec();
+        assert_eq!(positions(0).len(), size);
+        assert_eq!(positions(0), positions(epochs - 1));
+        assert_ne!(positions(0), positions(epochs));
         let committee = schedule.sync_committee(Epoch(0));
         let parts: Vec<_> = SyncCommittee::subcommittees().collect();
         assert_eq!(parts.len(), 4);
         let joined = parts.iter().flat_map(|part| committee.subcommittee(*part).expect("four")).copied();
-        assert_eq!(joined.collect::<Vec<_>>(), committee.seats());
+        assert_eq!(joined.collect::<Vec<_>>(), committee.positions());
         assert_eq!(committee.subcommittee(SubcommitteeIndex(3)).map(<[_]>::len), Some(part));
         assert_eq!(committee.subcommittee(SubcommitteeIndex(4)), None);
-        let seats: usize = committee.members().iter().map(|member| committee.seats_of(*member).len()).sum();
-        assert_eq!(seats, size, "some have several");
+        let positions: usize =
+            committee.members().iter().map(|member| committee.positions_of(*member).len()).sum();
+        assert_eq!(positions, size, "some have several");
     }
 }
 
 #[test]
 fn the_last_slot_of_a_period_is_signed_by_the_next_committee() {
     let schedule = schedule(Preset::Minimal, 16);
-    let signing = |slot| schedule.sync_committee_signing(Slot(slot)).seats().to_vec();
+    let signing = |slot| schedule.sync_committee_signing(Slot(slot)).positions().to_vec();
     assert_eq!(signing(62), signing(0));
     assert_ne!(signing(63), signing(62));
-    assert_eq!(signing(63), schedule.sync_committee(Epoch(8)).seats());
+    assert_eq!(signing(63), schedule.sync_committee(Epoch(8)).positions());
 }
 
 #[test]
@@ -124,8 +125,8 @@ fn validators_can_be_kept_to_one_subcommittee() {
         let schedule = Schedule { one_subcommittee_from, ..schedule(Preset::Mainnet, validators) };
         let committee = schedule.sync_committee(Epoch(0));
         let count = |validator| {
-            let seats = committee.seats_of(ValidatorIndex(validator));
-            seats.iter().map(|seat| seat.0 / 128).collect::<BTreeSet<_>>().len()
+            let positions = committee.positions_of(ValidatorIndex(validator));
+            positions.iter().map(|position| position.0 / 128).collect::<BTreeSet<_>>().len()
         };
         (0..validators).map(count).collect()
     };

@@ -124,7 +124,7 @@ struct SyncSubscription {
     #[serde(rename = "validator_index")]
     _validator_index: ValidatorIndex,
     #[serde(rename = "sync_committee_indices")]
-    _seats: Vec<eth::SyncCommitteePosition>,
+    _positions: Vec<eth::SyncCommitteePosition>,
     #[serde(rename = "until_epoch")]
     _until_epoch: eth::Epoch,
 }

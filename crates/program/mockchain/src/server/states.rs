@@ -117,7 +117,7 @@ pub(super) async fn sync_committees(
     state.sync_duties(now_ns, epoch, &[])?;
     let committee = state.schedule().sync_committee(epoch);
     let parts: Vec<_> = SyncCommittee::subcommittees().map(|part| committee.subcommittee(part)).collect();
-    Ok(state_data(json!({ "validators": committee.seats(), "validator_aggregates": parts })))
+    Ok(state_data(json!({ "validators": committee.positions(), "validator_aggregates": parts })))
 }
 
 /// The block of a state, found by a block identifier or a state root.

@@ -87,7 +87,7 @@ impl ChainState {
 
         let committee = self.schedule.sync_committee(epoch);
         let duty = |index: &ValidatorIndex| {
-            let validator_sync_committee_indices = committee.seats_of(*index);
+            let validator_sync_committee_indices = committee.positions_of(*index);
             let pubkey = self.pubkey(*index).filter(|_| !validator_sync_committee_indices.is_empty())?;
             Some(SyncDuty { pubkey, validator_index: *index, validator_sync_committee_indices })
         };

@@ -62,8 +62,8 @@ impl ChainState {
             target_votes,
             included: Vec::new(),
             head_votes: Vec::new(),
-            sync_seats: Vec::new(),
-            payload_seats: Vec::new(),
+            sync_positions: Vec::new(),
+            payload_positions: Vec::new(),
             finality: self.finality_after(parent, slot).ok()?,
             other_fork: None,
         };

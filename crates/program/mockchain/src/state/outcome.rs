@@ -20,7 +20,7 @@ impl ChainState {
     pub(crate) fn slot_outcome(&self, slot: Slot) -> SlotOutcome {
         let sync = self.schedule.sync_committee_signing(slot);
         let next = self.tree.canonical(Slot(slot.0.saturating_add(1)));
-        let included = next.map(|block| &block.sync_seats[..]);
+        let included = next.map(|block| &block.sync_positions[..]);
         let right_head = self.tree.ancestor(&self.tree.head().root, slot).map(|block| block.root);
         SlotOutcome {
             attesters: self
@@ -36,7 +36,7 @@ impl ChainState {
             aggregates: self.aggregates_of(slot),
             sync_members: self.sync_member_outcomes(slot, &sync, included.unwrap_or_default()),
             contributions: self.contributions_of(slot),
-            sync_seats_included: included.map(<[usize]>::len),
+            sync_positions_included: included.map(<[usize]>::len),
             payload: self.payload_outcome(slot),
             payload_voters: self.payload_voter_outcomes(slot),
             preferences: self.messages.preferences(slot).copied(),
@@ -88,11 +88,12 @@ impl ChainState {
         else {
             return Vec::new();
         };
-        let seats = self.schedule.payload_committee(slot);
+        let positions = self.schedule.payload_committee(slot);
         let next = self.tree.canonical(Slot(slot.0 + 1)).filter(|next| next.header.parent_root == root);
-        let included = next.map(|next| next.payload_seats.iter().filter_map(|seat| seats.get(*seat)));
+        let included =
+            next.map(|next| next.payload_positions.iter().filter_map(|position| positions.get(*position)));
         let included: Option<BTreeSet<&ValidatorIndex>> = included.map(Iterator::collect);
-        let members: BTreeSet<&ValidatorIndex> = seats.iter().collect();
+        let members: BTreeSet<&ValidatorIndex> = positions.iter().collect();
         let outcome = |validator: &ValidatorIndex| PayloadVoterOutcome {
             validator: *validator,
             voted: self.messages.payload_vote(slot, *validator).copied(),
@@ -127,17 +128,17 @@ impl ChainState {
         &self,
         slot: Slot,
         subcommittee: SubcommitteeIndex,
-        seats: &[ValidatorIndex],
+        positions: &[ValidatorIndex],
     ) -> Vec<ContributionOutcome> {
         let came = self
             .messages
             .contributions(slot, subcommittee)
             .map(|(aggregator, came)| (aggregator, *came))
             .collect();
-        let mut members = seats.to_vec();
+        let mut members = positions.to_vec();
         members.sort_unstable();
         members.dedup();
-        let due = due(&members, seats.len(), came);
+        let due = due(&members, positions.len(), came);
         due.map(|(aggregator, contributed)| ContributionOutcome { subcommittee, aggregator, contributed })
             .collect()
     }
@@ -149,13 +150,13 @@ impl ChainState {
         included: &[usize],
     ) -> Vec<SyncMemberOutcome> {
         let outcome = |validator| {
-            let seats = sync.seats_of(validator);
-            let included = seats.iter().filter(|seat| included.contains(&(seat.0 as usize)));
+            let positions = sync.positions_of(validator);
+            let included = positions.iter().filter(|position| included.contains(&(position.0 as usize)));
             SyncMemberOutcome {
                 validator,
-                seats: seats.len(),
+                positions: positions.len(),
                 signed: self.messages.sync_message(slot, validator).copied(),
-                seats_included: included.count(),
+                positions_included: included.count(),
             }
         };
         sync.members().into_iter().map(outcome).collect()
@@ -166,13 +167,13 @@ impl ChainState {
 /// entry for each received message, or one without an aggregator.
 fn due<T: Copy>(
     members: &[ValidatorIndex],
-    seats: usize,
+    positions: usize,
     came: Vec<(ValidatorIndex, T)>,
 ) -> impl Iterator<Item = (Option<ValidatorIndex>, Option<T>)> {
     let of = |member: &ValidatorIndex| {
         came.iter().find(|(aggregator, _)| aggregator == member).map(|(_, came)| *came)
     };
-    let due: Vec<_> = match seats {
+    let due: Vec<_> = match positions {
         0 => Vec::new(),
         few if few < 2 * TARGET_AGGREGATORS => {
             members.iter().map(|member| (Some(*member), of(member))).collect()

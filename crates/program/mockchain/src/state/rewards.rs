@@ -13,7 +13,7 @@ use super::ChainState;
 /// `get_base_reward_per_increment`, Gwei for each ETH.
 const BASE_REWARD: i64 = 342;
 /// What a seat in the sync committee gains or loses in a block, Gwei.
-const SEAT_REWARD: i64 = 22_830;
+const POSITION_REWARD: i64 = 22_830;
 /// What a proposer gets for each attester that it includes, and for each seat, Gwei.
 const PROPOSER_REWARDS: (i64, i64) = (1319, 3261);
 
@@ -42,8 +42,8 @@ impl Participation {
 
 /// Gwei for the attestations and for the sync aggregate in a block.
 pub(crate) fn proposer_rewards(block: &Block) -> [i64; 2] {
-    let (attester, seat) = PROPOSER_REWARDS;
-    [attester * block.included.len() as i64, seat * block.sync_seats.len() as i64]
+    let (attester, position) = PROPOSER_REWARDS;
+    [attester * block.included.len() as i64, position * block.sync_positions.len() as i64]
 }
 
 impl ChainState {
@@ -59,9 +59,10 @@ impl ChainState {
             return rewards;
         }
         let committee = self.schedule.sync_committee(self.spec.epoch_of(block.header.slot));
-        for (seat, member) in committee.seats().iter().enumerate() {
-            let has_signed = block.sync_seats.binary_search(&seat).is_ok();
-            *rewards.entry(*member).or_default() += if has_signed { SEAT_REWARD } else { -SEAT_REWARD };
+        for (position, member) in committee.positions().iter().enumerate() {
+            let has_signed = block.sync_positions.binary_search(&position).is_ok();
+            *rewards.entry(*member).or_default() +=
+                if has_signed { POSITION_REWARD } else { -POSITION_REWARD };
         }
         rewards
     }

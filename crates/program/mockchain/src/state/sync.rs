@@ -31,7 +31,7 @@ impl ValidatorMessage for SyncCommitteeMessage {
         state.check_now(arrived_ns, self.slot)?;
         let (validator, slot) = (self.validator_index, self.slot);
         let keys = vec![state.key(validator)?];
-        if !state.schedule.sync_committee_signing(slot).seats().contains(&validator) {
+        if !state.schedule.sync_committee_signing(slot).positions().contains(&validator) {
             return Err(Rejection::NotInSyncCommittee { validator, slot });
         }
         let root = state.sync_signing_root(slot, self.beacon_block_root);
@@ -94,6 +94,6 @@ impl ChainState {
         };
         let signature = eth::SignatureBytes(part.signature.to_bytes());
         let preset = self.spec.preset;
-        Ok(SyncCommitteeContribution::new(preset, slot, block_root, index, &part.seats, signature).ok())
+        Ok(SyncCommitteeContribution::new(preset, slot, block_root, index, &part.positions, signature).ok())
     }
 }

@@ -72,7 +72,7 @@ async fn each_aggregator_submits_its_own_and_the_message_log_has_them_all() {
     let (done, missing): (Vec<_>, Vec<_>) = outcome.into_iter().partition(|due| due.contributed.is_some());
     let aggregators: Vec<_> = done.iter().filter_map(|due| due.aggregator).collect();
     assert_eq!(aggregators, members);
-    assert!(done.iter().all(|due| due.contributed.is_some_and(|came| came.seats == 8)));
+    assert!(done.iter().all(|due| due.contributed.is_some_and(|came| came.positions == 8)));
     assert!(done.iter().all(|due| due.subcommittee == SubcommitteeIndex(0)));
     assert!(missing.iter().all(|due| due.subcommittee != SubcommitteeIndex(0) && due.aggregator.is_some()));
     assert!(!missing.is_empty(), "all aggregate in small subcommittees, so theirs are due");
@@ -86,7 +86,7 @@ async fn a_network_of_aggregators_includes_only_what_was_contributed() {
             driver.contribute_all(1).await;
         }
         driver.slot(2).await;
-        let included = driver.chain.slot(Slot(1)).sync_seats_included;
+        let included = driver.chain.slot(Slot(1)).sync_positions_included;
         assert_eq!(included, Some(if contribute { 32 } else { 0 }));
     }
 }
@@ -99,12 +99,13 @@ async fn contributions_add_to_single_messages() {
     let members = driver.subcommittee(1, 0);
     let single = driver.sync_message(members[0], 1, head);
     assert_eq!(driver.publish_sync(&[single]).await.0, 200);
-    let rest: Vec<usize> = (0..8).filter(|seat| members[*seat] != members[0]).collect();
+    let rest: Vec<usize> = (0..8).filter(|position| members[*position] != members[0]).collect();
     let signed = driver.contribute(members[0], driver.made_up(1, 0, head, &rest));
     assert_eq!(driver.publish_contributions(&[signed]).await.0, 200);
     driver.slot(2).await;
-    let others = driver.chain.sync_committee(Slot(1))[8..].iter().filter(|seat| **seat == members[0]).count();
-    assert_eq!(driver.chain.slot(Slot(1)).sync_seats_included, Some(8 + others));
+    let others =
+        driver.chain.sync_committee(Slot(1))[8..].iter().filter(|position| **position == members[0]).count();
+    assert_eq!(driver.chain.slot(Slot(1)).sync_positions_included, Some(8 + others));
 }
 
 #[tokio::test]
@@ -220,11 +221,12 @@ fn whole(driver: &Driver, head: Root) -> SyncCommitteeContribution {
 fn contribution(
     head: Root,
     part: u64,
-    seats: &[usize],
+    positions: &[usize],
     signature: SignatureBytes,
 ) -> SyncCommitteeContribution {
     let part = SubcommitteeIndex(part);
-    SyncCommitteeContribution::new(Preset::Minimal, Slot(1), head, part, seats, signature).expect("it fits")
+    SyncCommitteeContribution::new(Preset::Minimal, Slot(1), head, part, positions, signature)
+        .expect("it fits")
 }
 
 /// A validator that is not in a subcommittee.

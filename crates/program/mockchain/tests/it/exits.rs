@@ -63,7 +63,7 @@ async fn exited_validators_only_have_sync_committee_duties() {
     driver.sync(16).await;
     assert!(driver.chain.messages().sync_message(Slot(16), leaver).is_some(), "it still sits there");
     driver.slot(17).await;
-    assert_eq!(driver.chain.slot(Slot(16)).sync_seats_included, Some(32));
+    assert_eq!(driver.chain.slot(Slot(16)).sync_positions_included, Some(32));
     for slot in 18..=40 {
         driver.slot(slot).await;
     }

@@ -299,11 +299,11 @@ async fn aggregates_and_contributions_are_as_full_as_their_beacon_node_and_valid
     let (driver, endpoint) = after_two_slots().await;
     driver.sync(2).await;
     let (data, head) = (driver.vote(2).await, driver.head().await);
-    for (percent, voters, seats) in [(100, 2, 8), (50, 1, 4)] {
+    for (percent, voters, positions) in [(100, 2, 8), (50, 1, 4)] {
         endpoint.add(Fault::Fullness(percent));
         let bits = driver.aggregate(data, 0).await.aggregation_bits();
         assert_eq!(bits.into_iter().filter(|bit| *bit).count(), voters);
-        assert_eq!(driver.contribution(2, 0, head).await.participants().len(), seats);
+        assert_eq!(driver.contribution(2, 0, head).await.participants().len(), positions);
     }
     let aggregator = driver.duties_at(2).await[0].validator_index;
     let signed = driver.signed_aggregate(aggregator, driver.aggregate(data, 0).await);

@@ -26,16 +26,16 @@ async fn duties_name_the_seats_of_this_period_and_the_next() {
             driver.post(&format!("eth/v1/validator/duties/sync/{epoch}"), &json!(everybody)).await;
         assert_eq!(status, 200, "{answer}");
         let duties: Vec<SyncDuty> = serde_json::from_value(answer["data"].clone()).expect("duties");
-        let seats = driver.chain.sync_committee(Slot(slot));
+        let positions = driver.chain.sync_committee(Slot(slot));
         assert_eq!(duties.iter().map(|duty| duty.validator_sync_committee_indices.len()).sum::<usize>(), 32);
         for duty in duties {
             let mine = duty.validator_sync_committee_indices.iter();
-            assert!(mine.into_iter().all(|seat| seats[seat.0 as usize] == duty.validator_index));
+            assert!(mine.into_iter().all(|position| positions[position.0 as usize] == duty.validator_index));
         }
         let path = format!("eth/v1/beacon/states/head/sync_committees?epoch={epoch}");
         let (_, answer) = driver.get(&path).await;
-        assert_eq!(answer["data"]["validators"], json!(seats));
-        assert_eq!(answer["data"]["validator_aggregates"][3], json!(seats[24..]));
+        assert_eq!(answer["data"]["validators"], json!(positions));
+        assert_eq!(answer["data"]["validator_aggregates"][3], json!(positions[24..]));
     }
     let (status, answer) = driver.post("eth/v1/validator/duties/sync/16", &json!(everybody)).await;
     assert_eq!(status, 400, "{answer}");
@@ -124,11 +124,11 @@ async fn blocks_include_the_signatures_of_the_previous_slot_for_their_parent() {
     let block = driver.block(2, 0).await;
     assert_eq!(driver.publish_block(&block).await.0, 200);
     let slot = driver.chain.slot(Slot(1));
-    assert_eq!(slot.sync_seats_included, Some(32), "every seat");
+    assert_eq!(slot.sync_positions_included, Some(32), "every seat");
     assert!(slot.sync_members.iter().all(|member| member.signed.is_some()));
-    assert!(slot.sync_members.iter().all(|member| member.seats_included == member.seats));
-    assert!(slot.sync_members.iter().any(|member| member.seats > 1), "some have several");
-    assert_eq!(driver.chain.slot(Slot(2)).sync_seats_included, None, "no block yet that could");
+    assert!(slot.sync_members.iter().all(|member| member.positions_included == member.positions));
+    assert!(slot.sync_members.iter().any(|member| member.positions > 1), "some have several");
+    assert_eq!(driver.chain.slot(Slot(2)).sync_positions_included, None, "no block yet that could");
 }
 
 #[tokio::test]
@@ -140,11 +140,11 @@ async fn signatures_for_another_block_than_the_parent_are_not_included() {
     assert_eq!(driver.publish_sync(&[other]).await.0, 200, "a member may see another head");
     driver.slot(2).await;
     let slot = driver.chain.slot(Slot(1));
-    assert_eq!(slot.sync_seats_included, Some(0));
+    assert_eq!(slot.sync_positions_included, Some(0));
     let member = slot.sync_members.iter().find(|member| member.validator == members[0]).expect("a member");
     assert_eq!(member.signed.map(|signed| signed.head), Some(Root([9; 32])));
     driver.slot(4).await;
-    assert_eq!(driver.chain.slot(Slot(2)).sync_seats_included, None, "slot 3 has no block");
+    assert_eq!(driver.chain.slot(Slot(2)).sync_positions_included, None, "slot 3 has no block");
 }
 
 #[tokio::test]
@@ -159,5 +159,5 @@ async fn the_last_slot_of_a_period_is_signed_by_the_next_committee() {
     driver.sync(63).await;
     driver.at(64, 10);
     assert_eq!(driver.publish_block(&driver.block(64, 0).await).await.0, 200);
-    assert_eq!(driver.chain.slot(Slot(63)).sync_seats_included, Some(32));
+    assert_eq!(driver.chain.slot(Slot(63)).sync_positions_included, Some(32));
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::builders::{Builder, BuilderList};
-use duty::{EpochDuties, Seat};
+use duty::{Assignment, EpochDuties};
 use eth::{
     BuilderConfig, BuilderEntry, BuilderPreferencesEntry, BuilderRequestAuth, Fork, PublicKeyBytes,
     SignedBuilderRequestAuth, Slot,
@@ -87,17 +87,17 @@ impl ChainClient {
     pub(super) async fn submit_builder_requests(
         &self,
         fork: Fork,
-        seats: &[Seat],
+        assignments: &[Assignment],
         requests: &[SignedBuilderRequestAuth],
     ) {
         self.keep_builder_requests(requests);
         let asked = self.config.builders.asked();
         let mut preferences = Vec::new();
-        for (seat, request) in seats.iter().zip(requests) {
+        for (assignment, request) in assignments.iter().zip(requests) {
             for builder in asked.iter().filter(|builder| *builder.data == *request.message.data) {
                 let Some(url) = url(builder) else { continue };
                 preferences.push(BuilderPreferencesEntry {
-                    proposer_pubkey: seat.key.0,
+                    proposer_pubkey: assignment.key.0,
                     url,
                     auth: request.clone(),
                     max_execution_payment: builder.trusted_gwei,

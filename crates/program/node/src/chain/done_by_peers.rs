@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use beacon::api::block::Block;
 use cluster::GroupKey;
 use diagnosis::risk::Risk;
-use duty::{Duty, DutyKind, Head, Input, OpenDuty, Seat};
+use duty::{Assignment, Duty, DutyKind, Head, Input, OpenDuty};
 use eth::{Fork, Root, Slot};
 use tokio::sync::mpsc;
 
@@ -37,7 +37,11 @@ impl ChainClient {
     /// The input for a decided block that a beacon node has. The block is watched from now on, because it may still be orphaned.
     fn published_by_peer(&self, OpenDuty { duty, keys, .. }: OpenDuty, block: Root) -> Input {
         self.await_block(duty, block);
-        Input::Published { duty, seats: keys.into_iter().map(Seat::from).collect(), accepted: true }
+        Input::Published {
+            duty,
+            assignments: keys.into_iter().map(Assignment::from).collect(),
+            accepted: true,
+        }
     }
 
     /// Searches the slot's block for the open duties, and gives the engine those that it finds.
@@ -54,11 +58,11 @@ impl ChainClient {
             tracing::debug!(topic = "tracker", %slot, %error, "Failed to check whether peers completed pending duties");
             Vec::new()
         });
-        for (duty, seats) in found {
-            let validators = seats.len();
+        for (duty, assignments) in found {
+            let validators = assignments.len();
             tracing::info!(topic = "tracker", %duty, validators, "Duty published by peers and included on chain");
             // The runtime may have stopped.
-            let _ = inputs.send(Input::Published { duty, seats, accepted: true }).await;
+            let _ = inputs.send(Input::Published { duty, assignments, accepted: true }).await;
         }
     }
 
@@ -67,7 +71,7 @@ impl ChainClient {
         &self,
         slot: Slot,
         open: &[OpenDuty],
-    ) -> Result<Vec<(Duty, Vec<Seat>)>, beacon::Error> {
+    ) -> Result<Vec<(Duty, Vec<Assignment>)>, beacon::Error> {
         let can_show = |OpenDuty { duty, .. }: &&OpenDuty| match duty.kind {
             DutyKind::Proposer => duty.slot == slot,
             DutyKind::SyncMessage => duty.slot.0 + 1 == slot.0,
@@ -84,12 +88,13 @@ impl ChainClient {
         let mut done = Vec::new();
         for &OpenDuty { duty, ref keys, decided_block } in open {
             let signers = self.signers_in(&block, duty).await?;
-            let seats: Vec<Seat> = keys.intersection(&signers).copied().map(Seat::from).collect();
-            if seats.is_empty() {
+            let assignments: Vec<Assignment> =
+                keys.intersection(&signers).copied().map(Assignment::from).collect();
+            if assignments.is_empty() {
                 continue;
             }
             if duty.kind != DutyKind::Proposer || self.adopt_block(duty, decided_block).await {
-                done.push((duty, seats));
+                done.push((duty, assignments));
             }
         }
         Ok(done)

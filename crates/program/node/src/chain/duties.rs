@@ -98,7 +98,7 @@ impl ChainClient {
             Some(indices) => {
                 let validators = indices.keys().copied().collect();
                 tokio::spawn(self.clone().subscribe_next_sync_members(epoch, validators));
-                tokio::spawn(self.clone().show_sync_seats_after_exits());
+                tokio::spawn(self.clone().show_sync_membership_after_exits());
             }
             None if requests.is_repeated => {}
             None => tracing::warn!(

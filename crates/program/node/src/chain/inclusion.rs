@@ -309,7 +309,7 @@ mod tests {
             ..SingleAttestation::default()
         };
         chain.await_inclusion(duty, &Publication::Attestations([11, 12, 13].map(vote).to_vec()), &[1]);
-        let input = Input::Published { duty, seats: Vec::new(), accepted: true };
+        let input = Input::Published { duty, assignments: Vec::new(), accepted: true };
         chain.config.status.update(|state| state.history.happened(&input, Time(0), &chain.config.spec));
         chain
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use beacon::api::IndexedFailure;
 use beacon::{Client, Problem};
 use diagnosis::attempts::Fault;
-use duty::{Duty, DutyKind, Input, Publication, Seat};
+use duty::{Assignment, Duty, DutyKind, Input, Publication};
 use eth::{SignedVoluntaryExit, Slot};
 use retry::{Backoff, Priority, RetryPolicy};
 use tokio::sync::mpsc;
@@ -25,29 +25,30 @@ impl ChainClient {
     pub(crate) async fn publish(
         self,
         duty: Duty,
-        mut seats: Vec<Seat>,
+        mut assignments: Vec<Assignment>,
         mut what: Publication,
         until: Instant,
         inputs: mpsc::Sender<Input>,
     ) {
         // Sending fails only when the node stops.
-        let report =
-            async |seats, accepted| drop(inputs.send(Input::Published { duty, seats, accepted }).await);
+        let report = async |assignments, accepted| {
+            drop(inputs.send(Input::Published { duty, assignments, accepted }).await)
+        };
         if let Publication::Exit(exit) = what {
-            let accepted = self.publish_exit_once(duty, &seats, exit).await;
-            return report(seats, accepted).await;
+            let accepted = self.publish_exit_once(duty, &assignments, exit).await;
+            return report(assignments, accepted).await;
         }
 
         for earlier_refusals in 0.. {
-            let refusals = match self.submit_with_retries(duty, &seats, &what, until).await {
+            let refusals = match self.submit_with_retries(duty, &assignments, &what, until).await {
                 Ok(()) => Vec::new(),
                 Err(beacon::Error::Rejected { failures, .. }) => failures,
                 Err(error) => {
                     self.log_unpublished(duty, &what, &error);
-                    return report(seats, false).await;
+                    return report(assignments, false).await;
                 }
             };
-            let accepted = self.note_accepted(duty, &seats, &what, &refusals);
+            let accepted = self.note_accepted(duty, &assignments, &what, &refusals);
             report(accepted, true).await;
             if refusals.is_empty() {
                 return;
@@ -64,16 +65,21 @@ impl ChainClient {
             log_refusals(duty, &refusals, repeated, earlier_refusals > 0);
             let Some(rest) = rest else { return };
             what = rest;
-            seats = at_indices(&seats, &indices);
+            assignments = at_indices(&assignments, &indices);
             tokio::time::sleep_until(again_at).await;
         }
     }
 
     /// Makes one attempt. An exit never expires, so `exits.rs` makes all further ones.
-    async fn publish_exit_once(&self, duty: Duty, seats: &[Seat], exit: SignedVoluntaryExit) -> bool {
+    async fn publish_exit_once(
+        &self,
+        duty: Duty,
+        assignments: &[Assignment],
+        exit: SignedVoluntaryExit,
+    ) -> bool {
         let mut accepted = false;
-        for seat in seats {
-            accepted |= self.publish_exit(seat.key, exit).await;
+        for assignment in assignments {
+            accepted |= self.publish_exit(assignment.key, exit).await;
         }
         if accepted {
             self.count_publication(duty);
@@ -85,13 +91,13 @@ impl ChainClient {
     async fn submit_with_retries(
         &self,
         duty: Duty,
-        seats: &[Seat],
+        assignments: &[Assignment],
         what: &Publication,
         until: Instant,
     ) -> Result<(), beacon::Error> {
         // The client repeats these at each endpoint.
         if matches!(what, Publication::Block(_) | Publication::Payload(_)) {
-            return self.submit(duty.slot, seats, what, until).await;
+            return self.submit(duty.slot, assignments, what, until).await;
         }
 
         let lifetime = until.saturating_duration_since(Instant::now());
@@ -104,7 +110,7 @@ impl ChainClient {
         });
         let mut is_in_reserve = false;
         loop {
-            let error = match self.submit(duty.slot, seats, what, until).await {
+            let error = match self.submit(duty.slot, assignments, what, until).await {
                 outcome @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => {
                     retried.note_answer();
                     return outcome;
@@ -126,13 +132,14 @@ impl ChainClient {
     fn note_accepted(
         &self,
         duty: Duty,
-        seats: &[Seat],
+        assignments: &[Assignment],
         what: &Publication,
         refusals: &[IndexedFailure],
-    ) -> Vec<Seat> {
+    ) -> Vec<Assignment> {
         let refused: Vec<u64> = refusals.iter().map(|refusal| refusal.index as u64).collect();
-        let is_accepted = |(index, _): &(u64, &Seat)| !refused.contains(index);
-        let accepted: Vec<Seat> = (0..).zip(seats).filter(is_accepted).map(|(_, seat)| *seat).collect();
+        let is_accepted = |(index, _): &(u64, &Assignment)| !refused.contains(index);
+        let accepted: Vec<Assignment> =
+            (0..).zip(assignments).filter(is_accepted).map(|(_, assignment)| *assignment).collect();
         if refused.is_empty() || !accepted.is_empty() {
             self.count_publication(duty);
             self.await_inclusion(duty, what, &refused);
@@ -162,7 +169,7 @@ impl ChainClient {
     async fn submit(
         &self,
         slot: Slot,
-        seats: &[Seat],
+        assignments: &[Assignment],
         what: &Publication,
         until: Instant,
     ) -> Result<(), beacon::Error> {
@@ -188,10 +195,10 @@ impl ChainClient {
                 client.submit_payload_attestations(fork(), votes).await
             }
             Publication::ProposerPreferences(preferences) => {
-                self.submit_preferences(fork(), seats, preferences).await
+                self.submit_preferences(fork(), assignments, preferences).await
             }
             Publication::BuilderRequests(requests) => {
-                self.submit_builder_requests(fork(), seats, requests).await;
+                self.submit_builder_requests(fork(), assignments, requests).await;
                 Ok(())
             }
         }

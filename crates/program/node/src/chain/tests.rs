@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use beacon::client::ClientConfig;
-use duty::{BlockStatus, Duty, DutyKind, Fetch, Publication, Seat};
+use duty::{Assignment, BlockStatus, Duty, DutyKind, Fetch, Publication};
 use eth::{
     AttestationData, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, SingleAttestation, Slot, Version,
 };
@@ -114,9 +114,15 @@ impl ChainClient {
     }
 
     /// The first that the engine hears of a publication.
-    async fn published(self, duty: Duty, seats: Vec<Seat>, what: Publication, until: Instant) -> Input {
+    async fn published(
+        self,
+        duty: Duty,
+        assignments: Vec<Assignment>,
+        what: Publication,
+        until: Instant,
+    ) -> Input {
         let (inputs, mut told) = mpsc::channel(8);
-        tokio::spawn(self.publish(duty, seats, what, until, inputs));
+        tokio::spawn(self.publish(duty, assignments, what, until, inputs));
         told.recv().await.expect("every publication is reported")
     }
 }
@@ -183,10 +189,10 @@ async fn publish(pool: Vec<(u16, Value)>, timeout: Duration) -> (Vec<GroupKey>, 
     let attestations = vec![SingleAttestation::default(); 2];
     let until = Instant::now() + timeout;
     let what = Publication::Attestations(attestations);
-    match chain(pool).await.published(DUTY, KEYS.map(Seat::from).to_vec(), what, until).await {
-        Input::Published { duty, seats, accepted } => {
+    match chain(pool).await.published(DUTY, KEYS.map(Assignment::from).to_vec(), what, until).await {
+        Input::Published { duty, assignments, accepted } => {
             assert_eq!(duty, DUTY);
-            (seats.into_iter().map(|seat| seat.key).collect(), accepted)
+            (assignments.into_iter().map(|assignment| assignment.key).collect(), accepted)
         }
         other => panic!("expected a publication, not {other:?}"),
     }
@@ -224,10 +230,10 @@ async fn an_item_is_offered_again_if_its_refusal_can_end() {
         let (inputs, mut told) = mpsc::channel(8);
         let until = Instant::now() + Duration::from_secs(60);
         let chain = chain(vec![refusal, (200, json!({}))]).await;
-        chain.publish(DUTY, KEYS.map(Seat::from).to_vec(), what, until, inputs).await;
+        chain.publish(DUTY, KEYS.map(Assignment::from).to_vec(), what, until, inputs).await;
         let mut published = Vec::new();
-        while let Some(Input::Published { seats, accepted: true, .. }) = told.recv().await {
-            published.extend(seats.into_iter().map(|seat| seat.key));
+        while let Some(Input::Published { assignments, accepted: true, .. }) = told.recv().await {
+            published.extend(assignments.into_iter().map(|assignment| assignment.key));
         }
         assert_eq!(published, expected);
     }

@@ -75,7 +75,7 @@ impl ChainClient {
     /// Tells the status whether the next sync committee has a validator of a cluster whose validators all exit or have exited.
     ///
     /// A committee is chosen a day before it serves. Without this warning, the operators would switch off their nodes in between.
-    pub(super) async fn show_sync_seats_after_exits(self) {
+    pub(super) async fn show_sync_membership_after_exits(self) {
         if !self.state.validator_query.are_all_leaving() {
             return;
         }
@@ -86,7 +86,9 @@ impl ChainClient {
         match self.config.client.sync_duties(next, &validators).await {
             Ok(members) => {
                 if members.iter().any(|member| indices.contains_key(&member.validator_index)) {
-                    self.config.status.update(|state| state.sync_seats_end = Some(next_period(next, spec)));
+                    self.config
+                        .status
+                        .update(|state| state.sync_membership_end = Some(next_period(next, spec)));
                 }
             }
             Err(error) => {

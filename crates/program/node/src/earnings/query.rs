@@ -6,7 +6,7 @@ use beacon::client::RewardSource;
 use earnings::{PaidBlock, Payments, Validators, attesters};
 use eth::{Epoch, Root, Slot, Spec, ValidatorIndex};
 
-use super::sync_seats::NetSeats;
+use super::sync_positions::NetParticipation;
 use crate::chain::pace::{Effort, Pace, Withheld};
 
 /// After so many refusals about blocks, a try ends. A beacon node may lack the states of the oldest few.
@@ -81,7 +81,7 @@ impl RewardsQuery<'_> {
             payments.sync_members = Some(members.into_iter().collect());
         }
         let committee = committee.unwrap_or_default();
-        let mut seat_gwei = None;
+        let mut position_gwei = None;
         // Beacon nodes keep only the states of their last blocks at hand, so the oldest come first.
         let missed = payments.missed_blocks(validators);
         let samples: BTreeSet<Slot> =
@@ -99,7 +99,7 @@ impl RewardsQuery<'_> {
         // One state is enough for these, and that of the newest block is kept longest.
         for block in payments.blocks.values_mut().rev() {
             if !members.is_empty() && block.sync_rewards.is_none() && refusals.len() < REFUSALS {
-                let rewards = self.sync_rewards((epoch, block), members, committee, &mut seat_gwei).await;
+                let rewards = self.sync_rewards((epoch, block), members, committee, &mut position_gwei).await;
                 block.sync_rewards = told(rewards, &mut refusals);
             }
         }
@@ -117,21 +117,22 @@ impl RewardsQuery<'_> {
         Ok(refusals.into_iter().chain(of_proposers).next())
     }
 
-    /// What a block pays the members. `seat_gwei` is what a seat is worth in its epoch, once a sample has shown that.
+    /// What a block pays the members. `position_gwei` is what a seat is worth in its epoch, once a sample has shown that.
     async fn sync_rewards(
         &mut self,
         (epoch, block): (Epoch, &PaidBlock),
         members: &[ValidatorIndex],
         committee: &[ValidatorIndex],
-        seat_gwei: &mut Option<i64>,
+        position_gwei: &mut Option<i64>,
     ) -> Result<BTreeMap<ValidatorIndex, i64>, Untold> {
         let bits = self.ask(Effort::Block, self.source.sync_bits(block.root)).await.ok();
-        let seats = bits.and_then(|bits| NetSeats::of(members, committee, &bits));
-        if let Some((seats, gwei)) = seats.as_ref().zip(*seat_gwei) {
-            return Ok(seats.rewards(gwei));
+        let positions = bits.and_then(|bits| NetParticipation::of(members, committee, &bits));
+        if let Some((positions, gwei)) = positions.as_ref().zip(*position_gwei) {
+            return Ok(positions.rewards(gwei));
         }
         let told = self.ask(Effort::State(epoch), self.source.sync_rewards(block.root, members)).await?;
-        *seat_gwei = seat_gwei.or(seats.and_then(|seats| seats.seat_gwei(&told, block.proposer)));
+        *position_gwei =
+            position_gwei.or(positions.and_then(|positions| positions.position_gwei(&told, block.proposer)));
         Ok(told)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use beacon::EndpointFailure;
 use beacon::server::ApiError;
 use cluster::GroupKey;
-use duty::{DutyKind, EpochDuties, PartialSet, ProposerSlot, Seat, Signed};
+use duty::{Assignment, DutyKind, EpochDuties, PartialSet, ProposerSlot, Signed};
 use eth::{
     Fork, GasLimitSchedule, PLAUSIBLE_GAS_LIMITS, ProposerPreferences, SignedProposerPreferences, Slot,
 };
@@ -25,12 +25,13 @@ impl ChainClient {
     pub(crate) async fn submit_preferences(
         &self,
         fork: Fork,
-        seats: &[Seat],
+        assignments: &[Assignment],
         complete: &[SignedProposerPreferences],
     ) -> Result<(), beacon::Error> {
         let preferences = self.config.preferences.clone();
         let now = self.current_slot();
-        let complete = seats.iter().map(|seat| seat.key).zip(complete.iter().copied()).collect();
+        let complete =
+            assignments.iter().map(|assignment| assignment.key).zip(complete.iter().copied()).collect();
         let first = tokio::task::spawn_blocking(move || preferences.publish(complete, now)).await;
         // The task is cancelled only when the process ends.
         let Ok(first) = first else { return Ok(()) };

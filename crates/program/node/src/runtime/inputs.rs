@@ -54,11 +54,11 @@ impl Runtime {
 
     /// Deletes partial exits once the complete ones are stored, whether or not a beacon node has taken those.
     fn delete_published_exits(&self, input: &Input) {
-        let Input::Published { duty, seats, .. } = input else { return };
+        let Input::Published { duty, assignments, .. } = input else { return };
         if duty.kind == DutyKind::Exit {
             let exits = self.parts.exits.clone();
             let epoch = self.parts.spec.epoch_of(duty.slot);
-            let keys: Vec<_> = seats.iter().map(|seat| seat.key).collect();
+            let keys: Vec<_> = assignments.iter().map(|assignment| assignment.key).collect();
             self.tasks.spawn_blocking(move || {
                 for key in &keys {
                     exits.delete(key, epoch);

@@ -68,10 +68,10 @@ impl Runtime {
                 self.tasks.spawn(async move { chain.register(epoch).await });
             }
             Output::Subscribe(aggregators) => self.parts.chain.subscribe_aggregators(&aggregators),
-            Output::Publish { duty, seats, what } => {
+            Output::Publish { duty, assignments, what } => {
                 let until = self.expiry(duty);
                 let inputs = self.result_sender.clone();
-                self.tasks.spawn(self.parts.chain.clone().publish(duty, seats, what, until, inputs));
+                self.tasks.spawn(self.parts.chain.clone().publish(duty, assignments, what, until, inputs));
             }
             Output::Send { to, duty, draft, values, sends_value } => {
                 let message = wire::charon::sign(&self.parts.key, self.parts.me, duty, draft);

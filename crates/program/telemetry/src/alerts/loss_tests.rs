@@ -77,7 +77,7 @@ impl Node {
                 history.noticed(&EngineEvent::Over(report), PeerIndex(0), now, &self.spec);
             } else {
                 history.happened(
-                    &Input::Published { duty, seats: vec![KEY.into()], accepted: true },
+                    &Input::Published { duty, assignments: vec![KEY.into()], accepted: true },
                     now,
                     &self.spec,
                 );
@@ -92,7 +92,7 @@ impl Node {
             let now = Time(self.spec.slot_start_ns(duty.slot));
             history.noticed(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             history.happened(
-                &Input::Published { duty, seats: vec![KEY.into()], accepted: true },
+                &Input::Published { duty, assignments: vec![KEY.into()], accepted: true },
                 now,
                 &self.spec,
             );

@@ -51,7 +51,7 @@ fn aggregates() -> Aggregates {
     (1..=3).map(|number| (key(number), aggregate(committee(number), LENGTH, 10, data()))).collect()
 }
 
-fn selected() -> BTreeMap<Seat, bool> {
+fn selected() -> BTreeMap<Assignment, bool> {
     (1..=4).map(|number| (key(number).into(), number != 4)).collect()
 }
 
@@ -150,7 +150,7 @@ fn what_is_not_known_of_aggregates_is_waited_for() {
 #[test]
 fn a_node_that_knows_of_no_aggregator_waits_for_no_view_of_its_own() {
     let (decided, on_duty) = (data(), on_duty());
-    let validated = |selected: &BTreeMap<Seat, bool>| {
+    let validated = |selected: &BTreeMap<Assignment, bool>| {
         let view = AggregatorView {
             slot: SLOT,
             fork: Fork::Fulu,
@@ -214,13 +214,13 @@ fn contribution(
 }
 
 /// Validator 1 sits in subcommittees 0 and 1, validator 2 in 1, validator 3 in 2 and not aggregating.
-fn seats() -> [(u8, u64, bool); 4] {
+fn assignments() -> [(u8, u64, bool); 4] {
     [(1, 0, true), (1, 1, true), (2, 1, true), (3, 2, false)]
 }
 
 fn members() -> BTreeMap<GroupKey, SyncMember> {
     let mut members: BTreeMap<GroupKey, SyncMember> = BTreeMap::new();
-    for (number, subcommittee, _) in seats() {
+    for (number, subcommittee, _) in assignments() {
         let validator = ValidatorIndex(number.into());
         let member = members.entry(key(number)).or_insert_with(|| SyncMember {
             key: key(number),
@@ -234,7 +234,7 @@ fn members() -> BTreeMap<GroupKey, SyncMember> {
 
 fn good_contributions() -> Contributions {
     let mut set = Contributions::new();
-    for (number, subcommittee, _) in seats().into_iter().filter(|(_, _, selected)| *selected) {
+    for (number, subcommittee, _) in assignments().into_iter().filter(|(_, _, selected)| *selected) {
         set.entry(key(number)).or_default().push(contribution(SLOT, BLOCK, subcommittee, 6));
     }
     set
@@ -247,10 +247,10 @@ fn validated_contributions(
     own: Option<&Contributions>,
     is_late: bool,
 ) -> Validity {
-    let seat = |(number, subcommittee, selected): (u8, u64, bool)| {
-        (Seat { key: key(number), subcommittee: SubcommitteeIndex(subcommittee) }, selected)
+    let assignment = |(number, subcommittee, selected): (u8, u64, bool)| {
+        (Assignment { key: key(number), subcommittee: SubcommitteeIndex(subcommittee) }, selected)
     };
-    let selected = seats().into_iter().map(seat).collect();
+    let selected = assignments().into_iter().map(assignment).collect();
     let members = members();
     let view =
         ContributionView { slot: SLOT, members: Some(&members), selected: &selected, blocks, own, is_late };

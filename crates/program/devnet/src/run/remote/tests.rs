@@ -85,7 +85,7 @@ async fn duties_are_read_from_the_blocks_of_a_chain() {
         assert_eq!(record.completed(DutyKind::Proposer), proposed, "slot {slot}");
         assert!(record.block.is_none_or(|block| block.fees_right));
         let bits = record.sync_bits.map(|bits| bits.part as usize);
-        assert_eq!(bits, outcome.sync_seats_included, "slot {slot}");
+        assert_eq!(bits, outcome.sync_positions_included, "slot {slot}");
         assert!(record.sync_bits.is_none_or(|bits| bits.whole == 32 && bits.part < 32));
         seen.add(votes);
     }

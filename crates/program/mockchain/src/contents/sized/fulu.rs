@@ -44,7 +44,7 @@ pub(in crate::contents) fn content(contents_ssz: &[u8]) -> Result<Content, Decod
         aggregates: body.attestations.iter().map(aggregate).collect(),
         exits: body.voluntary_exits.to_vec(),
         sync: SyncSignature {
-            seats: body.sync_aggregate.sync_committee_bits.ones().collect(),
+            positions: body.sync_aggregate.sync_committee_bits.ones().collect(),
             signature: body.sync_aggregate.sync_committee_signature,
         },
         payload: PayloadContent::Whole(WholePayload {
@@ -93,8 +93,8 @@ fn body(plan: &Plan) -> BeaconBlockBody {
 pub(super) fn sync_aggregate(sync: &SyncSignature) -> SyncAggregate {
     let mut made =
         SyncAggregate { sync_committee_signature: sync.signature, sync_committee_bits: Default::default() };
-    for seat in &sync.seats {
-        made.sync_committee_bits.set(*seat).expect("the committee has the preset's size");
+    for position in &sync.positions {
+        made.sync_committee_bits.set(*position).expect("the committee has the preset's size");
     }
     made
 }

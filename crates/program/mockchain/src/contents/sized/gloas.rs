@@ -60,14 +60,14 @@ pub(in crate::contents) fn content(block_ssz: &[u8]) -> Result<Content, DecodeEr
     let attestations: Vec<SameBytes> = body.attestations.iter().map(old).collect::<Result<_, _>>()?;
     let votes = body.payload_attestations.iter().map(|votes| PayloadVotes {
         data: votes.data,
-        seats: votes.aggregation_bits.ones().collect(),
+        positions: votes.aggregation_bits.ones().collect(),
         signature: votes.signature,
     });
     Ok(Content {
         aggregates: attestations.iter().map(fulu::aggregate).collect(),
         exits: body.voluntary_exits.to_vec(),
         sync: SyncSignature {
-            seats: body.sync_aggregate.sync_committee_bits.ones().collect(),
+            positions: body.sync_aggregate.sync_committee_bits.ones().collect(),
             signature: body.sync_aggregate.sync_committee_signature,
         },
         payload: PayloadContent::Promised {
@@ -88,8 +88,8 @@ fn payload_attestation(votes: &PayloadVotes) -> PayloadAttestation {
         signature: votes.signature,
         aggregation_bits: Default::default(),
     };
-    for seat in &votes.seats {
-        made.aggregation_bits.set(*seat).expect("the committee has the preset's size");
+    for position in &votes.positions {
+        made.aggregation_bits.set(*position).expect("the committee has the preset's size");
     }
     made
 }

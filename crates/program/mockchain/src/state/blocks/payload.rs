@@ -16,7 +16,7 @@ pub(super) struct PayloadPart {
     pub(super) parent: ExecutionBlock,
     pub(super) own: ExecutionBlock,
     pub(super) promised: Option<Promised>,
-    pub(super) seats: Vec<usize>,
+    pub(super) positions: Vec<usize>,
 }
 
 impl ChainState {
@@ -32,8 +32,8 @@ impl ChainState {
         let whole = match &content.payload {
             PayloadContent::Whole(whole) => whole,
             PayloadContent::Promised { bid, votes } => {
-                let seats = self.check_payload_votes(slot, votes, checks, parent)?;
-                return Ok(PayloadPart { seats, ..self.check_bid(slot, root, bid, parent)? });
+                let positions = self.check_payload_votes(slot, votes, checks, parent)?;
+                return Ok(PayloadPart { positions, ..self.check_bid(slot, root, bid, parent)? });
             }
         };
         match () {
@@ -48,7 +48,7 @@ impl ChainState {
                 parent: parent.execution,
                 own: ExecutionBlock { hash: whole.block_hash, number: whole.payload.block_number },
                 promised: None,
-                seats: Vec::new(),
+                positions: Vec::new(),
             }),
         }
     }
@@ -104,7 +104,7 @@ impl ChainState {
             parent: built_on,
             own: ExecutionBlock { hash: bid.message.block_hash, number: payload.payload.block_number },
             promised: Some(Promised { payload, commitments, arrived_ns: None }),
-            seats: Vec::new(),
+            positions: Vec::new(),
         })
     }
 
@@ -122,15 +122,15 @@ impl ChainState {
         parent: &Block,
     ) -> Result<Vec<usize>, Rejection> {
         let wrong = Err(Rejection::WrongContent("payload attestation"));
-        let mut seats = Vec::new();
+        let mut positions = Vec::new();
         for (position, vote) in votes.iter().enumerate() {
             let is_of_parent = vote.data.beacon_block_root == parent.root && vote.data.slot.0 + 1 == slot.0;
             if !is_of_parent || checks.payload_votes.get(position) != Some(&true) {
                 return wrong;
             }
-            seats.extend(&vote.seats);
+            positions.extend(&vote.positions);
         }
-        Ok(seats)
+        Ok(positions)
     }
 
     /// The signatures of the payload attestations in a block, with their keys and messages.
@@ -138,14 +138,15 @@ impl ChainState {
         let PayloadContent::Promised { votes, .. } = &content.payload else { return Vec::new() };
         let claim = |votes: &PayloadVotes| {
             let slot = votes.data.slot;
-            if self.fork_of(slot) < Fork::Gloas || votes.seats.is_empty() {
+            if self.fork_of(slot) < Fork::Gloas || votes.positions.is_empty() {
                 return None;
             }
             let committee = self.schedule.payload_committee(slot);
-            let member = |seat: &usize| committee.get(*seat).and_then(|member| self.key(*member).ok());
+            let member =
+                |position: &usize| committee.get(*position).and_then(|member| self.key(*member).ok());
             let domain = self.spec.domain(DomainType::PtcAttester, self.spec.epoch_of(slot));
             Some(Claim {
-                keys: votes.seats.iter().map(member).collect::<Option<_>>()?,
+                keys: votes.positions.iter().map(member).collect::<Option<_>>()?,
                 root: signing_root(votes.data.root(), domain),
                 signature: votes.signature,
             })

@@ -11,13 +11,14 @@ use super::BlockChecks;
 impl ChainState {
     /// The sync aggregate's signature with its keys and message; none without signers.
     pub(super) fn sync_claim(&self, signed: &SignedProposal, content: &Content) -> Option<Claim> {
-        if content.sync.seats.is_empty() {
+        if content.sync.positions.is_empty() {
             return None;
         }
         let committee = self.schedule.sync_committee(self.spec.epoch_of(signed.slot()));
-        let member = |seat: &usize| committee.seats().get(*seat).and_then(|member| self.key(*member).ok());
+        let member =
+            |position: &usize| committee.positions().get(*position).and_then(|member| self.key(*member).ok());
         Some(Claim {
-            keys: content.sync.seats.iter().map(member).collect::<Option<_>>()?,
+            keys: content.sync.positions.iter().map(member).collect::<Option<_>>()?,
             root: self
                 .sync_signing_root(Slot(signed.slot().0.saturating_sub(1)), signed.proposal().parent_root()),
             signature: content.sync.signature,
@@ -25,7 +26,7 @@ impl ChainState {
     }
 
     pub(super) fn check_sync(&self, content: &Content, checks: &BlockChecks) -> Result<(), Rejection> {
-        let nobody = content.sync.seats.is_empty() && content.sync.signature == SignatureBytes::INFINITY;
+        let nobody = content.sync.positions.is_empty() && content.sync.signature == SignatureBytes::INFINITY;
         if nobody || checks.sync { Ok(()) } else { Err(Rejection::WrongContent("sync aggregate")) }
     }
 }

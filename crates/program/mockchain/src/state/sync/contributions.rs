@@ -85,11 +85,11 @@ impl ValidatorMessage for Contribution {
         if state.messages.contributions.contains_key(&(slot, part, validator)) {
             return Err(Rejection::Second { validator, what: "contribution", slot });
         }
-        let (head, seats) = (self.contribution.beacon_block_root(), self.contribution.participants());
+        let (head, positions) = (self.contribution.beacon_block_root(), self.contribution.participants());
         let arrived_ns = arrived_ns - state.spec.slot_start_ns(slot);
-        let contributed = Contributed { arrived_ns, head, seats: seats.len() };
+        let contributed = Contributed { arrived_ns, head, positions: positions.len() };
         state.messages.contributions.insert((slot, part, validator), contributed);
-        state.sync_pool.add_contribution(slot, head, part, Part { seats, signature });
+        state.sync_pool.add_contribution(slot, head, part, Part { positions, signature });
         state.known.insert(slot, self.fingerprint);
         Ok((Seen::New, Some(Event::Contribution(self.signed.clone()))))
     }
@@ -103,8 +103,8 @@ impl ChainState {
         let committee = self.schedule.sync_committee_signing(sent.slot());
         let members =
             committee.subcommittee(subcommittee).ok_or(Rejection::UnknownSubcommittee(subcommittee))?;
-        let seats = sent.contribution.participants();
-        if seats.is_empty() {
+        let positions = sent.contribution.participants();
+        if positions.is_empty() {
             return Err(Rejection::EmptyAggregate);
         }
         self.key(validator)?;
@@ -114,6 +114,6 @@ impl ChainState {
         if !is_sync_committee_aggregator(self.spec.preset, &sent.message.selection_proof()) {
             return Err(Rejection::NotAggregator(validator));
         }
-        Ok(seats.into_iter().filter_map(|seat| members.get(seat).copied()).collect())
+        Ok(positions.into_iter().filter_map(|position| members.get(position).copied()).collect())
     }
 }

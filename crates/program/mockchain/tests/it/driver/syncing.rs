@@ -54,9 +54,9 @@ impl Driver {
 
     /// Members of a subcommittee, seat by seat.
     pub(crate) fn subcommittee(&self, slot: u64, part: u64) -> Vec<ValidatorIndex> {
-        let seats = self.chain.sync_committee(Slot(slot));
-        let size = seats.len() / 4;
-        seats[part as usize * size..(part as usize + 1) * size].to_vec()
+        let positions = self.chain.sync_committee(Slot(slot));
+        let size = positions.len() / 4;
+        positions[part as usize * size..(part as usize + 1) * size].to_vec()
     }
 
     pub(crate) fn contribute(
@@ -105,21 +105,21 @@ impl Driver {
         slot: u64,
         part: u64,
         head: Root,
-        seats: &[usize],
+        positions: &[usize],
     ) -> SyncCommitteeContribution {
         let members = self.subcommittee(slot, part);
-        let sign = |seat: &usize| {
-            let signature = self.sync_message(members[*seat], slot, head).signature;
+        let sign = |position: &usize| {
+            let signature = self.sync_message(members[*position], slot, head).signature;
             bls::Signature::from_bytes(signature.as_bytes()).expect("a signature")
         };
-        let signatures: Vec<_> = seats.iter().map(sign).collect();
+        let signatures: Vec<_> = positions.iter().map(sign).collect();
         let signature = bls::aggregate(&signatures).map(|sum| eth::SignatureBytes(sum.to_bytes()));
         SyncCommitteeContribution::new(
             self.spec.preset,
             Slot(slot),
             head,
             SubcommitteeIndex(part),
-            seats,
+            positions,
             signature.unwrap_or(eth::SignatureBytes::INFINITY),
         )
         .expect("there are such seats")

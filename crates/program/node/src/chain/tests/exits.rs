@@ -38,8 +38,8 @@ async fn a_refused_exit_is_offered_across_restarts_and_reorganisations_until_its
     let place = tempfile::tempdir().expect("a directory");
     let store = ExitStore::complete(&store::DataDirectory::at(place.path()));
     let (chain, _) = started(&store, "active_ongoing", 400).await;
-    let (duty, seats) = (Duty::new(Slot(0), DutyKind::Exit), vec![Seat::from(KEYS[0])]);
-    chain.clone().published(duty, seats, Publication::Exit(EXIT), Instant::now()).await;
+    let (duty, assignments) = (Duty::new(Slot(0), DutyKind::Exit), vec![Assignment::from(KEYS[0])]);
+    chain.clone().published(duty, assignments, Publication::Exit(EXIT), Instant::now()).await;
     assert_eq!(chain.status().read(|state| state.exits.all())[&KEYS[0]].outcome, Some(Outcome::Refused));
     for (status, code, expected) in [
         ("pending_queued", 400, 0),
@@ -83,8 +83,8 @@ async fn a_dropped_exit_is_neither_stored_nor_offered_however_it_is_completed() 
         };
         noted.expect("written");
         let (chain, offers) = started(&store, "active_ongoing", 200).await;
-        let (duty, seats) = (Duty::new(Slot(0), DutyKind::Exit), vec![Seat::from(KEYS[0])]);
-        chain.clone().published(duty, seats, Publication::Exit(EXIT), Instant::now()).await;
+        let (duty, assignments) = (Duty::new(Slot(0), DutyKind::Exit), vec![Assignment::from(KEYS[0])]);
+        chain.clone().published(duty, assignments, Publication::Exit(EXIT), Instant::now()).await;
         chain.publish_exits(vec![(KEYS[0], EXIT)]).await;
         assert_eq!(store.load(), []);
         // The node may have stored the exit while the operator dropped it.

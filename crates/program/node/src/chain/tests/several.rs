@@ -345,7 +345,11 @@ async fn attestations_that_only_a_spare_accepts_count_as_published_when_the_time
     let busy = Endpoint::start(|_| Some(StatusCode::SERVICE_UNAVAILABLE.into_response())).await;
     let spare = Endpoint::start(|_| Some(StatusCode::OK.into_response())).await;
     let what = Publication::Attestations(vec![SingleAttestation::default(); 2]);
-    let published =
-        chain_over([&busy, &spare], 1).published(DUTY, KEYS.map(Seat::from).to_vec(), what, Instant::now());
+    let published = chain_over([&busy, &spare], 1).published(
+        DUTY,
+        KEYS.map(Assignment::from).to_vec(),
+        what,
+        Instant::now(),
+    );
     assert!(matches!(published.await, Input::Published { accepted: true, .. }));
 }

@@ -106,16 +106,16 @@ async fn the_status_learns_of_the_next_sync_committee_once_all_validators_leave(
         assert_eq!(attesters(&chain, Epoch(1)).await, Some(2));
         chain
     };
-    let seats_end = |chain: &ChainClient| chain.config.status.read(|state| state.sync_seats_end);
+    let membership_end = |chain: &ChainClient| chain.config.status.read(|state| state.sync_membership_end);
 
     let staying = chain_with(["active_ongoing", "exited_unslashed"]).await;
-    staying.clone().show_sync_seats_after_exits().await;
-    assert_eq!(seats_end(&staying), None, "a cluster that goes on makes no such request");
+    staying.clone().show_sync_membership_after_exits().await;
+    assert_eq!(membership_end(&staying), None, "a cluster that goes on makes no such request");
 
     for statuses in [["active_exiting", "exited_unslashed"], ["withdrawal_done", "pending_initialized"]] {
         let leaving = chain_with(statuses).await;
-        until(async || seats_end(&leaving).is_some()).await;
-        let end = seats_end(&leaving).expect("it is known");
+        until(async || membership_end(&leaving).is_some()).await;
+        let end = membership_end(&leaving).expect("it is known");
         assert!(end > leaving.config.spec.epoch_of(leaving.current_slot()));
     }
 }
@@ -321,8 +321,8 @@ async fn open_duties_that_a_block_shows_are_done() {
     let duties = [DUTY, signing, proposing, of(4, DutyKind::Attester), of(4, DutyKind::SyncMessage)];
     let open = duties.map(|duty| OpenDuty { duty, keys: KEYS.into(), decided_block: None });
     let done = chain.find_done_duties(Slot(6), &open).await.expect("the block is there");
-    let seat = |validator: usize| vec![Seat::from(KEYS[validator])];
-    assert_eq!(done, [(DUTY, seat(1)), (signing, seat(1)), (proposing, seat(0))]);
+    let assignment = |validator: usize| vec![Assignment::from(KEYS[validator])];
+    assert_eq!(done, [(DUTY, assignment(1)), (signing, assignment(1)), (proposing, assignment(0))]);
     assert_eq!(chain.find_done_duties(Slot(6), &[]).await.expect("nothing is asked"), []);
     assert_eq!(reads.load(Ordering::SeqCst), 1, "no block is read while nothing is open");
 }

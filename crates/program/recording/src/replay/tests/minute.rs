@@ -239,9 +239,9 @@ impl Minute {
                     },
                 );
             }
-            Output::Publish { duty, seats, .. } => {
-                *self.published.entry(duty.kind).or_default() += seats.len();
-                self.later(9, Input::Published { duty, seats, accepted: true });
+            Output::Publish { duty, assignments, .. } => {
+                *self.published.entry(duty.kind).or_default() += assignments.len();
+                self.later(9, Input::Published { duty, assignments, accepted: true });
             }
             Output::Send { to: To::All, duty, draft, values, .. } => {
                 self.says(ME.0, 0, duty, &draft, &values);

@@ -7,30 +7,30 @@ use std::collections::BTreeMap;
 use eth::ValidatorIndex;
 
 /// For each of the cluster's members, its seats that have signed in a block less those that have not.
-pub(super) struct NetSeats(BTreeMap<ValidatorIndex, i64>);
+pub(super) struct NetParticipation(BTreeMap<ValidatorIndex, i64>);
 
-impl NetSeats {
+impl NetParticipation {
     /// `None` if the bits are not those of this committee.
     pub(super) fn of(
         members: &[ValidatorIndex],
         committee: &[ValidatorIndex],
         bits: &[bool],
-    ) -> Option<NetSeats> {
-        let mut seats: BTreeMap<_, _> = members.iter().map(|member| (*member, 0)).collect();
+    ) -> Option<NetParticipation> {
+        let mut positions: BTreeMap<_, _> = members.iter().map(|member| (*member, 0)).collect();
         for (member, has_signed) in committee.iter().zip(bits) {
-            seats.entry(*member).and_modify(|net| *net += if *has_signed { 1 } else { -1 });
+            positions.entry(*member).and_modify(|net| *net += if *has_signed { 1 } else { -1 });
         }
-        if bits.len() == committee.len() { Some(NetSeats(seats)) } else { None }
+        if bits.len() == committee.len() { Some(NetParticipation(positions)) } else { None }
     }
 
     /// The rewards in Gwei, if a seat is worth so much.
-    pub(super) fn rewards(&self, seat_gwei: i64) -> BTreeMap<ValidatorIndex, i64> {
-        self.0.iter().map(|(member, net)| (*member, net * seat_gwei)).collect()
+    pub(super) fn rewards(&self, position_gwei: i64) -> BTreeMap<ValidatorIndex, i64> {
+        self.0.iter().map(|(member, net)| (*member, net * position_gwei)).collect()
     }
 
     /// What a seat is worth, if one amount explains all that the beacon node has told of this block. The block's proposer is no
     /// sample, in case its figure includes what it gets for including the others.
-    pub(super) fn seat_gwei(
+    pub(super) fn position_gwei(
         &self,
         told: &BTreeMap<ValidatorIndex, i64>,
         proposer: ValidatorIndex,
@@ -47,13 +47,13 @@ mod tests {
     #[test]
     fn a_sample_counts_only_if_one_amount_explains_it() {
         let [one, two, other] = [1, 2, 9].map(ValidatorIndex);
-        let of = |bits: &[bool]| NetSeats::of(&[one, two], &[one, other, two, one], bits);
-        let seats = of(&[true, true, false, true]).expect("a bit for each seat");
+        let of = |bits: &[bool]| NetParticipation::of(&[one, two], &[one, other, two, one], bits);
+        let positions = of(&[true, true, false, true]).expect("a bit for each seat");
         for (told, expected) in [([14, -7], Some(7)), ([15, -7], None), ([14, 7], None), ([0, 0], None)] {
-            assert_eq!(seats.seat_gwei(&[one, two].into_iter().zip(told).collect(), other), expected);
+            assert_eq!(positions.position_gwei(&[one, two].into_iter().zip(told).collect(), other), expected);
         }
         let only_proposer = of(&[true, true, true, false]).expect("a bit for each seat");
-        assert_eq!(only_proposer.seat_gwei(&only_proposer.rewards(7), two), None);
+        assert_eq!(only_proposer.position_gwei(&only_proposer.rewards(7), two), None);
         assert!(of(&[true]).is_none());
     }
 }
