@@ -35,7 +35,7 @@ pub(crate) fn render() -> String {
          involved in `refusal`.\n`phalanx_ledger_refusals_total` counts blocked signatures by these codes.\n\n\
          | code | what happened and what to do |\n|---|---|\n",
     );
-    for (code, text) in duty::REFUSALS {
+    for (code, text) in duty::REJECTIONS {
         writeln!(page, "| `{code}` | {text} |").expect("a string takes all");
     }
     page

@@ -57,7 +57,7 @@ fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
         .or_else(|| of::<cluster::Error>(error))
         .or_else(|| of::<cluster::text::NotText>(error))
         .or_else(|| of::<dkg::ChangeError>(error))
-        .or_else(|| of::<reconfiguration::Refusal>(error))
+        .or_else(|| of::<reconfiguration::Rejection>(error))
         .or_else(|| of::<slashing::Error>(error))
         .or_else(|| of::<https::execution::Error>(error))
         .or_else(|| of::<staking::burn::Burned>(error))

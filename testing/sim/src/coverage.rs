@@ -9,7 +9,7 @@ use duty::{Answer, Duty, DutyReport, EngineEvent, Input, Output, Reason, To};
 use qbft::{Draft, Kind, Round};
 
 pub use self::expected::{ENOUGH_WORLDS, Expected, differences, expected};
-pub use self::kinds::{EventKind, FaultKind, InputKind, MessageKind, OutputKind, RefusalKind, ValueKind};
+pub use self::kinds::{EventKind, FaultKind, InputKind, MessageKind, OutputKind, RejectionKind, ValueKind};
 
 /// A case that worlds can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,9 +25,9 @@ pub enum Case {
     /// An engine blamed a peer for this fault.
     Fault(FaultKind),
     /// The ledger objected to a proposed value for this reason.
-    Objection(RefusalKind),
+    Objection(RejectionKind),
     /// The ledger refused a decided value for this reason.
-    Refusal(RefusalKind),
+    Rejection(RejectionKind),
     /// An engine refused a leader's value for this reason.
     Value(ValueKind, Reason),
     /// A client's request was refused for this reason.
@@ -52,8 +52,8 @@ impl Case {
             .chain(each(EventKind::ALL, Case::Event))
             .chain(each(MessageKind::ALL, Case::Message))
             .chain(each(FaultKind::ALL, Case::Fault))
-            .chain(each(RefusalKind::ALL, Case::Objection))
-            .chain(each(RefusalKind::ALL, Case::Refusal))
+            .chain(each(RejectionKind::ALL, Case::Objection))
+            .chain(each(RejectionKind::ALL, Case::Rejection))
             .chain(values)
             .chain(each(&Reason::ALL, Case::Request))
             .chain(each(&Reason::ALL, Case::Submission))
@@ -69,7 +69,7 @@ impl Case {
             Case::Message(_) => "consensus messages of engines",
             Case::Fault(_) => "faults of peers",
             Case::Objection(_) => "objections of ledgers to proposed values",
-            Case::Refusal(_) => "refusals of ledgers",
+            Case::Rejection(_) => "refusals of ledgers",
             Case::Value(ValueKind::Attestation, _) => "refusals of attestation data",
             Case::Value(ValueKind::Block, _) => "refusals of blocks",
             Case::Value(ValueKind::Aggregate, _) => "refusals of aggregates",
@@ -90,7 +90,7 @@ impl Case {
             Case::Event(kind) => format!("{kind:?}"),
             Case::Message(kind) => format!("{kind:?}"),
             Case::Fault(kind) => format!("{kind:?}"),
-            Case::Objection(kind) | Case::Refusal(kind) => format!("{kind:?}"),
+            Case::Objection(kind) | Case::Rejection(kind) => format!("{kind:?}"),
             Case::Value(_, reason)
             | Case::Request(reason)
             | Case::Submission(reason)
@@ -107,8 +107,8 @@ impl Case {
         const MESSAGE: usize = EVENT + EventKind::ALL.len();
         const FAULT: usize = MESSAGE + MessageKind::ALL.len();
         const OBJECTION: usize = FAULT + FaultKind::ALL.len();
-        const REFUSAL: usize = OBJECTION + RefusalKind::ALL.len();
-        const VALUE: usize = REFUSAL + RefusalKind::ALL.len();
+        const REJECTION: usize = OBJECTION + RejectionKind::ALL.len();
+        const VALUE: usize = REJECTION + RejectionKind::ALL.len();
         const REQUEST: usize = VALUE + ValueKind::ALL.len() * Reason::ALL.len();
         const SUBMISSION: usize = REQUEST + Reason::ALL.len();
         const MISSED: usize = SUBMISSION + Reason::ALL.len();
@@ -119,7 +119,7 @@ impl Case {
             Case::Message(kind) => MESSAGE + kind as usize,
             Case::Fault(kind) => FAULT + kind as usize,
             Case::Objection(kind) => OBJECTION + kind as usize,
-            Case::Refusal(kind) => REFUSAL + kind as usize,
+            Case::Rejection(kind) => REJECTION + kind as usize,
             Case::Value(kind, reason) => VALUE + kind as usize * Reason::ALL.len() + reason as usize,
             Case::Request(reason) => REQUEST + reason as usize,
             Case::Submission(reason) => SUBMISSION + reason as usize,
@@ -155,7 +155,7 @@ impl WorldCoverage {
     pub(crate) fn input(&mut self, input: &Input) {
         self.count(Case::Input(input.into()));
         if let Input::Consulted { refused, .. } = input {
-            refused.iter().for_each(|(_, refusal)| self.count(Case::Objection(refusal.into())));
+            refused.iter().for_each(|(_, rejection)| self.count(Case::Objection(rejection.into())));
         }
     }
 
@@ -181,7 +181,7 @@ impl WorldCoverage {
         match event {
             EngineEvent::RoundTimeout { duty, round, .. } => self.ended = Some((*duty, round.next())),
             EngineEvent::Fault { why, .. } => self.count(Case::Fault(why.into())),
-            EngineEvent::SigningRefused { refusal, .. } => self.count(Case::Refusal(refusal.into())),
+            EngineEvent::SigningRefused { rejection, .. } => self.count(Case::Rejection(rejection.into())),
             EngineEvent::Over(DutyReport { missed: Some(reason), .. }) => self.count(Case::Missed(*reason)),
             EngineEvent::ValueRefused { duty, reason, .. } => {
                 ValueKind::on(duty.kind).into_iter().for_each(|kind| self.count(Case::Value(kind, *reason)));

@@ -258,7 +258,7 @@ fn shown_input(input: &Input) -> String {
         Input::Consulted { refused, .. } => format!(", {} refused", refused.len()),
         Input::Permitted { permit, .. } => match permit {
             Ok(permit) => format!(", {} granted", permit.granted().len()),
-            Err(refusal) => format!(", nothing: {refusal}"),
+            Err(rejection) => format!(", nothing: {rejection}"),
         },
         Input::Ask { question, .. } => format!(" {}", name_of(&format!("{question:?}"))),
         Input::Submit { submission, .. } => format!(" {}", name_of(&format!("{submission:?}"))),

@@ -182,7 +182,7 @@ pub struct Node {
     /// Its notices.
     pub events: Vec<(Time, EngineEvent)>,
     /// The requests that it refused.
-    pub refusals: Vec<(Time, Asked, Reason)>,
+    pub rejections: Vec<(Time, Asked, Reason)>,
     /// Its answers to submissions, by item.
     pub received: Vec<(Asked, Vec<Result<(), Reason>>)>,
     /// Its answers about which validators aggregate.
@@ -543,7 +543,7 @@ impl Node {
             workers_are_lost: false,
             fee_recipient: chain::FEE_RECIPIENT,
             events: Vec::new(),
-            refusals: Vec::new(),
+            rejections: Vec::new(),
             received: Vec::new(),
             verdicts: Vec::new(),
             registrations: Vec::new(),

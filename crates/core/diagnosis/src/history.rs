@@ -500,7 +500,7 @@ mod tests {
                 missed,
                 participants: vec![],
                 absent: vec![],
-                refusal: None,
+                rejection: None,
             }),
             time(102, 0),
         );

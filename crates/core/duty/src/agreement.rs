@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::{AttestationData, Root};
 use qbft::{Cause, Config, Hash, Instance, Kind, Message, PeerIndex, Role, Round, Time};
 use retry::Backoff;
-use slashing::Refusal;
+use slashing::Rejection;
 
 use crate::validation::{Alternative, OwnBlock};
 use crate::window::Window;
@@ -55,7 +55,7 @@ pub(crate) struct Agreement {
     pub(crate) follow_at: Option<Time>,
     pub(crate) own: OwnView,
     /// The ledger's reason for refusing a value to all its validators, unless the ledger has accepted another value since.
-    pub(crate) refused: Option<(Reason, Refusal)>,
+    pub(crate) refused: Option<(Reason, Rejection)>,
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
     pub(crate) round_timeout: RoundTimeout,

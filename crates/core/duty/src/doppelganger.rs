@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};
-use slashing::Refusal;
+use slashing::Rejection;
 
 use crate::window::Window;
 use crate::{DutyKind, Reason};
@@ -140,7 +140,7 @@ impl DoppelgangerCheck {
     }
 
     /// Why the validator may not sign.
-    pub(crate) fn refusal(&self, key: &GroupKey) -> Refusal {
-        if self.found.contains(key) { Refusal::SignedElsewhere } else { Refusal::DoppelgangerCheck }
+    pub(crate) fn rejection(&self, key: &GroupKey) -> Rejection {
+        if self.found.contains(key) { Rejection::SignedElsewhere } else { Rejection::DoppelgangerCheck }
     }
 }

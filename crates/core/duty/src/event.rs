@@ -8,7 +8,7 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use eth::{Epoch, Root};
 use qbft::{Hash, PeerIndex, Round};
-use slashing::{Refusal, Watermark};
+use slashing::{Rejection, Watermark};
 
 use crate::beacon_nodes::{Condition, Exposure, Overview, Side};
 use crate::priority::CommonPriorities;
@@ -113,7 +113,7 @@ pub enum EngineEvent {
         /// Why.
         reason: Reason,
         /// The slashing ledger's reason, if the ledger refused the value.
-        refusal: Option<Refusal>,
+        rejection: Option<Rejection>,
     },
     /// The local beacon node knows a block that a value builds on or attests to, but has not verified it. The verdict on the value waits.
     BlockOptimistic {
@@ -136,7 +136,7 @@ pub enum EngineEvent {
         /// The validator, where the refusal is about one.
         key: Option<GroupKey>,
         /// Why.
-        refusal: Refusal,
+        rejection: Rejection,
     },
     /// A peer did something that an honest peer does not.
     Fault {
@@ -329,7 +329,7 @@ pub struct DutyReport {
     /// Why the duty was missed. `None` if it was done.
     pub missed: Option<Reason>,
     /// The slashing ledger's reason, if the duty was missed because the ledger refused it.
-    pub refusal: Option<Refusal>,
+    pub rejection: Option<Rejection>,
     /// Shares whose partial signature arrived.
     pub participants: Vec<ShareIndex>,
     /// The peers whose partial signature did not arrive, which may include this node.

@@ -14,7 +14,7 @@ use eth::{
     ValidatorIndex,
 };
 use qbft::{Hash, PeerIndex};
-use slashing::{Behind, Permit, Refusal};
+use slashing::{Behind, Permit, Rejection};
 
 use crate::beacon_nodes::{Clients, SyncStatus};
 use crate::{
@@ -207,14 +207,14 @@ pub enum Input {
         /// The value judged.
         value: Hash,
         /// Validators that may not sign it, with the reason.
-        refused: Vec<(GroupKey, Refusal)>,
+        refused: Vec<(GroupKey, Rejection)>,
     },
     /// The response to [`crate::Output::Permit`]. Whatever the permit grants is on disk.
     Permitted {
         /// The duty for which the permit was requested.
         duty: Duty,
         /// The permit, or why there is none.
-        permit: Result<Permit, Refusal>,
+        permit: Result<Permit, Rejection>,
     },
     /// A peer requests the highest signatures that this node has seen from it. The engine responds with
     /// [`crate::Output::WatermarkReply`].
@@ -236,7 +236,7 @@ pub enum Input {
     /// The peer is connected, but does not speak the protocol of the rollback check.
     WatermarksUnsupported(PeerIndex),
     /// The outcome of [`crate::Output::FastForward`]: the validators whose floors were raised, on disk.
-    FastForwarded(Result<Vec<Behind>, Refusal>),
+    FastForwarded(Result<Vec<Behind>, Rejection>),
 
     /// The outcome of [`crate::Output::Verify`].
     Verified {

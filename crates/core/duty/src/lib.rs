@@ -68,7 +68,7 @@ mod preferred;
 mod presence;
 pub mod priority;
 mod reason;
-mod refusals;
+mod rejections;
 mod rollback;
 mod schedule;
 mod selections;
@@ -100,7 +100,7 @@ pub use peer_message::{ClusterProtocol, PeerMessage, PeerStatus, SyncHead};
 pub use preferred::Preferred;
 pub use qbft::Time;
 pub use reason::{Reason, Step};
-pub use refusals::REFUSALS;
+pub use rejections::REJECTIONS;
 pub use rollback::own_duplicates::DuplicateStatus;
 pub use rollback::trust::{StartCheck, TrustReason};
 pub use rollback::{

@@ -1,6 +1,6 @@
 //! Why a duty was not done.
 
-use slashing::Refusal;
+use slashing::Rejection;
 
 use crate::agreement::Agreement;
 use crate::permit::PermitStatus;
@@ -60,12 +60,12 @@ pub(crate) struct MissCause<'a> {
     /// The step at which the duty stopped, as a reason.
     pub(crate) reason: Reason,
     /// The ledger's refusal, if the duty stopped at the ledger.
-    pub(crate) refusal: Option<&'a Refusal>,
+    pub(crate) rejection: Option<&'a Rejection>,
 }
 
 impl From<Reason> for MissCause<'_> {
     fn from(reason: Reason) -> Self {
-        MissCause { reason, refusal: None }
+        MissCause { reason, rejection: None }
     }
 }
 
@@ -169,18 +169,18 @@ fn stopped_at<'a>(
         Phase::Decided(PermitStatus::Asked) => {
             state.withheld_too_long.unwrap_or(Reason::LedgerUnavailable).into()
         }
-        Phase::Decided(PermitStatus::Unavailable { refusal, .. }) => {
-            MissCause { reason: Reason::LedgerUnavailable, refusal: Some(refusal) }
+        Phase::Decided(PermitStatus::Unavailable { rejection, .. }) => {
+            MissCause { reason: Reason::LedgerUnavailable, rejection: Some(rejection) }
         }
         Phase::Decided(PermitStatus::Denied(refused)) => {
             match assignment.map(|assignment| refused.get(&assignment.key)) {
                 Some(None) => Reason::OmitsValidators.into(),
-                refusal => MissCause { reason: Reason::LedgerRefused, refusal: refusal.flatten() },
+                rejection => MissCause { reason: Reason::LedgerRefused, rejection: rejection.flatten() },
             }
         }
         Phase::Decided(PermitStatus::Granted { roots, refused }) => match assignment {
             Some(assignment) if !roots.contains_key(&assignment.key) => match refused.get(&assignment.key) {
-                Some(refusal) => MissCause { reason: Reason::LedgerRefused, refusal: refusal.as_ref() },
+                Some(rejection) => MissCause { reason: Reason::LedgerRefused, rejection: rejection.as_ref() },
                 None => Reason::OmitsValidators.into(),
             },
             _ => unsigned(duty, progress).into(),
@@ -189,8 +189,8 @@ fn stopped_at<'a>(
 }
 
 fn undecided(duty: Duty, agreement: &Agreement, progress: Progress) -> MissCause<'_> {
-    if let Some((reason, refusal)) = &agreement.refused {
-        return MissCause { reason: *reason, refusal: Some(refusal) };
+    if let Some((reason, rejection)) = &agreement.refused {
+        return MissCause { reason: *reason, rejection: Some(rejection) };
     }
     let reason = match duty.kind {
         _ if agreement.role == qbft::Role::Observer => Reason::StartedLate,
@@ -319,7 +319,7 @@ mod tests {
     /// Why the first validator missed the duty.
     fn missed((duty, state): &(Duty, DutyState), progress: Progress) -> Reason {
         let why = miss_cause(*duty, Some(&key(1).into()), Some(state), progress);
-        assert_eq!(why.refusal, None);
+        assert_eq!(why.rejection, None);
         why.reason
     }
 
@@ -406,10 +406,10 @@ mod tests {
         assert_eq!(missed(&late, SIGNED), Reason::StartedLate);
         let refused = begun(DutyKind::Attester, |agreement| {
             agreement.refused =
-                Some((Reason::LedgerRefusesValue, Refusal::DoubleVote { target_epoch: Epoch(1) }));
+                Some((Reason::LedgerRefusesValue, Rejection::DoubleVote { target_epoch: Epoch(1) }));
         });
-        let double = Refusal::DoubleVote { target_epoch: Epoch(1) };
-        let expected = MissCause { reason: Reason::LedgerRefusesValue, refusal: Some(&double) };
+        let double = Rejection::DoubleVote { target_epoch: Epoch(1) };
+        let expected = MissCause { reason: Reason::LedgerRefusesValue, rejection: Some(&double) };
         assert_eq!(miss_cause(refused.0, None, Some(&refused.1), SIGNED), expected);
     }
 
@@ -419,9 +419,9 @@ mod tests {
         assert_eq!(missed(&decided(PermitStatus::Refused(Reason::WrongSlot)), SIGNED), Reason::WrongSlot);
         assert_eq!(missed(&decided(PermitStatus::Withheld(Reason::RunTwice)), SIGNED), Reason::RunTwice);
         assert_eq!(missed(&decided(PermitStatus::Asked), SIGNED), Reason::LedgerUnavailable);
-        let closed = Refusal::LedgerClosed;
-        let (duty, state) = decided(PermitStatus::Unavailable { ask_at: None, refusal: closed.clone() });
-        let expected = MissCause { reason: Reason::LedgerUnavailable, refusal: Some(&closed) };
+        let closed = Rejection::LedgerClosed;
+        let (duty, state) = decided(PermitStatus::Unavailable { ask_at: None, rejection: closed.clone() });
+        let expected = MissCause { reason: Reason::LedgerUnavailable, rejection: Some(&closed) };
         assert_eq!(miss_cause(duty, None, Some(&state), SIGNED), expected);
 
         // The ledger permits the first validator to sign, refuses the second, and has taken its word back for the third.
@@ -431,7 +431,7 @@ mod tests {
         });
         let why = |number| miss_cause(duty, Some(&key(number).into()), Some(&state), SIGNED);
         assert_eq!(why(1), Reason::PartialsMissing.into());
-        assert_eq!(why(2), MissCause { reason: Reason::LedgerRefused, refusal: Some(&closed) });
+        assert_eq!(why(2), MissCause { reason: Reason::LedgerRefused, rejection: Some(&closed) });
         assert_eq!(why(3), Reason::LedgerRefused.into());
         assert_eq!(why(4), Reason::OmitsValidators.into(), "the decision is not about it");
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use eth::{AttestationData, Root, Spec};
 use qbft::Time;
-use slashing::{DutyId, Item, Permit, Refusal, Request, Signable};
+use slashing::{DutyId, Item, Permit, Rejection, Request, Signable};
 
 use crate::partial::SigningRoots;
 use crate::{Content, Duty, DutyKind, Reason, Signed};
@@ -21,27 +21,27 @@ pub(crate) enum PermitStatus {
     /// The permit has been requested.
     Asked,
     /// The ledger could not write. The request is repeated at `ask_at`, which is `None` if the permit would come too late.
-    Unavailable { ask_at: Option<Time>, refusal: Refusal },
+    Unavailable { ask_at: Option<Time>, rejection: Rejection },
     /// This node may sign nothing slashable at the moment. The permit is requested as soon as that changes.
     Withheld(Reason),
     /// The decision does not fit its duty: more peers are Byzantine than the cluster tolerates, or the operators have configured their
     /// nodes differently. No permit is requested.
     Refused(Reason),
     /// The engine has refused each validator itself, and the ledger has recorded nothing.
-    Denied(BTreeMap<GroupKey, Refusal>),
+    Denied(BTreeMap<GroupKey, Rejection>),
     /// The ledger has recorded `roots`, so signatures over them may leave the process. `refused` has the validators that may not sign,
     /// each with the reason, or with `None` if its permit was granted and then revoked.
-    Granted { roots: BTreeMap<GroupKey, Root>, refused: BTreeMap<GroupKey, Option<Refusal>> },
+    Granted { roots: BTreeMap<GroupKey, Root>, refused: BTreeMap<GroupKey, Option<Rejection>> },
 }
 
 impl PermitStatus {
     /// The status after the ledger's response. A validator client waits for the duty until `answer_by`.
-    pub(crate) fn from_permit(permit: Result<Permit, Refusal>, now: Time, answer_by: Time) -> PermitStatus {
+    pub(crate) fn from_permit(permit: Result<Permit, Rejection>, now: Time, answer_by: Time) -> PermitStatus {
         let again = now.plus_ms(RETRY_MS);
         match permit {
-            Err(refusal) => {
+            Err(rejection) => {
                 let ask_at = if again < answer_by { Some(again) } else { None };
-                PermitStatus::Unavailable { ask_at, refusal }
+                PermitStatus::Unavailable { ask_at, rejection }
             }
             Ok(permit) => PermitStatus::Granted {
                 roots: permit.granted().iter().map(|item| (item.key, item.signing_root)).collect(),
@@ -78,16 +78,19 @@ impl PermitStatus {
 }
 
 /// The reason to refuse a value that the ledger has refused for these validators, and the most serious of the refusals.
-pub(crate) fn why_refused(refused: &[(GroupKey, Refusal)]) -> (Reason, Option<&Refusal>) {
-    let find = |is_meant: fn(&Refusal) -> bool| {
-        refused.iter().map(|(_, refusal)| refusal).find(|refusal| is_meant(refusal))
+pub(crate) fn why_refused(refused: &[(GroupKey, Rejection)]) -> (Reason, Option<&Rejection>) {
+    let find = |is_meant: fn(&Rejection) -> bool| {
+        refused.iter().map(|(_, rejection)| rejection).find(|rejection| is_meant(rejection))
     };
-    let unavailable = find(|refusal| matches!(refusal, Refusal::StoreFailed { .. } | Refusal::LedgerClosed));
-    let expired = find(|refusal| matches!(refusal, Refusal::SharesExpired { .. }));
+    let unavailable =
+        find(|rejection| matches!(rejection, Rejection::StoreFailed { .. } | Rejection::LedgerClosed));
+    let expired = find(|rejection| matches!(rejection, Rejection::SharesExpired { .. }));
     match (unavailable, expired) {
         (Some(_), _) => (Reason::LedgerUnavailable, unavailable),
         (None, Some(_)) => (Reason::SharesExpired, expired),
-        (None, None) => (Reason::LedgerRefusesValue, find(Refusal::is_slashable).or_else(|| find(|_| true))),
+        (None, None) => {
+            (Reason::LedgerRefusesValue, find(Rejection::is_slashable).or_else(|| find(|_| true)))
+        }
     }
 }
 
@@ -177,19 +180,19 @@ mod tests {
 
     #[test]
     fn the_worst_refusal_is_told_whichever_validator_it_is_of() {
-        let below = Refusal::SlotBelowFloor { slot: Slot(1), floor: Slot(2) };
-        let double = Refusal::ConflictingBlock { slot: Slot(1) };
-        let expired = Refusal::SharesExpired { last_epoch: Epoch(3) };
-        let closed = Refusal::LedgerClosed;
+        let below = Rejection::SlotBelowFloor { slot: Slot(1), floor: Slot(2) };
+        let double = Rejection::ConflictingBlock { slot: Slot(1) };
+        let expired = Rejection::SharesExpired { last_epoch: Epoch(3) };
+        let closed = Rejection::LedgerClosed;
         let mut refused = vec![];
-        for (refusal, reason) in [
+        for (rejection, reason) in [
             (below, Reason::LedgerRefusesValue),
             (double, Reason::LedgerRefusesValue),
             (expired, Reason::SharesExpired),
             (closed, Reason::LedgerUnavailable),
         ] {
-            refused.push((key(1), refusal.clone()));
-            assert_eq!(why_refused(&refused), (reason, Some(&refusal)));
+            refused.push((key(1), rejection.clone()));
+            assert_eq!(why_refused(&refused), (reason, Some(&rejection)));
         }
     }
 
@@ -197,8 +200,8 @@ mod tests {
     fn a_ledger_that_cannot_write_is_asked_again_while_a_client_waits() {
         let again = Time(0).plus_ms(RETRY_MS);
         for (answer_by, expected) in [(Time(again.0 + 1), Some(again)), (again, None)] {
-            let status = PermitStatus::from_permit(Err(Refusal::LedgerClosed), Time(0), answer_by);
-            let PermitStatus::Unavailable { ask_at, refusal: Refusal::LedgerClosed } = status else {
+            let status = PermitStatus::from_permit(Err(Rejection::LedgerClosed), Time(0), answer_by);
+            let PermitStatus::Unavailable { ask_at, rejection: Rejection::LedgerClosed } = status else {
                 panic!("{status:?}")
             };
             assert_eq!(ask_at, expected);

@@ -190,7 +190,7 @@ impl DutyState {
 #[cfg(test)]
 mod tests {
     use eth::Slot;
-    use slashing::Refusal;
+    use slashing::Rejection;
 
     use super::*;
     use crate::{DutyKind, Reason};
@@ -206,7 +206,10 @@ mod tests {
             (Phase::Agreeing, true),
             (Phase::Decided(PermitStatus::Withheld(Reason::RunTwice)), true),
             (
-                Phase::Decided(PermitStatus::Unavailable { ask_at: None, refusal: Refusal::LedgerClosed }),
+                Phase::Decided(PermitStatus::Unavailable {
+                    ask_at: None,
+                    rejection: Rejection::LedgerClosed,
+                }),
                 true,
             ),
             (Phase::Decided(PermitStatus::Refused(Reason::WrongSlot)), false),

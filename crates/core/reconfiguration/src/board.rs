@@ -13,7 +13,7 @@ use crate::end::{Ends, reports_needed};
 use crate::entry::{Entry, State};
 use crate::in_effect::InEffect;
 use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
-use crate::refusal::Refusal;
+use crate::rejection::Rejection;
 use crate::statement::{Body, Id, Kind, Statement, Suggestion};
 
 /// What a node has to do for a suggestion. The board keeps returning the same action until the node reports the result.
@@ -169,7 +169,7 @@ impl Board {
     ///
     /// # Errors
     /// The statement is invalid, exceeds a limit, or is about a suggestion that this node does not have.
-    pub fn take(&mut self, statement: Statement, now: u64) -> Result<bool, Refusal> {
+    pub fn take(&mut self, statement: Statement, now: u64) -> Result<bool, Rejection> {
         let id = statement.id();
         let kind = statement.kind();
         let operator = PeerIndex(statement.operator);
@@ -177,13 +177,13 @@ impl Board {
             return Ok(false);
         }
         if !self.is_authentic(&statement) {
-            return Err(Refusal::Forged);
+            return Err(Rejection::Forged);
         }
         if let Body::Suggestion(suggestion) = &statement.body {
             let entry = self.new_entry(id, operator, suggestion, now)?;
             self.entries.insert(id, entry);
         }
-        let entry = self.entries.get_mut(&id).ok_or(Refusal::Unknown)?;
+        let entry = self.entries.get_mut(&id).ok_or(Rejection::Unknown)?;
         check_statement_allowed(entry, operator, &statement.body)?;
         entry.statements.insert((kind, operator), statement);
         Ok(true)
@@ -199,7 +199,7 @@ impl Board {
     ///
     /// # Errors
     /// The change is impossible, or exceeds a limit.
-    pub fn suggest(&mut self, content: Content, now: u64, lifetime_s: u64) -> Result<Statement, Refusal> {
+    pub fn suggest(&mut self, content: Content, now: u64, lifetime_s: u64) -> Result<Statement, Rejection> {
         let expires = now.saturating_add(lifetime_s);
         self.sign_and_add(Body::Suggestion(Suggestion { created: now, expires, content }), now)
     }
@@ -208,13 +208,13 @@ impl Board {
     ///
     /// # Errors
     /// The suggestion is closed, or does not need this operator. Also fails if the operator has already approved a conflicting suggestion.
-    pub fn check_approval(&self, id: Id, now: u64) -> Result<(), Refusal> {
-        let entry = self.entries.get(&id).ok_or(Refusal::Unknown)?;
+    pub fn check_approval(&self, id: Id, now: u64) -> Result<(), Rejection> {
+        let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
         if !entry.needed.operators.contains(&self.me) {
-            return Err(Refusal::NotAsked);
+            return Err(Rejection::NotAsked);
         }
         if !matches!(entry.state(now), State::Open | State::Agreed) || entry.against().contains(&self.me) {
-            return Err(Refusal::Closed);
+            return Err(Rejection::Closed);
         }
         self.check_conflicts(entry.content(), Some(id), now)
     }
@@ -223,8 +223,8 @@ impl Board {
     /// suggestion `except`.
     ///
     /// # Errors
-    /// [`Refusal::Conflict`].
-    pub fn check_conflicts(&self, content: &Content, except: Option<Id>, now: u64) -> Result<(), Refusal> {
+    /// [`Rejection::Conflict`].
+    pub fn check_conflicts(&self, content: &Content, except: Option<Id>, now: u64) -> Result<(), Rejection> {
         // An exit is always allowed, because it may be the only way out of a change that has gone wrong.
         if content.publishes_exits() {
             return Ok(());
@@ -234,7 +234,7 @@ impl Board {
                 && self.is_committed_to(other, content, now)
                 && other.content().conflicts_with(content)
             {
-                return Err(Refusal::Conflict(other.id.to_string()));
+                return Err(Rejection::Conflict(other.id.to_string()));
             }
         }
         Ok(())
@@ -269,7 +269,7 @@ impl Board {
     ///
     /// # Errors
     /// As [`Board::check_approval`].
-    pub fn approve(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
+    pub fn approve(&mut self, id: Id, now: u64) -> Result<Statement, Rejection> {
         self.check_approval(id, now)?;
         self.note_consent(id);
         self.sign_and_add(Body::Approval(id), now)
@@ -289,19 +289,19 @@ impl Board {
     /// Signs a statement that this node's operator declines the suggestion. If the author declines, the suggestion is withdrawn.
     ///
     /// # Errors
-    /// - [`Refusal::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the new lock.
-    /// - [`Refusal::Closed`]: the suggestion has ended in another way.
-    /// - [`Refusal::Unknown`]: the board lacks the suggestion.
-    /// - [`Refusal::NotAsked`]: this operator has no say in the change.
-    pub fn decline(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
-        let entry = self.entries.get(&id).ok_or(Refusal::Unknown)?;
+    /// - [`Rejection::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the new lock.
+    /// - [`Rejection::Closed`]: the suggestion has ended in another way.
+    /// - [`Rejection::Unknown`]: the board lacks the suggestion.
+    /// - [`Rejection::NotAsked`]: this operator has no say in the change.
+    pub fn decline(&mut self, id: Id, now: u64) -> Result<Statement, Rejection> {
+        let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
         let has_acted = entry.has(Kind::Signatures, self.me) || entry.has(Kind::Changed, self.me);
         let state = entry.state(now);
         if has_acted || state == State::Done {
-            return Err(Refusal::TooLate);
+            return Err(Rejection::TooLate);
         }
         if !matches!(state, State::Open | State::Agreed) {
-            return Err(Refusal::Closed);
+            return Err(Rejection::Closed);
         }
         self.sign_and_add(Body::Decline(id), now)
     }
@@ -310,23 +310,23 @@ impl Board {
     ///
     /// # Errors
     /// The suggestion is unknown, or does not need this operator.
-    pub fn fail(&mut self, id: Id, now: u64) -> Result<Statement, Refusal> {
+    pub fn fail(&mut self, id: Id, now: u64) -> Result<Statement, Rejection> {
         self.sign_and_add(Body::Failure(id), now)
     }
 
     /// Signs a statement that hands this node's partial signatures to its peers.
     ///
     /// # Errors
-    /// - [`Refusal::Closed`]: the suggestion is not in the state [`State::Agreed`], or this operator has not approved it on this machine.
-    /// - [`Refusal::Misplaced`]: the number of signatures does not match the suggestion's validators.
+    /// - [`Rejection::Closed`]: the suggestion is not in the state [`State::Agreed`], or this operator has not approved it on this machine.
+    /// - [`Rejection::Misplaced`]: the number of signatures does not match the suggestion's validators.
     pub fn release(
         &mut self,
         id: Id,
         signatures: Vec<SignatureBytes>,
         now: u64,
-    ) -> Result<Statement, Refusal> {
+    ) -> Result<Statement, Rejection> {
         if !self.entries.get(&id).is_some_and(|entry| self.may_act(entry, now)) {
-            return Err(Refusal::Closed);
+            return Err(Rejection::Closed);
         }
         self.sign_and_add(Body::Signatures { id, signatures }, now)
     }
@@ -340,7 +340,7 @@ impl Board {
         id: Id,
         last_epoch: Option<Epoch>,
         now: u64,
-    ) -> Result<Statement, Refusal> {
+    ) -> Result<Statement, Rejection> {
         self.finish(id);
         self.sign_and_add(Body::Changed { id, last_epoch }, now)
     }
@@ -468,7 +468,7 @@ impl Board {
     }
 
     /// Signs a statement for this node's operator, and adds it to the board.
-    fn sign_and_add(&mut self, body: Body, now: u64) -> Result<Statement, Refusal> {
+    fn sign_and_add(&mut self, body: Body, now: u64) -> Result<Statement, Rejection> {
         let statement = Statement::sign(self.lock.lock_hash, self.me, body, &self.key);
         let _was_newly_added = self.take(statement.clone(), now)?;
         Ok(statement)
@@ -481,7 +481,7 @@ impl Board {
         author: PeerIndex,
         suggestion: &Suggestion,
         now: u64,
-    ) -> Result<Entry, Refusal> {
+    ) -> Result<Entry, Rejection> {
         let Suggestion { created, expires, content } = suggestion;
         let is_dated_ahead = *created > now.saturating_add(CLOCK_TOLERANCE_S);
         let has_valid_lifetime =
@@ -491,10 +491,10 @@ impl Board {
         // case, enforce neither the times nor the quota.
         if self.ceremony != Some(id) {
             if !is_timely {
-                return Err(Refusal::Time);
+                return Err(Rejection::Time);
             }
             if self.entries.values().filter(|entry| entry.author == author).count() >= PER_AUTHOR {
-                return Err(Refusal::TooMany);
+                return Err(Rejection::TooMany);
             }
         }
         Ok(Entry {
@@ -535,13 +535,13 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 /// Checks that the operator may make this statement about the suggestion.
 ///
 /// A `Signatures` statement is large, so it is allowed only after enough operators have approved. The same rule applies to `Changed`.
-fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Refusal> {
+fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Rejection> {
     // An author does not have to be a required approver to suggest or withdraw their own change.
     let is_author_suggesting_or_withdrawing =
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
     let may_speak = is_author_suggesting_or_withdrawing || entry.needed.operators.contains(&operator);
     if !may_speak {
-        return Err(Refusal::NotAsked);
+        return Err(Rejection::NotAsked);
     }
     let content = entry.content();
     let is_expected = match body {
@@ -553,5 +553,5 @@ fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> R
         Body::Changed { .. } => content.changes_lock() && entry.has_reached_enough_approvals(),
         _ => true,
     };
-    if is_expected { Ok(()) } else { Err(Refusal::Misplaced) }
+    if is_expected { Ok(()) } else { Err(Rejection::Misplaced) }
 }

@@ -15,7 +15,7 @@ use crate::limits::{
     ADDRESS_CHARACTERS, ADDRESSES, CLOCK_TOLERANCE_S, GROUPS, NEW_VALIDATORS, NEWCOMERS,
     RECIPIENT_CHARACTERS, VALIDATORS,
 };
-use crate::refusal::Refusal;
+use crate::rejection::Rejection;
 
 /// A change of a cluster. Validators and operators are named by their positions in the lock, from 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,7 +123,7 @@ impl Newcomer {
     ///
     /// # Errors
     /// The ENR is invalid, there are too many addresses, or an address is too long or has a forbidden character.
-    pub fn enr(&self) -> Result<Enr, Refusal> {
+    pub fn enr(&self) -> Result<Enr, Rejection> {
         let is_plain = |address: &String| {
             let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ".-_:/[]%".contains(letter);
             address.len() <= ADDRESS_CHARACTERS && address.chars().all(is_allowed)
@@ -257,7 +257,7 @@ impl Content {
     ///
     /// # Errors
     /// The change adds too many validators or operators, or a newcomer is invalid.
-    pub fn ceremony(&self) -> Result<Option<dkg::Change>, Refusal> {
+    pub fn ceremony(&self) -> Result<Option<dkg::Change>, Rejection> {
         let peers = |operators: &[u8]| operators.iter().copied().map(PeerIndex).collect();
         Ok(Some(match self {
             Content::Fees { .. }
@@ -287,7 +287,7 @@ impl Content {
     ///
     /// # Errors
     /// The change is impossible.
-    pub fn new_definition(&self, lock: &Lock) -> Result<Option<Definition>, Refusal> {
+    pub fn new_definition(&self, lock: &Lock) -> Result<Option<Definition>, Rejection> {
         Ok(self.check_ceremony(lock)?.map(|(definition, _)| definition))
     }
 
@@ -297,7 +297,7 @@ impl Content {
     ///
     /// # Errors
     /// The change is impossible for this lock, or exceeds a limit.
-    pub fn check(&self, lock: &Lock, created: u64) -> Result<Needed, Refusal> {
+    pub fn check(&self, lock: &Lock, created: u64) -> Result<Needed, Rejection> {
         if let Some((_, dealers)) = self.check_ceremony(lock)? {
             return Ok(Needed { count: dealers.len(), operators: dealers.into_iter().collect() });
         }
@@ -311,7 +311,7 @@ impl Content {
 
     /// Checks a change that sets fees or exits validators. The listed validators must be valid, and the other fields must be well formed.
     /// `created` is the time of the suggestion, in Unix seconds.
-    fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Refusal> {
+    fn check_fees_or_exits(&self, lock: &Lock, created: u64) -> Result<(), Rejection> {
         let validator_positions = self.validator_positions();
         check_validator_positions(&validator_positions, lock)?;
         if let Content::ExitFiles { recipient: encryption_key, .. } = self {
@@ -366,7 +366,7 @@ impl Content {
 
     /// Checks the change's ceremony, if the change needs one. Returns the new cluster definition, and the operators whose shares take part.
     /// Returns `None` for a change without a ceremony.
-    fn check_ceremony(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Refusal> {
+    fn check_ceremony(&self, lock: &Lock) -> Result<Option<(Definition, Vec<PeerIndex>)>, Rejection> {
         let Some(change) = self.ceremony()? else { return Ok(None) };
         if let Content::RemoveOperators { leaving, helping, .. } = self {
             // A helper is a leaving operator that still takes part in the ceremony.
@@ -386,7 +386,7 @@ impl Content {
 }
 
 /// Checks the validators that a change names. Their count must be within the limits. Each must appear only once, and must be in the lock.
-fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Refusal> {
+fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Rejection> {
     if positions.is_empty() || positions.len() > VALIDATORS {
         return Err(impossible(format!("a suggestion must cover 1 to {VALIDATORS} validators")));
     }
@@ -397,7 +397,7 @@ fn check_validator_positions(positions: &[u32], lock: &Lock) -> Result<(), Refus
 }
 
 /// Checks an encryption key's length and characters. Operators encrypt their partial exit signatures to this key.
-fn check_encryption_key(key: &str) -> Result<(), Refusal> {
+fn check_encryption_key(key: &str) -> Result<(), Rejection> {
     if key.len() > RECIPIENT_CHARACTERS || !key.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Err(impossible("its key for encrypting the signatures is invalid"));
     }
@@ -405,7 +405,7 @@ fn check_encryption_key(key: &str) -> Result<(), Refusal> {
 }
 
 /// Checks a list of builders that was suggested at `created`, in Unix seconds.
-fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
+fn check_builders(list: &BuilderList, created: u64) -> Result<(), Rejection> {
     let is_undated = list.timestamp == 0;
     // The list with the latest timestamp wins, so a timestamp in the future would block later lists.
     let is_dated_ahead = list.timestamp > created.saturating_add(CLOCK_TOLERANCE_S);
@@ -420,7 +420,7 @@ fn check_builders(list: &BuilderList, created: u64) -> Result<(), Refusal> {
 /// Checks a change of fees. Each group assigns one fee recipient and one gas limit to a list of validators.
 ///
 /// The number of groups is limited, every group needs a validator, and no fee recipient may be the zero address.
-fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
+fn check_fees(groups: &[FeeGroup]) -> Result<(), Rejection> {
     let has_empty_group = groups.iter().any(|group| group.validators.is_empty());
     if groups.len() > GROUPS || has_empty_group {
         return Err(too_many_or_empty_fee_groups());
@@ -428,7 +428,7 @@ fn check_fees(groups: &[FeeGroup]) -> Result<(), Refusal> {
     reject_zero_address(groups.iter().map(|group| group.fee_recipient))
 }
 
-fn too_many_or_empty_fee_groups() -> Refusal {
+fn too_many_or_empty_fee_groups() -> Rejection {
     impossible(format!(
         "a suggestion can have at most {GROUPS} different fee recipient and gas limit combinations, and each must apply to \
         a validator"
@@ -436,7 +436,7 @@ fn too_many_or_empty_fee_groups() -> Refusal {
 }
 
 /// Checks the groups of new validators, and returns the addresses of each new validator.
-fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Refusal> {
+fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Rejection> {
     let count: u64 = groups.iter().map(|group| u64::from(group.count)).sum();
     if count > NEW_VALIDATORS as u64 || groups.iter().any(|group| group.count == 0) {
         return Err(impossible(format!("a suggestion can add 1 to {NEW_VALIDATORS} validators")));
@@ -450,7 +450,7 @@ fn new_addresses(groups: &[NewValidators]) -> Result<Vec<ValidatorAddresses>, Re
     Ok(groups.iter().flat_map(addresses_of_group).collect())
 }
 
-fn reject_zero_address(mut addresses: impl Iterator<Item = Address>) -> Result<(), Refusal> {
+fn reject_zero_address(mut addresses: impl Iterator<Item = Address>) -> Result<(), Rejection> {
     if addresses.any(|address| address.is_zero()) {
         return Err(impossible("no one controls the zero address, so the funds would be lost"));
     }
@@ -465,6 +465,6 @@ fn is_distinct<T: Ord>(items: &[T]) -> bool {
     items.iter().collect::<BTreeSet<_>>().len() == items.len()
 }
 
-fn impossible(why: impl Into<String>) -> Refusal {
-    Refusal::Impossible(why.into())
+fn impossible(why: impl Into<String>) -> Rejection {
+    Rejection::Impossible(why.into())
 }

@@ -13,7 +13,7 @@ use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
 use crate::content::Content;
-use crate::refusal::Refusal;
+use crate::rejection::Rejection;
 use crate::statement::{Body, Id, Statement};
 
 /// The most locks that a node asks about at once.
@@ -342,8 +342,8 @@ impl Ends {
     /// skipped. Returns whether at least one report was new.
     ///
     /// # Errors
-    /// [`Refusal::Forged`] if any statement is not a report or lacks its operator's signature. On error, nothing is added.
-    pub fn take(&mut self, reports: &[Statement]) -> Result<bool, Refusal> {
+    /// [`Rejection::Forged`] if any statement is not a report or lacks its operator's signature. On error, nothing is added.
+    pub fn take(&mut self, reports: &[Statement]) -> Result<bool, Rejection> {
         let verified = self.verify_reports(reports)?;
         Ok(self.merge_reports(verified))
     }
@@ -351,13 +351,13 @@ impl Ends {
     /// Verifies the reports, and groups them by the index of their lock in `self.locks`.
     ///
     /// Skips a report if its lock is unknown, if its change was abandoned, or if its epoch is impossibly late.
-    fn verify_reports(&self, reports: &[Statement]) -> Result<BTreeMap<usize, Reports>, Refusal> {
+    fn verify_reports(&self, reports: &[Statement]) -> Result<BTreeMap<usize, Reports>, Rejection> {
         let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
         for report in reports.iter().take(MAX_REPORTS_PER_MESSAGE) {
             let Some(lock_index) = self.locks.iter().position(|(lock, _)| lock.hash == report.lock) else {
                 continue;
             };
-            let Body::Changed { id, last_epoch } = report.body else { return Err(Refusal::Forged) };
+            let Body::Changed { id, last_epoch } = report.body else { return Err(Rejection::Forged) };
             let is_abandoned = self.void.contains(&id);
             let is_epoch_impossible = last_epoch.is_some_and(|epoch| epoch > LATEST_EPOCH);
             if is_abandoned || is_epoch_impossible {
@@ -371,7 +371,7 @@ impl Ends {
             let signer = lock.nodes.get(usize::from(report.operator));
             let is_valid = is_known || signer.is_some_and(|node| report.is_signed_by(node));
             if !is_valid {
-                return Err(Refusal::Forged);
+                return Err(Rejection::Forged);
             }
             let reports_of_lock = offered.entry(lock_index).or_default();
             reports_of_lock.by_key.insert(report_key, (end, report.clone()));
@@ -431,7 +431,7 @@ impl Ends {
     ///
     /// # Errors
     /// As [`Ends::take`].
-    pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Refusal> {
+    pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Rejection> {
         let mut is_new = self.take(&evidence.reports)?;
         // A request lists at most `MAX_ASKED_LOCKS` locks. An honest answer has at most one removal per lock, so ignore any further
         // removals.

@@ -37,7 +37,7 @@ mod end;
 mod entry;
 mod exchange;
 mod in_effect;
-mod refusal;
+mod rejection;
 mod statement;
 mod words;
 
@@ -48,5 +48,5 @@ pub use end::{End, Ends, Evidence, LockSummary, SharesTag};
 pub use entry::{Entry, State};
 pub use exchange::Question;
 pub use in_effect::InEffect;
-pub use refusal::Refusal;
+pub use rejection::Rejection;
 pub use statement::{Body, Id, Kind, Statement, Suggestion};

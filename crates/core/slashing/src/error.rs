@@ -3,7 +3,7 @@
 use error_help::{Explain, Explanation};
 use eth::Root;
 
-use crate::Refusal;
+use crate::Rejection;
 
 /// Opening, importing or maintaining a ledger failed.
 #[derive(Debug, thiserror::Error)]
@@ -11,8 +11,8 @@ use crate::Refusal;
 pub enum Error {
     /// The store could not be read or written.
     Store(#[from] StoreError),
-    /// The ledger refused to work at all (see [`Refusal::LedgerClosed`]).
-    Refused(#[from] Refusal),
+    /// The ledger refused to work at all (see [`Rejection::LedgerClosed`]).
+    Refused(#[from] Rejection),
     /// The interchange file is not valid EIP-3076 JSON.
     Malformed(String),
     /// The interchange file has another format version.

@@ -4,7 +4,7 @@ use cluster::GroupKey;
 use eth::{Epoch, Root, Slot};
 use serde::{Deserialize, Serialize};
 
-use crate::{Interchange, Refusal, Signable, SignedAttestation, SignedBlock, ValidatorHistory, Watermark};
+use crate::{Interchange, Rejection, Signable, SignedAttestation, SignedBlock, ValidatorHistory, Watermark};
 
 /// The point at which a ledger's key shares expire. From then on, new key shares sign for the same validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,12 +51,12 @@ impl Handover {
     }
 
     /// Refuses a message whose epoch is after the last epoch of the old key shares.
-    pub(crate) fn check(self, what: Signable) -> Result<(), Refusal> {
+    pub(crate) fn check(self, what: Signable) -> Result<(), Rejection> {
         // The new shares sign in all epochs after the handover, and have their own ledgers. If the old shares also signed in such an epoch,
         // no ledger would notice a slashable conflict between the two signatures.
         let epoch = Watermark::of(what).epoch(self.slots_per_epoch);
         if epoch > self.last_epoch {
-            return Err(Refusal::SharesExpired { last_epoch: self.last_epoch });
+            return Err(Rejection::SharesExpired { last_epoch: self.last_epoch });
         }
         Ok(())
     }

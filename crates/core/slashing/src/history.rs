@@ -6,7 +6,7 @@
 
 use eth::{Epoch, Root, Slot};
 
-use crate::{Floor, Record, Refusal, Signable, Watermark};
+use crate::{Floor, Record, Rejection, Signable, Watermark};
 
 /// How many of a validator's newest attestations are kept in full. At one attestation per epoch, they cover about 3.4 hours.
 pub const RETAINED_VOTES: usize = 32;
@@ -49,7 +49,7 @@ struct Proposal {
 
 impl History {
     /// Judges a message by the five conditions of EIP-3076.
-    pub(crate) fn check(&self, what: Signable, signing_root: Root) -> Result<Novelty, Refusal> {
+    pub(crate) fn check(&self, what: Signable, signing_root: Root) -> Result<Novelty, Rejection> {
         match what {
             Signable::Attestation { source, target } => {
                 self.check_attestation(SignedAttestation { target, source, signing_root: Some(signing_root) })
@@ -59,11 +59,14 @@ impl History {
     }
 
     /// Checks an attestation against conditions 3 to 5 of EIP-3076: no double vote, no surround vote, and nothing below the floor.
-    fn check_attestation(&self, vote: SignedAttestation) -> Result<Novelty, Refusal> {
+    fn check_attestation(&self, vote: SignedAttestation) -> Result<Novelty, Rejection> {
         check_in_range(vote.source.0)?;
         check_in_range(vote.target.0)?;
         if vote.source > vote.target {
-            return Err(Refusal::SourceAfterTarget { source_epoch: vote.source, target_epoch: vote.target });
+            return Err(Rejection::SourceAfterTarget {
+                source_epoch: vote.source,
+                target_epoch: vote.target,
+            });
         }
         // Check for conflicts even if this attestation is already recorded. It may have been recorded but never signed. If an import has
         // since added a conflicting record, signing it now could get the validator slashed.
@@ -80,28 +83,28 @@ impl History {
     }
 
     /// Refuses an attestation that could be slashable together with a pruned attestation.
-    fn check_vote_floor(&self, vote: SignedAttestation) -> Result<(), Refusal> {
+    fn check_vote_floor(&self, vote: SignedAttestation) -> Result<(), Rejection> {
         let Some(floor) = self.floor.vote else { return Ok(()) };
         if vote.source < floor.source {
-            return Err(Refusal::SourceBelowFloor { source_epoch: vote.source, floor: floor.source });
+            return Err(Rejection::SourceBelowFloor { source_epoch: vote.source, floor: floor.source });
         }
         if vote.target <= floor.target {
-            return Err(Refusal::TargetBelowFloor { target_epoch: vote.target, floor: floor.target });
+            return Err(Rejection::TargetBelowFloor { target_epoch: vote.target, floor: floor.target });
         }
         Ok(())
     }
 
     /// Checks a block against conditions 1 and 2 of EIP-3076: no double proposal, and nothing at or below the floor.
-    fn check_block(&self, block: Proposal) -> Result<Novelty, Refusal> {
+    fn check_block(&self, block: Proposal) -> Result<Novelty, Rejection> {
         check_in_range(block.slot.0)?;
         if self.blocks.iter().any(|earlier| earlier.slot == block.slot && *earlier != block) {
-            return Err(Refusal::ConflictingBlock { slot: block.slot });
+            return Err(Rejection::ConflictingBlock { slot: block.slot });
         }
         if self.blocks.binary_search(&block).is_ok() {
             return Ok(Novelty::Repeated);
         }
         match self.floor.block {
-            Some(floor) if block.slot <= floor => Err(Refusal::SlotBelowFloor { slot: block.slot, floor }),
+            Some(floor) if block.slot <= floor => Err(Rejection::SlotBelowFloor { slot: block.slot, floor }),
             _ => Ok(Novelty::New),
         }
     }
@@ -201,14 +204,14 @@ impl History {
     /// Checks `record` against each retained record, and returns the first slashing condition that is broken. The floor is ignored.
     ///
     /// Signing roots are not compared, so even an identical record counts as a conflict.
-    pub(crate) fn conflict(&self, record: &Record) -> Option<Refusal> {
+    pub(crate) fn conflict(&self, record: &Record) -> Option<Rejection> {
         self.conflict_with(record, |_| true)
     }
 
     /// Like [`conflict`](History::conflict), but reports a conflict only if the two messages certainly differ. If two records have the same
     /// epochs or slot, only their signing roots can tell them apart. So if either root is missing, the records may describe the same
     /// message.
-    pub(crate) fn certain_conflict(&self, record: &Record) -> Option<Refusal> {
+    pub(crate) fn certain_conflict(&self, record: &Record) -> Option<Rejection> {
         let is_different_message = |held: &Record| {
             let roots_differ = match (held.signing_root, record.signing_root) {
                 (Some(held_root), Some(new_root)) => held_root != new_root,
@@ -220,18 +223,18 @@ impl History {
     }
 
     /// Returns the slashing condition that `record` breaks, if any. Compares it only with the records that `is_compared` accepts.
-    fn conflict_with(&self, record: &Record, is_compared: impl Fn(&Record) -> bool) -> Option<Refusal> {
+    fn conflict_with(&self, record: &Record, is_compared: impl Fn(&Record) -> bool) -> Option<Rejection> {
         if let Signable::Attestation { source, target } = record.what
             && source > target
         {
-            return Some(Refusal::SourceAfterTarget { source_epoch: source, target_epoch: target });
+            return Some(Rejection::SourceAfterTarget { source_epoch: source, target_epoch: target });
         }
         self.records().filter(is_compared).find_map(|held| broken_slashing_condition(&held, record))
     }
 }
 
 /// Returns the slashing condition that two records break together, if any.
-fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Refusal> {
+fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Rejection> {
     match (held.what, record.what) {
         (
             Signable::Attestation { source: earlier_source, target: earlier_target },
@@ -246,7 +249,7 @@ fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Refusal> 
             earlier.check_not_slashable_with(&new).err()
         }
         (Signable::Block { slot: earlier }, Signable::Block { slot }) if earlier == slot => {
-            Some(Refusal::ConflictingBlock { slot })
+            Some(Rejection::ConflictingBlock { slot })
         }
         _ => None,
     }
@@ -254,25 +257,25 @@ fn broken_slashing_condition(held: &Record, record: &Record) -> Option<Refusal> 
 
 impl SignedAttestation {
     /// Refuses `vote` if it forms a double vote or a surround vote with this attestation (condition 3 of EIP-3076).
-    fn check_not_slashable_with(&self, vote: &SignedAttestation) -> Result<(), Refusal> {
+    fn check_not_slashable_with(&self, vote: &SignedAttestation) -> Result<(), Rejection> {
         let earlier_source = self.source;
         let earlier_target = self.target;
         if vote.target == earlier_target {
-            return Err(Refusal::DoubleVote { target_epoch: earlier_target });
+            return Err(Rejection::DoubleVote { target_epoch: earlier_target });
         }
         if vote.source < earlier_source && earlier_target < vote.target {
-            return Err(Refusal::Surrounding { earlier_source, earlier_target });
+            return Err(Rejection::Surrounding { earlier_source, earlier_target });
         }
         if earlier_source < vote.source && vote.target < earlier_target {
-            return Err(Refusal::Surrounded { earlier_source, earlier_target });
+            return Err(Rejection::Surrounded { earlier_source, earlier_target });
         }
         Ok(())
     }
 }
 
 /// Refuses an epoch or a slot that is too large for any chain to reach.
-pub(crate) fn check_in_range(number: u64) -> Result<(), Refusal> {
-    if number >= UNREACHABLE { Err(Refusal::NumberOutOfRange { number }) } else { Ok(()) }
+pub(crate) fn check_in_range(number: u64) -> Result<(), Rejection> {
+    if number >= UNREACHABLE { Err(Rejection::NumberOutOfRange { number }) } else { Ok(()) }
 }
 
 /// Inserts the element into a sorted vector, unless the vector already contains it.

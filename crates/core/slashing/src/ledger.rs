@@ -12,8 +12,8 @@ use eth::Root;
 
 use crate::history::{History, Novelty};
 use crate::{
-    Batch, Behind, DutyId, Error, Floor, Handover, Item, Permit, Present, Record, Refusal, Request, Signable,
-    Store, Watermark,
+    Batch, Behind, DutyId, Error, Floor, Handover, Item, Permit, Present, Record, Rejection, Request,
+    Signable, Store, Watermark,
 };
 
 pub use import::{Conflict, Imported, Strategy};
@@ -162,9 +162,9 @@ impl<S: Store> Ledger<S> {
     /// and needs no write.
     ///
     /// # Errors
-    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: nothing is granted. A refused item is not an error, but is listed in the
+    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: nothing is granted. A refused item is not an error, but is listed in the
     /// permit.
-    pub fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
+    pub fn permit(&mut self, request: Request) -> Result<Permit, Rejection> {
         self.require_open()?;
         // The loop updates the histories in memory before the disk has the records. After a panic, memory and disk would disagree. So mark
         // the ledger as closed until the loop has ended.
@@ -175,11 +175,11 @@ impl<S: Store> Ledger<S> {
         let mut batch = Batch::default();
         for item in request.items {
             if self.slashed.contains(&item.key) {
-                refused.push((item.key, Refusal::ValidatorSlashed));
+                refused.push((item.key, Rejection::ValidatorSlashed));
                 continue;
             }
             match self.check_item(duty, &item) {
-                Err(refusal) => refused.push((item.key, refusal)),
+                Err(rejection) => refused.push((item.key, rejection)),
                 Ok(Novelty::Repeated) => granted.push(item),
                 Ok(Novelty::New) => {
                     let record = self.record(&item);
@@ -197,8 +197,8 @@ impl<S: Store> Ledger<S> {
     /// Grants only the items that are already recorded, and silently drops the others. Nothing new is recorded.
     ///
     /// # Errors
-    /// [`Refusal::LedgerClosed`].
-    pub fn permit_again(&mut self, mut request: Request) -> Result<Permit, Refusal> {
+    /// [`Rejection::LedgerClosed`].
+    pub fn permit_again(&mut self, mut request: Request) -> Result<Permit, Rejection> {
         let duty = request.duty;
         request.items.retain(|item| self.check_item(duty, item) == Ok(Novelty::Repeated));
         self.permit(request)
@@ -208,7 +208,7 @@ impl<S: Store> Ledger<S> {
     /// items. Ignores whether validators are slashed.
     ///
     /// Nothing is recorded or reserved, so a later request for a permit may still be refused. A closed ledger refuses every item.
-    pub fn check(&self, request: &Request) -> Vec<Result<(), Refusal>> {
+    pub fn check(&self, request: &Request) -> Vec<Result<(), Rejection>> {
         let check_item = |item: &Item| {
             self.require_open()?;
             self.check_item(request.duty, item)?;
@@ -250,7 +250,7 @@ impl<S: Store> Ledger<S> {
     pub fn raise(&mut self, to: &[(GroupKey, Watermark)]) -> Result<(), Error> {
         let mut raised = Vec::new();
         for (key, watermark) in to {
-            let history = self.histories.get(key).ok_or(Refusal::UnknownValidator)?;
+            let history = self.histories.get(key).ok_or(Rejection::UnknownValidator)?;
             let floor = Floor::from(history.watermark().raised_to(*watermark));
             raised.push((*key, floor));
         }
@@ -376,9 +376,9 @@ impl<S: Store> Ledger<S> {
 
     /// Checks one item against its duty, two time limits, and the validator's history. One limit is the last epoch in which the key shares
     /// may sign (`handover`). The other is the current slot (`present`).
-    fn check_item(&self, duty: DutyId, item: &Item) -> Result<Novelty, Refusal> {
+    fn check_item(&self, duty: DutyId, item: &Item) -> Result<Novelty, Rejection> {
         check_matches_duty(duty, item.what)?;
-        let history = self.histories.get(&item.key).ok_or(Refusal::UnknownValidator)?;
+        let history = self.histories.get(&item.key).ok_or(Rejection::UnknownValidator)?;
         // The history allows a recorded message to be signed again. But an import can record a message that lies beyond the time limits. So
         // check the time limits first, even for a recorded message.
         if let Some(handover) = self.handover {
@@ -400,20 +400,20 @@ impl<S: Store> Ledger<S> {
     }
 
     /// Commits a batch. Marks the ledger as closed during the commit, so that it stays closed if the store fails or panics.
-    fn write(&mut self, batch: &Batch) -> Result<(), Refusal> {
+    fn write(&mut self, batch: &Batch) -> Result<(), Rejection> {
         self.require_open()?;
         if batch.is_empty() {
             return Ok(());
         }
         self.is_closed = true;
         invariants::assert_only_restricts(&self.histories, batch);
-        self.store.commit(batch).map_err(|error| Refusal::StoreFailed { cause: error.to_string() })?;
+        self.store.commit(batch).map_err(|error| Rejection::StoreFailed { cause: error.to_string() })?;
         self.is_closed = false;
         Ok(())
     }
 
-    fn require_open(&self) -> Result<(), Refusal> {
-        if self.is_closed { Err(Refusal::LedgerClosed) } else { Ok(()) }
+    fn require_open(&self) -> Result<(), Rejection> {
+        if self.is_closed { Err(Rejection::LedgerClosed) } else { Ok(()) }
     }
 }
 
@@ -441,10 +441,10 @@ fn skips_an_epoch(watermark: Watermark) -> bool {
 }
 
 /// Checks that the message is of the kind that the duty calls for. A block must also be for the duty's slot.
-fn check_matches_duty(duty: DutyId, what: Signable) -> Result<(), Refusal> {
+fn check_matches_duty(duty: DutyId, what: Signable) -> Result<(), Rejection> {
     let slot_matches = match what {
         Signable::Attestation { .. } => true,
         Signable::Block { slot } => slot == duty.slot,
     };
-    if what.kind() == duty.kind && slot_matches { Ok(()) } else { Err(Refusal::DutyMismatch) }
+    if what.kind() == duty.kind && slot_matches { Ok(()) } else { Err(Rejection::DutyMismatch) }
 }

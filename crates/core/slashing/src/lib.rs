@@ -38,7 +38,7 @@ mod ledger;
 mod permit;
 mod present;
 mod record;
-mod refusal;
+mod rejection;
 mod request;
 mod store;
 
@@ -51,6 +51,6 @@ pub use ledger::{Conflict, Imported, Inherited, Ledger, Strategy};
 pub use permit::Permit;
 pub use present::Present;
 pub use record::{AttestationEpochs, Behind, Floor, Record, Watermark};
-pub use refusal::Refusal;
+pub use rejection::Rejection;
 pub use request::{DutyId, Item, Kind, Request, Signable};
 pub use store::{Batch, Contents, Fault, MemoryStore, Store};

@@ -3,7 +3,7 @@
 use cluster::GroupKey;
 use serde::{Deserialize, Serialize};
 
-use crate::{DutyId, Item, Refusal};
+use crate::{DutyId, Item, Rejection};
 
 /// A ledger's answer: the items that it has recorded, and those that it refuses.
 ///
@@ -21,11 +21,11 @@ use crate::{DutyId, Item, Refusal};
 pub struct Permit {
     duty: DutyId,
     granted: Vec<Item>,
-    refused: Vec<(GroupKey, Refusal)>,
+    refused: Vec<(GroupKey, Rejection)>,
 }
 
 impl Permit {
-    pub(crate) fn new(duty: DutyId, granted: Vec<Item>, refused: Vec<(GroupKey, Refusal)>) -> Permit {
+    pub(crate) fn new(duty: DutyId, granted: Vec<Item>, refused: Vec<(GroupKey, Rejection)>) -> Permit {
         Permit { duty, granted, refused }
     }
 
@@ -40,7 +40,7 @@ impl Permit {
     }
 
     /// Returns each refused validator with the reason for the refusal, in the order of the request.
-    pub fn refused(&self) -> &[(GroupKey, Refusal)] {
+    pub fn refused(&self) -> &[(GroupKey, Rejection)] {
         &self.refused
     }
 }

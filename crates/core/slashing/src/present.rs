@@ -3,7 +3,7 @@
 
 use eth::{Epoch, Slot};
 
-use crate::{Refusal, Signable};
+use crate::{Rejection, Signable};
 
 /// The current slot, according to the wall clock.
 ///
@@ -20,7 +20,7 @@ pub struct Present {
 impl Present {
     /// Refuses a block if its slot is after the next slot. Refuses an attestation if its target is after the epoch of the next slot. The
     /// peers' clocks may be slightly ahead, so the next slot itself is allowed.
-    pub(crate) fn check(self, what: Signable) -> Result<(), Refusal> {
+    pub(crate) fn check(self, what: Signable) -> Result<(), Rejection> {
         let next_slot = Slot(self.slot.0.saturating_add(1));
         // The refusal names a slot. For an attestation, that is the first slot of the target epoch.
         let (is_too_far_ahead, slot_to_report) = match what {
@@ -31,7 +31,7 @@ impl Present {
             Signable::Block { slot } => (slot > next_slot, slot),
         };
         if is_too_far_ahead {
-            Err(Refusal::BeyondPresent { slot: slot_to_report, present: self.slot })
+            Err(Rejection::BeyondPresent { slot: slot_to_report, present: self.slot })
         } else {
             Ok(())
         }

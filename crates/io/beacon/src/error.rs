@@ -177,7 +177,7 @@ impl Error {
     }
 
     /// Whether every endpoint refused the content of the submission. Retrying is useless then.
-    pub fn is_refusal(&self) -> bool {
+    pub fn is_rejection(&self) -> bool {
         let refuses = |failure: &EndpointFailure| match failure.problem {
             Problem::Status { code, .. } => (400..500).contains(&code) && !matches!(code, 408 | 429),
             _ => false,
@@ -196,8 +196,8 @@ impl Error {
     }
 
     /// Whether an endpoint refused the content of the request. Another path or method may work.
-    pub(crate) fn has_refusal(&self) -> bool {
-        let refuses = |failure: &EndpointFailure| failure.problem.is_refusal();
+    pub(crate) fn has_rejection(&self) -> bool {
+        let refuses = |failure: &EndpointFailure| failure.problem.is_rejection();
         matches!(self, Error::Failed { failures, .. } if failures.iter().any(refuses))
     }
 
@@ -241,7 +241,7 @@ impl Problem {
     }
 
     /// Whether it refuses the content of the request. Another path or encoding may work.
-    pub(crate) fn is_refusal(&self) -> bool {
+    pub(crate) fn is_rejection(&self) -> bool {
         matches!(self, Problem::Status { code: 400..=499 | 501, .. })
             && !matches!(self, Problem::Status { code: 401 | 403 | 408 | 429, .. })
     }

@@ -8,7 +8,7 @@ use bls::HashedMessage;
 use cluster::GroupKey;
 use eth::{Epoch, Root, SignatureBytes, Spec};
 use futures::future::BoxFuture;
-use slashing::{Behind, Handover, Permit, Refusal, Watermark};
+use slashing::{Behind, Handover, Permit, Rejection, Watermark};
 
 use crate::keyring::OwnSignature;
 use crate::order::{Message, OrderedMessage};
@@ -85,23 +85,23 @@ impl CustodyHandle {
     }
 
     /// Returns what the ledger would answer now for each item of the request, without recording anything.
-    pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Refusal>> {
+    pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Rejection>> {
         let item_count = request.items.len();
         match (self.ask)(Request::Check(request)).await {
             Some(Answer::Checked(verdicts)) => verdicts,
-            _ => vec![Err(Refusal::LedgerClosed); item_count],
+            _ => vec![Err(Rejection::LedgerClosed); item_count],
         }
     }
 
     /// Asks the ledger to check and record a request, and returns the ledger's permit.
     ///
     /// # Errors
-    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed, and nothing is permitted. A refused item is not an error,
+    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed, and nothing is permitted. A refused item is not an error,
     /// but is listed in [`Permit::refused`].
-    pub async fn permit(&self, request: slashing::Request) -> Result<Permit, Refusal> {
+    pub async fn permit(&self, request: slashing::Request) -> Result<Permit, Rejection> {
         match (self.ask)(Request::Permit(request)).await {
             Some(Answer::Permit(permit)) => permit,
-            _ => Err(Refusal::LedgerClosed),
+            _ => Err(Rejection::LedgerClosed),
         }
     }
 
@@ -109,13 +109,13 @@ impl CustodyHandle {
     /// recorded on disk. This call records nothing.
     ///
     /// # Errors
-    /// [`Refusal::LedgerClosed`]: the disk has failed.
-    pub async fn permit_to_sign(&self, request: slashing::Request) -> Result<SigningPermit, Refusal> {
+    /// [`Rejection::LedgerClosed`]: the disk has failed.
+    pub async fn permit_to_sign(&self, request: slashing::Request) -> Result<SigningPermit, Rejection> {
         match (self.ask)(Request::PermitToSign(request)).await {
             Some(Answer::PermitToSign(permit)) => {
                 permit.map(|(granted, refused)| SigningPermit { granted, refused })
             }
-            _ => Err(Refusal::LedgerClosed),
+            _ => Err(Rejection::LedgerClosed),
         }
     }
 
@@ -137,11 +137,11 @@ impl CustodyHandle {
     /// then on, it refuses anything below the capped values.
     ///
     /// # Errors
-    /// [`Refusal::StoreFailed`] and [`Refusal::LedgerClosed`]: the disk failed.
-    pub async fn fast_forward(&self, seen: Vec<(GroupKey, Watermark)>) -> Result<Vec<Behind>, Refusal> {
+    /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed.
+    pub async fn fast_forward(&self, seen: Vec<(GroupKey, Watermark)>) -> Result<Vec<Behind>, Rejection> {
         match (self.ask)(Request::FastForward(seen)).await {
             Some(Answer::Behind(behind)) => behind,
-            _ => Err(Refusal::LedgerClosed),
+            _ => Err(Rejection::LedgerClosed),
         }
     }
 
@@ -149,10 +149,10 @@ impl CustodyHandle {
     ///
     /// # Errors
     /// The ledger cannot be opened.
-    pub async fn promised_handover(&self) -> Result<Option<Handover>, Refusal> {
+    pub async fn promised_handover(&self) -> Result<Option<Handover>, Rejection> {
         match (self.ask)(Request::PromisedHandover).await {
             Some(Answer::Handover(handover)) => Ok(handover),
-            _ => Err(Refusal::LedgerClosed),
+            _ => Err(Rejection::LedgerClosed),
         }
     }
 

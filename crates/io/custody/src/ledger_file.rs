@@ -361,7 +361,7 @@ fn require_registered<T>(validator: Option<T>) -> rusqlite::Result<T> {
 #[cfg(test)]
 mod tests {
     use eth::{Epoch, PublicKeyBytes, Slot};
-    use slashing::{DutyId, Item, Kind, Ledger, Permit, Refusal, Request};
+    use slashing::{DutyId, Item, Kind, Ledger, Permit, Rejection, Request};
 
     use super::*;
 
@@ -381,7 +381,7 @@ mod tests {
             .expect("fills");
         assert_eq!(refused.code(), "store_failed");
         assert!(refused.to_string().contains("ledger.sqlite"), "{refused}");
-        assert_eq!(vote(&mut ledger, full_at, 1).expect_err("closed"), Refusal::LedgerClosed);
+        assert_eq!(vote(&mut ledger, full_at, 1).expect_err("closed"), Rejection::LedgerClosed);
         let mut store = ledger.into_store();
         assert!(store.load().is_err() && store.commit(&Batch::default()).is_err(), "a broken store stays so");
         drop(store);
@@ -394,7 +394,7 @@ mod tests {
         assert_eq!(earlier.refused()[0].1.code(), "double_vote", "what was granted was");
     }
 
-    fn vote(ledger: &mut Ledger<SqliteStore>, target: u64, root: u8) -> Result<Permit, Refusal> {
+    fn vote(ledger: &mut Ledger<SqliteStore>, target: u64, root: u8) -> Result<Permit, Rejection> {
         let what = Signable::Attestation { source: Epoch(0), target: Epoch(target) };
         let items = vec![Item { key: KEY, what, signing_root: Root([root; 32]) }];
         ledger.permit(Request { duty: DutyId { slot: Slot(target * 32), kind: Kind::Attestation }, items })

@@ -14,7 +14,7 @@ use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use slashing::{
     AttestationEpochs, Behind, Error, FormerSignatures, Handover, Inherited, Ledger, Permit, Present,
-    Refusal, Request, Store, Watermark,
+    Rejection, Request, Store, Watermark,
 };
 use tokio::sync::{mpsc, oneshot};
 
@@ -27,10 +27,10 @@ use crate::permit::{LedgerStore, SigningPermit};
 const CAPACITY: usize = 256;
 
 pub(crate) enum Message {
-    Check(Request, oneshot::Sender<Vec<Result<(), Refusal>>>),
-    Permit(Request, oneshot::Sender<Result<Permit, Refusal>>),
-    PermitToSign(Request, oneshot::Sender<Result<SigningPermit, Refusal>>),
-    FastForward(Vec<(GroupKey, Watermark)>, oneshot::Sender<Result<Vec<Behind>, Refusal>>),
+    Check(Request, oneshot::Sender<Vec<Result<(), Rejection>>>),
+    Permit(Request, oneshot::Sender<Result<Permit, Rejection>>),
+    PermitToSign(Request, oneshot::Sender<Result<SigningPermit, Rejection>>),
+    FastForward(Vec<(GroupKey, Watermark)>, oneshot::Sender<Result<Vec<Behind>, Rejection>>),
     Command(Command, EpochClock, oneshot::Sender<Reply>),
     Slashed(BTreeSet<GroupKey>),
     Expire(Epoch),
@@ -142,7 +142,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             Message::Check(request, answer) => {
                 let verdicts = match &self.ledger {
                     Some(ledger) => ledger.check(&request),
-                    None => vec![Err(Refusal::LedgerClosed); request.items.len()],
+                    None => vec![Err(Rejection::LedgerClosed); request.items.len()],
                 };
                 let _ = answer.send(verdicts);
             }
@@ -186,8 +186,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
     }
 
     /// Asks the ledger for a permit. Remembers each validator's highest permitted epochs and slot, in case the ledger has to be reopened.
-    fn permit(&mut self, request: Request) -> Result<Permit, Refusal> {
-        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+    fn permit(&mut self, request: Request) -> Result<Permit, Rejection> {
+        let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         // The ledger forgets the slashed validators when it is reopened, so set them every time.
         ledger.set_slashed(self.slashed.clone());
         let permit = ledger.permit(request)?;
@@ -199,8 +199,8 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 
     /// Returns a signing permit for the requested items that the ledger has already recorded. Leaves out the items of slashed validators.
     /// Records nothing.
-    fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Refusal> {
-        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+    fn permit_to_sign(&mut self, request: Request) -> Result<SigningPermit, Rejection> {
+        let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         ledger.set_slashed(self.slashed.clone());
         S::permit_to_sign(ledger, request)
     }
@@ -213,11 +213,11 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         &mut self,
         mut seen: Vec<(GroupKey, Watermark)>,
         present: Present,
-    ) -> Result<Vec<Behind>, Refusal> {
+    ) -> Result<Vec<Behind>, Rejection> {
         for (_, mark) in &mut seen {
             *mark = cap_at_one_epoch_ahead(*mark, present);
         }
-        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+        let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
 
         // The write below might report a failure and still reach the disk. A retry would then no longer notice that the ledger was behind
         // `seen`. So before the write, save the affected validators in `unreported`.
@@ -225,7 +225,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
         insert_or_replace(&mut self.unreported, certainly_behind);
         // `reconcile` stores `seen`. It returns the validators for which the ledger is certainly or possibly behind. The certain cases are
         // already in `unreported`, so add only the possible ones.
-        let reconciled = ledger.reconcile(&seen).map_err(refusal)?;
+        let reconciled = ledger.reconcile(&seen).map_err(rejection)?;
         let possibly_behind = reconciled.into_iter().filter(|behind| !behind.is_ledger_behind());
         self.unreported.extend(possibly_behind);
         for (key, mark) in seen {
@@ -236,7 +236,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 
     /// Executes a ceremony's command, which may set or withdraw the last epoch in which the key shares may sign.
     fn execute(&mut self, command: Command, clock: &EpochClock) -> Result<Reply, Error> {
-        let ledger = self.ledger.as_mut().ok_or(Refusal::LedgerClosed)?;
+        let ledger = self.ledger.as_mut().ok_or(Rejection::LedgerClosed)?;
         // `expiry` is set once there is proof that the cluster lock was replaced. From then on, the last signing epoch is permanent, and no
         // command can withdraw it.
         let reply = match self.expiry {
@@ -355,9 +355,9 @@ fn raise_watermark(watermarks: &mut BTreeMap<GroupKey, Watermark>, key: GroupKey
     *stored = stored.raised_to(mark);
 }
 
-fn refusal(error: Error) -> Refusal {
+fn rejection(error: Error) -> Rejection {
     match error {
-        Error::Refused(refusal) => refusal,
-        error => Refusal::StoreFailed { cause: error.to_string() },
+        Error::Refused(rejection) => rejection,
+        error => Rejection::StoreFailed { cause: error.to_string() },
     }
 }

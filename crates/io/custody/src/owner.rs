@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use cluster::GroupKey;
 use eth::{Root, Spec};
 use futures::FutureExt;
-use slashing::{DutyId, Item, Ledger, Refusal};
+use slashing::{DutyId, Item, Ledger, Rejection};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::epoch_clock::EpochClock;
@@ -88,15 +88,15 @@ impl Custody {
     /// Executes a command of a ceremony.
     pub async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
         let reply = self.state.ask(|answer| Message::Command(command, clock, answer)).await;
-        reply.unwrap_or_else(|| Reply::Refused(Refusal::LedgerClosed.to_string()))
+        reply.unwrap_or_else(|| Reply::Refused(Rejection::LedgerClosed.to_string()))
     }
 
     /// Returns one page of the ledger's signing histories.
     ///
     /// # Errors
     /// The ledger cannot be opened.
-    pub async fn page(&self, request: PageRequest) -> Result<Page, Refusal> {
-        self.state.ask(|answer| Message::Page(request, answer)).await.ok_or(Refusal::LedgerClosed)
+    pub async fn page(&self, request: PageRequest) -> Result<Page, Rejection> {
+        self.state.ask(|answer| Message::Page(request, answer)).await.ok_or(Rejection::LedgerClosed)
     }
 
     /// Waits until the ledger's thread has ended.

@@ -2,7 +2,7 @@
 //! is not enough, because it may come from an in-memory ledger.
 
 use cluster::GroupKey;
-use slashing::{Item, Ledger, MemoryStore, Permit, Refusal, Request, Store};
+use slashing::{Item, Ledger, MemoryStore, Permit, Rejection, Request, Store};
 
 use crate::SqliteStore;
 
@@ -22,7 +22,7 @@ use crate::SqliteStore;
 #[must_use = "an unused permit is a missed duty"]
 pub struct SigningPermit {
     pub(crate) granted: Vec<Item>,
-    pub(crate) refused: Vec<(GroupKey, Refusal)>,
+    pub(crate) refused: Vec<(GroupKey, Rejection)>,
 }
 
 impl SigningPermit {
@@ -38,7 +38,7 @@ impl SigningPermit {
     }
 
     /// The validators that may not sign, and the reasons.
-    pub fn refused(&self) -> &[(GroupKey, Refusal)] {
+    pub fn refused(&self) -> &[(GroupKey, Rejection)] {
         &self.refused
     }
 }
@@ -48,12 +48,12 @@ pub trait LedgerStore: Store + Sized {
     /// Returns a signing permit for those items that are already recorded on disk. Records nothing new.
     ///
     /// # Errors
-    /// [`Refusal::LedgerClosed`].
-    fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal>;
+    /// [`Rejection::LedgerClosed`].
+    fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Rejection>;
 }
 
 impl LedgerStore for SqliteStore {
-    fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
+    fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Rejection> {
         // Find the validators whose message the ledger has already recorded.
         let recorded = ledger.permit_again(request)?;
         // This store writes synchronously, so every recorded message is already on disk.
@@ -65,7 +65,7 @@ impl LedgerStore for SqliteStore {
 /// An in-memory store loses its records at a restart, after which the node could sign a slashable message. So this store never allows a
 /// signature.
 impl LedgerStore for MemoryStore {
-    fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Refusal> {
+    fn permit_to_sign(ledger: &mut Ledger<Self>, request: Request) -> Result<SigningPermit, Rejection> {
         let verdicts = ledger.permit_again(request)?;
         // This store is not durable, so the returned permit must not let any key sign. The permit still tells the caller what the ledger
         // has refused.

@@ -7,7 +7,7 @@ use bls::Signature;
 use cluster::{GroupKey, Signed};
 use eth::{AttestationData, BeaconBlockHeader, Container as _, DomainType, Epoch, Root, Spec};
 use serde::{Deserialize, Serialize};
-use slashing::{Behind, DutyId, Handover, Kind, Permit, Refusal, Signable, Watermark};
+use slashing::{Behind, DutyId, Handover, Kind, Permit, Rejection, Signable, Watermark};
 
 use crate::order::Message;
 
@@ -30,17 +30,17 @@ pub enum Request {
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the methods of `CustodyHandle` document the variants")]
 pub enum Answer {
-    Checked(Vec<Result<(), Refusal>>),
-    Permit(Result<Permit, Refusal>),
-    PermitToSign(Result<Grants, Refusal>),
+    Checked(Vec<Result<(), Rejection>>),
+    Permit(Result<Permit, Rejection>),
+    PermitToSign(Result<Grants, Rejection>),
     Signed(Vec<Signatures>),
-    Behind(Result<Vec<Behind>, Refusal>),
+    Behind(Result<Vec<Behind>, Rejection>),
     Handover(Option<Handover>),
     Done,
 }
 
 /// The granted items, and the refused validators with the reason for each.
-pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Refusal)>);
+pub(crate) type Grants = (Vec<slashing::Item>, Vec<(GroupKey, Rejection)>);
 
 /// A message to sign, reduced to the few fields that determine its signing root. The holder of the key shares computes that root itself,
 /// and never has to parse a block.

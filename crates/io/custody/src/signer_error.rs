@@ -192,7 +192,7 @@ fn status_remedy(status: u16, message: &str) -> &'static str {
 
 impl SignerError {
     /// Whether the signer refused because signing would be unsafe. After a refusal, no other signer is asked.
-    pub fn is_refusal(&self) -> bool {
+    pub fn is_rejection(&self) -> bool {
         matches!(
             self,
             SignerError::NotPermitted { .. }

@@ -90,7 +90,7 @@ pub fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Err
 }
 
 /// Why a server's certificate was refused, if this caused the error.
-pub fn certificate_refusal(error: &(dyn Error + 'static)) -> Option<String> {
+pub fn certificate_rejection(error: &(dyn Error + 'static)) -> Option<String> {
     match tls_error(error) {
         Some(rustls::Error::InvalidCertificate(why)) => Some(describe(why)),
         _ => None,
@@ -119,11 +119,11 @@ pub fn is_marked_as_authority(why: &CertificateError) -> bool {
 }
 
 fn is_trusted_itself(
-    refusal: &rustls::Error,
+    rejection: &rustls::Error,
     certificate: &CertificateDer<'_>,
     trusted: &[CertificateDer<'static>],
 ) -> bool {
-    matches!(refusal, rustls::Error::InvalidCertificate(why) if is_marked_as_authority(why))
+    matches!(rejection, rustls::Error::InvalidCertificate(why) if is_marked_as_authority(why))
         && trusted.iter().any(|one| one.as_ref() == certificate.as_ref())
 }
 
@@ -173,7 +173,7 @@ impl ServerCertVerifier for Servers {
             ocsp_response,
             now,
         ) {
-            Err(refusal) if is_trusted_itself(&refusal, certificate, &roots.trusted) => {
+            Err(rejection) if is_trusted_itself(&rejection, certificate, &roots.trusted) => {
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
                 Ok(ServerCertVerified::assertion())
             }
@@ -243,7 +243,7 @@ impl ClientCertVerifier for Clients {
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
         match self.inner.verify_client_cert(certificate, intermediates, now) {
-            Err(refusal) if is_trusted_itself(&refusal, certificate, &self.trusted) => {
+            Err(rejection) if is_trusted_itself(&rejection, certificate, &self.trusted) => {
                 Ok(ClientCertVerified::assertion())
             }
             result => result,

@@ -44,12 +44,12 @@ impl Explain for Error {
 #[derive(Deserialize)]
 struct Response<T> {
     result: Option<T>,
-    error: Option<Refusal>,
+    error: Option<RpcError>,
 }
 
 /// The error with which the server responds to a call.
 #[derive(Deserialize)]
-pub struct Refusal {
+pub struct RpcError {
     /// The JSON-RPC error code.
     pub code: i64,
     /// The server's text.
@@ -71,7 +71,7 @@ impl Rpc {
     ///
     /// # Errors
     /// The server does not respond, or not with JSON-RPC.
-    pub async fn call(&self, method: &str, parameters: Value) -> Result<Result<String, Refusal>, Error> {
+    pub async fn call(&self, method: &str, parameters: Value) -> Result<Result<String, RpcError>, Error> {
         let result = self.request(method, parameters, MAX_BYTES).await?;
         result.transpose().ok_or_else(|| self.failed(NO_JSON_RPC.to_owned()))
     }
@@ -83,7 +83,7 @@ impl Rpc {
     pub async fn receipt(&self, transaction: &str) -> Result<Receipt, Error> {
         let result =
             self.request("eth_getTransactionReceipt", json!([transaction]), MAX_RECEIPT_BYTES).await?;
-        let receipt = result.map_err(|refusal| self.failed(refusal.message))?;
+        let receipt = result.map_err(|error| self.failed(error.message))?;
         receipt.ok_or_else(|| self.failed(format!("no receipt found for transaction {transaction}")))
     }
 
@@ -92,11 +92,11 @@ impl Rpc {
         method: &str,
         parameters: Value,
         max_bytes: usize,
-    ) -> Result<Result<Option<T>, Refusal>, Error> {
+    ) -> Result<Result<Option<T>, RpcError>, Error> {
         let request = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": parameters });
         let json = web::post(&self.0, &request, max_bytes).await.map_err(|why| self.failed(why))?;
         match serde_json::from_slice(&json) {
-            Ok(Response { error: Some(refusal), .. }) => Ok(Err(refusal)),
+            Ok(Response { error: Some(error), .. }) => Ok(Err(error)),
             Ok(Response { result, .. }) => Ok(Ok(result)),
             Err(_) => Err(self.failed(NO_JSON_RPC.to_owned())),
         }
@@ -107,10 +107,8 @@ impl Rpc {
     /// # Errors
     /// The call fails or is refused.
     pub async fn version(&self) -> Result<String, Error> {
-        let version = self
-            .call("web3_clientVersion", json!([]))
-            .await?
-            .map_err(|refusal| self.failed(refusal.message))?;
+        let version =
+            self.call("web3_clientVersion", json!([])).await?.map_err(|error| self.failed(error.message))?;
         Ok(version.chars().filter(|letter| !letter.is_control()).take(LONGEST_VERSION).collect())
     }
 

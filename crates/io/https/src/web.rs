@@ -156,7 +156,7 @@ fn problem(error: &reqwest::Error, cause: Cause) -> String {
     if error.is_timeout() {
         return "the request timed out".to_owned();
     }
-    if let Some(why) = crate::certificate_refusal(error) {
+    if let Some(why) = crate::certificate_rejection(error) {
         return format!("the server's TLS certificate was rejected: {why}; {}", crate::CERTIFICATE_REMEDY);
     }
     cause(error)

@@ -20,7 +20,7 @@ use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::outbox::{Outbox, QueuedMessage};
 use crate::shared_stream::{Accepted, Outcome, SharedStream};
-use crate::streams::{Control, OpenError, is_refusal};
+use crate::streams::{Control, OpenError, is_rejection};
 use crate::ticket_lock::{LockTicket, TicketLock};
 
 /// How often a message is sent, unless the peer is still starting. Peers ignore duplicates.
@@ -293,5 +293,5 @@ pub(crate) async fn read_to_end(stream: &mut Stream) -> Result<(), SendError> {
 }
 
 pub(crate) fn stream_error(error: io::Error) -> SendError {
-    if is_refusal(&error) { SendError::Open(OpenError::Unsupported) } else { SendError::Stream(error) }
+    if is_rejection(&error) { SendError::Open(OpenError::Unsupported) } else { SendError::Stream(error) }
 }

@@ -65,7 +65,7 @@ pub(crate) enum OpenError {
 }
 
 /// Whether a stream failed because the peer does not speak its protocol.
-pub(crate) fn is_refusal(error: &std::io::Error) -> bool {
+pub(crate) fn is_rejection(error: &std::io::Error) -> bool {
     let cause = error.get_ref().and_then(|inner| inner.downcast_ref::<NegotiationError>());
     matches!(cause, Some(NegotiationError::Failed))
 }

@@ -92,7 +92,7 @@ impl Signers {
             open.clear();
             for (place, result) in results.into_iter().enumerate() {
                 match &result {
-                    Err(why) if !is_final(why) || (holders.len() > 1 && !why.is_refusal()) => {
+                    Err(why) if !is_final(why) || (holders.len() > 1 && !why.is_rejection()) => {
                         open.push(place)
                     }
                     _ => finished.push((place, result)),
@@ -130,7 +130,7 @@ impl Signers {
             tokio::select! {
                 Some(result) = running.next() => {
                     let is_last = running.is_empty() && waiting.is_empty();
-                    let has_failed = result.as_ref().is_err_and(|why| !why.is_refusal());
+                    let has_failed = result.as_ref().is_err_and(|why| !why.is_rejection());
                     if is_last || !has_failed {
                         return result;
                     }

@@ -191,12 +191,12 @@ mod tests {
     #[test]
     fn no_flag_repeats_the_password_of_an_address_that_it_refuses() {
         let flags = flags(&crate::arguments::help::command(false), &[]);
-        let refusal = |(path, arg): &(Vec<String>, Arg)| {
+        let rejection = |(path, arg): &(Vec<String>, Arg)| {
             complaint(path, arg.get_long()?, "http://alice:Hunter2@host:1")
         };
-        let refusals: Vec<String> = flags.iter().filter_map(refusal).collect();
-        assert!(refusals.len() > 100, "most flags take no address: {}", refusals.len());
-        assert_eq!(refusals.iter().find(|refusal| refusal.contains(SECRET)), None);
+        let rejections: Vec<String> = flags.iter().filter_map(rejection).collect();
+        assert!(rejections.len() > 100, "most flags take no address: {}", rejections.len());
+        assert_eq!(rejections.iter().find(|rejection| rejection.contains(SECRET)), None);
     }
 
     #[test]

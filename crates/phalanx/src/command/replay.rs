@@ -159,14 +159,14 @@ fn time(step: &Step<'_>) -> String {
 }
 
 fn missed_duty(report: &DutyReport) -> String {
-    let DutyReport { duty, key, missed, refusal, absent, .. } = report;
+    let DutyReport { duty, key, missed, rejection, absent, .. } = report;
     let Some(reason) = missed else { return format!("{duty} for {key} completed") };
     let absent = peers(absent);
     format!(
         "MISSED {duty} for {key}\n  stopped at: {}\n  reason: {}{}\n  missing partial signatures: {absent}\n  {}",
         reason.step().name(),
         reason.code(),
-        said_by_ledger(refusal.as_ref()),
+        said_by_ledger(rejection.as_ref()),
         reason.text_for(duty.kind)
     )
 }
@@ -177,8 +177,8 @@ fn peers(peers: &[PeerIndex]) -> String {
 }
 
 /// What the ledger said, to put behind a reason.
-fn said_by_ledger(refusal: Option<&slashing::Refusal>) -> String {
-    refusal.map(|refusal| format!(" ({}: {refusal})", refusal.code())).unwrap_or_default()
+fn said_by_ledger(rejection: Option<&slashing::Rejection>) -> String {
+    rejection.map(|rejection| format!(" ({}: {rejection})", rejection.code())).unwrap_or_default()
 }
 
 /// Describes an output of the engine in one line. None for outputs that explain no duty.
@@ -323,8 +323,8 @@ fn describe(event: &EngineEvent, is_fast: bool) -> Option<String> {
         EngineEvent::Decided { duty, round, leader, .. } => {
             format!("{duty}: decided in round {round} {}", led(duty, round, leader, is_fast))
         }
-        EngineEvent::ValueRefused { duty, round, leader, reason, refusal } => {
-            let ledger = said_by_ledger(refusal.as_ref());
+        EngineEvent::ValueRefused { duty, round, leader, reason, rejection } => {
+            let ledger = said_by_ledger(rejection.as_ref());
             format!("{duty}: value {} rejected: {reason}{ledger}", led(duty, round, leader, is_fast))
         }
         EngineEvent::BlockOptimistic { duty, block } => {
@@ -346,8 +346,8 @@ fn describe(event: &EngineEvent, is_fast: bool) -> Option<String> {
             format!("another client attested for {} validators in epoch {epoch}", validators.len())
         }
         EngineEvent::DoppelgangerCheckEnded(why) => format!("doppelganger check finished: {why:?}"),
-        EngineEvent::SigningRefused { duty, refusal, .. } => {
-            format!("{duty}: blocked by slashing protection: {refusal}")
+        EngineEvent::SigningRefused { duty, rejection, .. } => {
+            format!("{duty}: blocked by slashing protection: {rejection}")
         }
         EngineEvent::Fault { peer, duty, why } => format!("{duty}: peer {} {why}", peer.0),
         EngineEvent::Aggregated { duty, count, .. } => format!("{duty}: {count} signatures aggregated"),

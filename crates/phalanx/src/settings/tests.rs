@@ -365,8 +365,8 @@ fn a_builders_address_that_a_suggestion_refuses_gets_the_same_words_as_a_setting
         "https://relay.example#trust=1",
         "https://a.example/https://b.example",
     ] {
-        let refusal = crate::arguments::values::NamedBuilder::parse(address).expect_err(address);
-        assert!(warns(&with(address), &refusal), "{address}");
+        let rejection = crate::arguments::values::NamedBuilder::parse(address).expect_err(address);
+        assert!(warns(&with(address), &rejection), "{address}");
     }
     assert!(!warns(&with("http://127.0.0.1:18550#relay.example,https://b.example"), "builder"));
 }

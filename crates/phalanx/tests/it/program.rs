@@ -250,9 +250,9 @@ impl Drop for Running {
         let _ = self.child.wait();
         // So every test of a node shows that its confinement leaves it what it needs.
         let lines = std::mem::take(&mut self.output).into_iter().chain(self.lines.try_iter());
-        let is_refusal = |line: &String| line.contains("Sandbox blocked a");
-        let refusals: Vec<String> = lines.filter(is_refusal).collect();
-        assert!(refusals.is_empty() || std::thread::panicking(), "{refusals:#?}");
+        let is_rejection = |line: &String| line.contains("Sandbox blocked a");
+        let rejections: Vec<String> = lines.filter(is_rejection).collect();
+        assert!(rejections.is_empty() || std::thread::panicking(), "{rejections:#?}");
     }
 }
 

@@ -404,18 +404,18 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
 fn no_deposit_is_asked_for_that_could_be_lost() {
     let machines = Machines { beacon_node: beacon_node::start_with_queue(vec![], vec![]), ..Machines::new() };
     machines.create(machines.place.path(), 1);
-    let refusal = |beacon_nodes: &str, part: &str| {
+    let rejection = |beacon_nodes: &str, part: &str| {
         let said = machines.check_deposits(beacon_nodes);
         assert!(said.code == Some(1) && said.stdout.contains(part), "{part}: {}{}", said.stdout, said.stderr);
         assert!(!said.stdout.contains("deposit-data") && !said.stdout.contains(" ETH"), "{}", said.stdout);
     };
     let first = Terminal::start(&machines.up(0, &[]));
     first.shows("Node started");
-    refusal(&machines.beacon_node, "operator 3 is offline");
+    rejection(&machines.beacon_node, "operator 3 is offline");
     (1..4).for_each(|machine| drop(machines.back_up(machine, machines.place.path()).well()));
     let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
     assert!(!first.shows("--without-backups").contains("deposit-data"));
-    refusal(&machines.beacon_node, "No backup reported by operator 0.");
+    rejection(&machines.beacon_node, "No backup reported by operator 0.");
     machines.back_up(0, &machines.data(0)).refused(&["inside the node's data directory"]);
     machines.back_up(0, machines.place.path()).well();
     first.shows("make the deposits now");
@@ -423,11 +423,11 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
 
     let remaining = machines.data(0).join("remaining-deposits");
     fs::create_dir(&remaining).expect("made");
-    refusal(&format!("{}{}", machines.beacon_node, beacon_node::BEHIND), "no beacon node is synced");
+    rejection(&format!("{}{}", machines.beacon_node, beacon_node::BEHIND), "no beacon node is synced");
     assert!(!remaining.exists(), "the files of earlier advice are removed");
     let knows_more = beacon_node::start_with_queue(vec![], vec![machines.queued(0)]);
-    refusal(&format!("{},{knows_more}", machines.beacon_node), "disagree about the validators");
-    refusal(&knows_more, "All deposits have been made");
+    rejection(&format!("{},{knows_more}", machines.beacon_node), "disagree about the validators");
+    rejection(&knows_more, "All deposits have been made");
 
     let key = keys(&machines.data(0), 0).0;
     let waiting = |balance: u64, effective: u64| {
@@ -439,7 +439,10 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
     let mut foreign = waiting(1, 1);
     foreign["validator"]["withdrawal_credentials"] =
         json!(format!("0x01{}{}", "00".repeat(11), "22".repeat(20)));
-    refusal(&beacon_node::start_with_queue(vec![foreign], vec![]), &format!("{key}: 0x{}", "22".repeat(20)));
+    rejection(
+        &beacon_node::start_with_queue(vec![foreign], vec![]),
+        &format!("{key}: 0x{}", "22".repeat(20)),
+    );
 
     let mut forged = machines.queued(0);
     forged["signature"] = json!(format!("0x{}", "00".repeat(96)));
@@ -457,7 +460,7 @@ fn no_deposit_is_asked_for_that_could_be_lost() {
     machines.create(&other, 1);
     fs::rename(other.join("node0/cluster-lock.json"), machines.data(0).join("cluster-lock.json"))
         .expect("moved");
-    refusal(&machines.beacon_node, "operator 3 is running a different cluster lock");
+    rejection(&machines.beacon_node, "operator 3 is running a different cluster lock");
     first.stop();
 }
 

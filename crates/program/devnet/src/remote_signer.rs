@@ -79,7 +79,7 @@ struct Changing {
 
 /// Why a request is refused, as the signer answers it.
 #[derive(Debug)]
-struct Refusal {
+struct Rejection {
     status: StatusCode,
     why: String,
 }
@@ -141,19 +141,20 @@ impl Shared {
     }
 
     /// In the order of Web3Signer: the request is read, then the key looked up, then the slashing protection asked.
-    fn sign(&self, identifier: &str, request: &Request) -> Result<SignatureBytes, Refusal> {
+    fn sign(&self, identifier: &str, request: &Request) -> Result<SignatureBytes, Rejection> {
         let faults = self.state().faults;
         if faults.only_older_types && request.kind == "AGGREGATE_AND_PROOF_V2" {
-            return Err(Refusal::bad_request("unknown type AGGREGATE_AND_PROOF_V2"));
+            return Err(Rejection::bad_request("unknown type AGGREGATE_AND_PROOF_V2"));
         }
-        let public =
-            identifier.parse().map_err(|_| Refusal::bad_request("the identifier is not a BLS public key"))?;
+        let public = identifier
+            .parse()
+            .map_err(|_| Rejection::bad_request("the identifier is not a BLS public key"))?;
         let secret = self.keys.get(&public).filter(|_| !faults.no_keys);
         let secret = secret
-            .ok_or(Refusal { status: StatusCode::NOT_FOUND, why: format!("there is no key {public}") })?;
+            .ok_or(Rejection { status: StatusCode::NOT_FOUND, why: format!("there is no key {public}") })?;
         if let Some(what) = request.slashable {
             let verdict = self.state().protection.permit(public, what, request.signing_root);
-            verdict.map_err(|why| Refusal { status: StatusCode::PRECONDITION_FAILED, why })?;
+            verdict.map_err(|why| Rejection { status: StatusCode::PRECONDITION_FAILED, why })?;
         }
         let root = if faults.wrong_signatures { Root::ZERO } else { request.signing_root };
         Ok(SignatureBytes(secret.sign(root.as_bytes()).to_bytes()))
@@ -166,13 +167,13 @@ impl Shared {
     }
 }
 
-impl Refusal {
-    fn bad_request(why: impl Into<String>) -> Refusal {
-        Refusal { status: StatusCode::BAD_REQUEST, why: why.into() }
+impl Rejection {
+    fn bad_request(why: impl Into<String>) -> Rejection {
+        Rejection { status: StatusCode::BAD_REQUEST, why: why.into() }
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for Rejection {
     fn into_response(self) -> Response {
         (self.status, self.why).into_response()
     }
@@ -197,14 +198,14 @@ async fn sign(
     Path(identifier): Path<String>,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, Rejection> {
     let delay = shared.state().faults.delay;
     tokio::time::sleep(delay).await;
     let signed = tokio::task::spawn_blocking(move || {
         let request = Request::read(&body, &shared.spec);
         let kind = request.as_ref().map_or_else(|(kind, _)| *kind, |request| request.kind);
         let signed = request
-            .map_err(|(_, why)| Refusal::bad_request(why))
+            .map_err(|(_, why)| Rejection::bad_request(why))
             .and_then(|request| shared.sign(&identifier, &request));
         // Nodes name the point at infinity to learn whether a type is known, and want no signature.
         if identifier != format!("0xc0{}", "00".repeat(47)) {

@@ -69,7 +69,7 @@ fn attest(journal: &Journal, slot: u64, validator: u64, missed: Option<Reason>, 
     let (duty, key) = (Duty::new(Slot(slot), DutyKind::Attester), key(validator));
     let participants = signers.iter().map(|peer| ShareIndex::new(peer + 1).expect("not zero")).collect();
     let absent = (0..4).filter(|peer| !signers.contains(peer)).map(PeerIndex).collect();
-    let report = DutyReport { duty, key, missed, refusal: None, participants, absent };
+    let report = DutyReport { duty, key, missed, rejection: None, participants, absent };
     for event in [EngineEvent::Expected { duty, key }, EngineEvent::Over(report)] {
         journal.noticed(&event, PeerIndex(0), Slot(slot), &spec());
     }

@@ -31,7 +31,7 @@ use axum::routing::{get, post};
 use axum::serve::ListenerExt;
 use tokio::net::TcpListener;
 
-use self::reply::Refusal;
+use self::reply::ErrorReply;
 use super::constants::BODY_BYTES;
 use super::{BeaconNode, Endpoint, Shared};
 
@@ -189,6 +189,6 @@ fn announcement_routes() -> Router<Served> {
         .route("/eth/v1/validator/sync_committee_selections", post(announcements::selections))
 }
 
-async fn unknown(uri: Uri) -> Refusal {
-    Refusal::not_found(format!("this chain has no endpoint {}", uri.path()))
+async fn unknown(uri: Uri) -> ErrorReply {
+    ErrorReply::not_found(format!("this chain has no endpoint {}", uri.path()))
 }

@@ -16,7 +16,7 @@ use eth::{
 };
 use futures::stream::{BoxStream, unfold};
 use signer::Signers;
-use slashing::Refusal;
+use slashing::Rejection;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::chain::ChainClient;
@@ -91,7 +91,7 @@ impl EngineBackend {
         question: Question,
         wanted: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<T, ApiError> {
-        self.ask_keeping_reason(question, wanted).await?.map_err(refusal)
+        self.ask_keeping_reason(question, wanted).await?.map_err(api_error)
     }
 
     /// Like `ask_question`, but a refusal is returned as the engine's reason.
@@ -109,7 +109,7 @@ impl EngineBackend {
     /// Submits `count` items. Returns one result for each.
     async fn submit(&self, count: usize, submission: Submission) -> Vec<Result<(), ApiError>> {
         match self.ask(|answer| EngineRequest::Submission(submission, answer)).await {
-            Ok(Answer::Received(items)) => items.into_iter().map(|item| item.map_err(refusal)).collect(),
+            Ok(Answer::Received(items)) => items.into_iter().map(|item| item.map_err(api_error)).collect(),
             Ok(_) => vec![Err(wrong_answer_error()); count],
             Err(error) => vec![Err(error); count],
         }
@@ -152,8 +152,8 @@ impl EngineBackend {
     /// Refuses a slashed validator, and one for which the node signs itself.
     fn check_validator(&self, validator: ValidatorIndex) -> Result<(), ApiError> {
         if self.progress.is_slashed(validator) {
-            let refusal = Refusal::ValidatorSlashed;
-            return Err(ApiError::new(400, refusal.code(), refusal.to_string()));
+            let rejection = Rejection::ValidatorSlashed;
+            return Err(ApiError::new(400, rejection.code(), rejection.to_string()));
         }
         if self.signers.as_ref().is_some_and(|signers| signers.sign_for(validator)) {
             return Err(ApiError::new(
@@ -344,7 +344,7 @@ impl Backend for EngineBackend {
         };
         match self.ask_keeping_reason(Question::PayloadAttestationData { slot }, wanted).await? {
             Err(Reason::NoBlock) => Ok(None),
-            answer => answer.map(Some).map_err(refusal),
+            answer => answer.map(Some).map_err(api_error),
         }
     }
 
@@ -434,7 +434,7 @@ impl validator_client::Node for EngineBackend {
 }
 
 /// A refusal as a status of the Beacon API: 400 if the client is at fault, 503 if this node or the cluster is.
-fn refusal(reason: Reason) -> ApiError {
+fn api_error(reason: Reason) -> ApiError {
     let status = match reason {
         Reason::NotOurDuty
         | Reason::TooEarly
@@ -455,7 +455,7 @@ fn refusal(reason: Reason) -> ApiError {
 /// A missing aggregate is 404, whatever the reason. Clients accept that, but take any 5xx for a failing server.
 fn not_found_error(what: &str, reason: Reason) -> ApiError {
     match reason {
-        Reason::TooEarly | Reason::TooManyRequests | Reason::DutiesUnknown => refusal(reason),
+        Reason::TooEarly | Reason::TooManyRequests | Reason::DutiesUnknown => api_error(reason),
         _ => ApiError::new(404, reason.code(), format!("no {what}: {}", reason.text())),
     }
 }

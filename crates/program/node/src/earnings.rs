@@ -249,7 +249,7 @@ impl Collector {
         let mut query = RewardsQuery { source: &source, pace: &mut self.pace, spec, head };
         let (is_complete, untold) = match query.complete(&mut payments, validators, &mut self.committee).await
         {
-            Ok(refusal) => {
+            Ok(rejection) => {
                 journal.note_empty_slots(epoch, payments.empty_slots(spec), spec);
                 let operators = (self.names)().len();
                 let accounts = Accounts::of(&payments, &seen, validators, operators, self.threshold, spec);
@@ -257,7 +257,7 @@ impl Collector {
                 if is_complete || !is_inherited {
                     self.on_disk(move |file| file.store(&accounts)).await?;
                 }
-                (is_complete, refusal)
+                (is_complete, rejection)
             }
             Err(untold) => (false, Some(untold)),
         };

@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use proposer_messages::ProposerMessages;
 pub(crate) use selections::Selections;
 use signer::{RemoteSigner, Signers};
-use slashing::{Refusal, Request};
+use slashing::{Rejection, Request};
 use store::clock::Clock;
 use tokio::task::JoinHandle;
 pub(crate) use trusted::OwnShares;
@@ -243,7 +243,7 @@ struct ClientPermits {
 }
 
 impl Permits for ClientPermits {
-    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>> {
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>> {
         Box::pin(self.ledger.permit_to_sign(request))
     }
 

@@ -50,5 +50,5 @@ pub(crate) async fn vote(
     target: u64,
 ) -> Result<(), &'static str> {
     let permit = ledger.permit(vote_request(key, target)).await.expect("memory can be written");
-    permit.refused().first().map_or(Ok(()), |(_, refusal)| Err(refusal.code()))
+    permit.refused().first().map_or(Ok(()), |(_, rejection)| Err(rejection.code()))
 }

@@ -16,7 +16,7 @@ use eth::{
     SignedAggregateAndProof, SignedContributionAndProof, SignedProposal,
 };
 use qbft::{Hash, PeerIndex};
-use slashing::{AttestationEpochs, Behind, Refusal, Watermark};
+use slashing::{AttestationEpochs, Behind, Rejection, Watermark};
 use wire::charon::Codec;
 use wire::phalanx::{
     decode_watermark_query, decode_watermark_reply, encode_watermark_query, encode_watermark_reply,
@@ -121,13 +121,16 @@ impl Line {
             Input::Consulted { duty, value, refused } => Line::Consulted {
                 duty: duty_name(*duty),
                 value: Root(value.0),
-                refused: refused.iter().map(|(key, refusal)| (key.0, refusal.code().to_owned())).collect(),
+                refused: refused
+                    .iter()
+                    .map(|(key, rejection)| (key.0, rejection.code().to_owned()))
+                    .collect(),
             },
             Input::Permitted { duty, permit } => Line::Permitted {
                 duty: duty_name(*duty),
                 permit: match permit {
                     Ok(permit) => Ok(Granted(permit.granted().iter().map(|item| item.key.0).collect())),
-                    Err(refusal) => Err(refusal.code().to_owned()),
+                    Err(rejection) => Err(rejection.code().to_owned()),
                 },
             },
             Input::Verified { job, good } => Line::Verified { job: job.0, good: good.clone() },
@@ -148,7 +151,7 @@ impl Line {
                 Ok(behind) => {
                     Ok(behind.iter().map(|one| (one.key.0, mark(one.ledger), mark(one.seen))).collect())
                 }
-                Err(refusal) => Err(refusal.code().to_owned()),
+                Err(rejection) => Err(rejection.code().to_owned()),
             }),
             Input::Tick
             | Input::Consensus { .. }
@@ -320,14 +323,14 @@ impl Line {
                 Input::Submit { request: RequestId(request), submission }
             }
             Line::Consulted { duty: name, value, refused } => {
-                let refused = refused.into_iter().map(|(key, code)| (GroupKey(key), refusal(&code)));
+                let refused = refused.into_iter().map(|(key, code)| (GroupKey(key), rejection(&code)));
                 Input::Consulted { duty: duty(name)?, value: Hash(value.0), refused: refused.collect() }
             }
             Line::Permitted { duty: name, permit } => {
                 let duty = duty(name)?;
                 return Ok(match permit {
                     Ok(granted) => Recorded::Permit(duty, granted.0.into_iter().map(GroupKey).collect()),
-                    Err(code) => Recorded::Input(Input::Permitted { duty, permit: Err(refusal(&code)) }),
+                    Err(code) => Recorded::Input(Input::Permitted { duty, permit: Err(rejection(&code)) }),
                 });
             }
             Line::Verified { job, good } => Input::Verified { job: JobId(job), good },
@@ -347,7 +350,7 @@ impl Line {
             Line::WatermarksUnsupported(peer) => Input::WatermarksUnsupported(PeerIndex(peer)),
             Line::FastForwarded(behind) => Input::FastForwarded(match behind {
                 Ok(behind) => Ok(behind.into_iter().map(one_behind).collect()),
-                Err(code) => Err(refusal(&code)),
+                Err(code) => Err(rejection(&code)),
             }),
         };
         Ok(Recorded::Input(input))
@@ -370,11 +373,11 @@ fn whole_block_of(value: &Value, (ssz, blob_bytes): (Bytes, usize)) -> Result<Ar
 }
 
 /// Only a refusal's code is recorded. The engine distinguishes storage failures and expired key shares from all other refusals.
-fn refusal(code: &str) -> Refusal {
+fn rejection(code: &str) -> Rejection {
     match code {
-        "store_failed" | "ledger_closed" => Refusal::LedgerClosed,
-        "turn_over" => Refusal::SharesExpired { last_epoch: Epoch(0) },
-        _ => Refusal::DutyMismatch,
+        "store_failed" | "ledger_closed" => Rejection::LedgerClosed,
+        "turn_over" => Rejection::SharesExpired { last_epoch: Epoch(0) },
+        _ => Rejection::DutyMismatch,
     }
 }
 

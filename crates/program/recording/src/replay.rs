@@ -14,7 +14,7 @@ use duty::{
 };
 use eth::{Address, PublicKeyBytes, Root, Spec};
 use qbft::PeerIndex;
-use slashing::{Ledger, MemoryStore, Permit, Refusal, Request};
+use slashing::{Ledger, MemoryStore, Permit, Rejection, Request};
 use store::cluster_files;
 use wire::charon::Codec;
 
@@ -267,9 +267,9 @@ impl Actor {
 
 /// Recreates a recorded permit. Only a ledger can make a permit, so a ledger in memory is prepared to grant and refuse the same
 /// validators. No key share signs for its permits.
-fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result<Permit, Refusal> {
-    let Some(request) = request else { return Err(Refusal::LedgerClosed) };
-    let closed = |_| Refusal::LedgerClosed;
+fn permit(request: Option<Request>, granted: &[GroupKey], spec: &Spec) -> Result<Permit, Rejection> {
+    let Some(request) = request else { return Err(Rejection::LedgerClosed) };
+    let closed = |_| Rejection::LedgerClosed;
     let store = MemoryStore::new(spec.genesis.genesis_validators_root);
     let mut ledger = Ledger::open(store).map_err(closed)?;
     ledger.register(request.items.iter().map(|item| item.key)).map_err(closed)?;
@@ -428,8 +428,8 @@ fn shown(input: &Input) -> String {
                 permit.refused().len()
             )
         }
-        Input::Permitted { duty, permit: Err(refusal) } => {
-            format!("{duty}: blocked by slashing protection: {refusal}")
+        Input::Permitted { duty, permit: Err(rejection) } => {
+            format!("{duty}: blocked by slashing protection: {rejection}")
         }
         Input::Verified { job, good } => {
             let good_ones = good.iter().filter(|good| **good).count();
@@ -453,7 +453,9 @@ fn shown(input: &Input) -> String {
                 behind.iter().filter(|one| one.is_ledger_behind()).count()
             )
         }
-        Input::FastForwarded(Err(refusal)) => format!("failed to fast-forward the slashing DB: {refusal}"),
+        Input::FastForwarded(Err(rejection)) => {
+            format!("failed to fast-forward the slashing DB: {rejection}")
+        }
         Input::Combined { job, outcomes } => {
             let complete = outcomes.iter().filter(|outcome| outcome.signature.is_some()).count();
             format!("job {}: {complete} of {} signatures are complete", job.0, outcomes.len())

@@ -1,7 +1,7 @@
 //! Asks an execution node whether a smart-contract wallet has signed (ERC-1271), and what a request to the beacon chain costs.
 
 use eth::Address;
-use https::execution::{Refusal, Rpc};
+use https::execution::{Rpc, RpcError};
 use serde_json::json;
 use url::Url;
 
@@ -28,7 +28,7 @@ impl ExecutionNode {
     pub async fn connect(url: Url, chain_id: u64) -> Result<ExecutionNode, Error> {
         let rpc = Rpc(url);
         let found =
-            rpc.call("eth_chainId", json!([])).await?.map_err(|refusal| rpc.failed(refusal.message))?;
+            rpc.call("eth_chainId", json!([])).await?.map_err(|rejection| rpc.failed(rejection.message))?;
         let digits = found.trim_start_matches("0x");
         match u64::from_str_radix(digits, 16) {
             Ok(found) if found == chain_id => Ok(ExecutionNode { rpc }),
@@ -55,8 +55,8 @@ impl ExecutionNode {
             json!({ "to": wallet.to_string(), "data": const_hex::encode_prefixed(call(digest, signature)) });
         match self.rpc.call("eth_call", json!([call, "latest"])).await? {
             Ok(word) => Ok(is_agreement(&word)),
-            Err(refusal) if is_revert(&refusal) => Ok(false),
-            Err(refusal) => Err(self.rpc.failed(refusal.message).into()),
+            Err(rejection) if is_revert(&rejection) => Ok(false),
+            Err(rejection) => Err(self.rpc.failed(rejection.message).into()),
         }
     }
 
@@ -67,7 +67,7 @@ impl ExecutionNode {
     pub async fn request_fee(&self, contract: Address) -> Result<u128, Error> {
         let call = json!([{ "to": contract.to_string(), "data": "0x" }, "latest"]);
         let word =
-            self.rpc.call("eth_call", call).await?.map_err(|refusal| self.rpc.failed(refusal.message))?;
+            self.rpc.call("eth_call", call).await?.map_err(|rejection| self.rpc.failed(rejection.message))?;
         match const_hex::decode_to_array::<_, WORD>(&word) {
             Ok(word) => Ok(u128::from_str_radix(&const_hex::encode(word), 16).unwrap_or(u128::MAX)),
             Err(_) => Err(self
@@ -97,8 +97,8 @@ fn is_agreement(word: &str) -> bool {
 }
 
 /// Whether the contract reverted the call. Execution clients report that in different ways.
-fn is_revert(refusal: &Refusal) -> bool {
-    refusal.code == 3 || refusal.message.to_lowercase().contains("revert")
+fn is_revert(rejection: &RpcError) -> bool {
+    rejection.code == 3 || rejection.message.to_lowercase().contains("revert")
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use cluster::{Lock, NodeKey};
 use error_help::Explain;
 use eth::{Root, SignatureBytes};
 use reconfiguration::limits::{AFTER_EXPIRY_S, LIFETIME_S, STATEMENT_BYTES};
-use reconfiguration::{Board, Body, Id, Kind, Refusal, Statement};
+use reconfiguration::{Board, Body, Id, Kind, Rejection, Statement};
 
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
@@ -175,7 +175,7 @@ impl StoredBoard {
             Ok(_) => true,
             // `Unknown`: the statement is about a suggestion that the board lacks. `Misplaced`: the suggestion may not have enough
             // approvals yet for signatures or a report. Retry later, because the suggestion or the approvals may still arrive.
-            Err(Refusal::Unknown | Refusal::Misplaced) => false,
+            Err(Rejection::Unknown | Rejection::Misplaced) => false,
             // Retry later: a suggestion dated in the future becomes valid on that date.
             Err(_) if is_dated_ahead => false,
             Err(_) => true,

@@ -100,8 +100,8 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let (data, file) = (DataDirectory::at(place.path()), place.path().join("exit-record.json"));
         std::fs::write(&file, "[{").expect("it is written");
-        let refusal = add(&data, &record(Holder::File, 1)).expect_err("it is damaged");
-        assert!(refusal.to_string().contains("Copy it from another operator"), "{refusal}");
+        let rejection = add(&data, &record(Holder::File, 1)).expect_err("it is damaged");
+        assert!(rejection.to_string().contains("Copy it from another operator"), "{rejection}");
         assert_eq!(std::fs::read_to_string(&file).expect("it is there"), "[{");
     }
 }

@@ -127,10 +127,10 @@ impl LedgerControl {
     /// running but does not answer still holds the file lock. In that case the call fails.
     fn execute_on_file(&self, command: Command) -> Result<Reply, Error> {
         let store = SqliteStore::open_unowned(self.data.ledger())?;
-        if let Some(refusal) =
+        if let Some(rejection) =
             server::refuse_during_own_ceremony(&crate::lock_rotation::LockRotation::of(&self.data), command)
         {
-            return Ok(refusal);
+            return Ok(rejection);
         }
         if store.lock_hash() != self.lock_hash {
             return Err(self.error(

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 pub use preferences::without_preferences;
 pub use published::PublishedLog;
 use qbft::{PeerIndex, Round};
-use slashing::Refusal;
+use slashing::Rejection;
 pub use start::{at_switch, since_start};
 
 pub use self::beacon_nodes::{log_beacon_node, log_beacon_node_connected, log_lasting_problem};
@@ -69,8 +69,8 @@ pub fn log(
             );
         }
         // A slashing is logged once, when the chain shows it.
-        EngineEvent::SigningRefused { duty, refusal: Refusal::ValidatorSlashed, .. }
-        | EngineEvent::ValueRefused { duty, refusal: Some(Refusal::ValidatorSlashed), .. }
+        EngineEvent::SigningRefused { duty, rejection: Rejection::ValidatorSlashed, .. }
+        | EngineEvent::ValueRefused { duty, rejection: Some(Rejection::ValidatorSlashed), .. }
         | EngineEvent::Over(DutyReport { duty, missed: Some(Reason::ValidatorSlashed), .. }) => {
             tracing::debug!(target: LOG_TARGET, topic = "ledger", %duty, "Not signing for slashed validator");
         }
@@ -119,7 +119,7 @@ pub fn log(
             let duration_ms = duration_ns.map(|duration| duration / 1_000_000);
             tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, duration_ms, "Consensus reached");
         }
-        EngineEvent::ValueRefused { duty, round, leader, reason, refusal } => {
+        EngineEvent::ValueRefused { duty, round, leader, reason, rejection } => {
             let leader = true_leader(duty, round, leader).map(peer_name);
             let what = if leader.is_some() {
                 "the leader's proposal"
@@ -131,11 +131,11 @@ pub fn log(
                 && matches!(reason, Reason::ThinAggregate | Reason::OmitsValidators);
             let text = reason.text();
             let reason = reason.code();
-            let (code, refusal) = of_ledger(refusal.as_ref());
+            let (code, rejection) = of_ledger(rejection.as_ref());
             if is_routine {
                 tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, reason, text, "Rejected {what}");
             } else {
-                tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, reason, code, refusal, text, "Rejected {what}");
+                tracing::warn!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, reason, code, refusal = rejection, text, "Rejected {what}");
             }
         }
         EngineEvent::BlockOptimistic { duty, block } => {
@@ -186,10 +186,10 @@ pub fn log(
                 "Doppelganger check ended early: the cluster is already signing"
             );
         }
-        EngineEvent::SigningRefused { duty, key, refusal } => {
+        EngineEvent::SigningRefused { duty, key, rejection } => {
             let key = key.map(|key| key.to_string());
-            let code = refusal.code();
-            tracing::error!(target: LOG_TARGET, topic = "ledger", %duty, key, code, %refusal, "Slashing protection blocked a signature");
+            let code = rejection.code();
+            tracing::error!(target: LOG_TARGET, topic = "ledger", %duty, key, code, refusal = %rejection, "Slashing protection blocked a signature");
         }
         EngineEvent::Fault { peer, duty, why } => {
             let peer = peer_name(*peer);
@@ -244,13 +244,13 @@ pub fn log(
 }
 
 /// The ledger's code and message, if it refused.
-fn of_ledger(refusal: Option<&Refusal>) -> (Option<&'static str>, Option<String>) {
-    (refusal.map(Refusal::code), refusal.map(Refusal::to_string))
+fn of_ledger(rejection: Option<&Rejection>) -> (Option<&'static str>, Option<String>) {
+    (rejection.map(Rejection::code), rejection.map(Rejection::to_string))
 }
 
 /// `leader` is set if the duty was missed by the leader's fault.
 fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_itself: bool) {
-    let DutyReport { duty, key, missed, refusal, participants, .. } = report;
+    let DutyReport { duty, key, missed, rejection, participants, .. } = report;
     let operators: Vec<u8> = participants.iter().map(|share| share.number() - 1).collect();
 
     // The log suppresses repeated warnings, but the devnet needs the reason for each miss.
@@ -295,10 +295,10 @@ fn over(report: &DutyReport, absent: &[String], leader: Option<String>, signs_it
                     );
                 }
                 _ => {
-                    let (code, refusal) = of_ledger(refusal.as_ref());
+                    let (code, rejection) = of_ledger(rejection.as_ref());
                     tracing::warn!(
                         target: LOG_TARGET,
-                        topic = "tracker", %duty, %key, step, reason, code, refusal, text, leader, ?absent, "Duty missed"
+                        topic = "tracker", %duty, %key, step, reason, code, refusal = rejection, text, leader, ?absent, "Duty missed"
                     )
                 }
             }
@@ -354,7 +354,7 @@ mod tests {
     fn an_aggregate_that_lacks_votes_is_no_warning_but_an_attestation_that_lacks_validators_is() {
         let level = |kind, reason| {
             let (duty, round, leader) = (Duty::new(eth::Slot(5), kind), Round::FIRST, PeerIndex(2));
-            let refused = EngineEvent::ValueRefused { duty, round, leader, reason, refusal: None };
+            let refused = EngineEvent::ValueRefused { duty, round, leader, reason, rejection: None };
             logged(&ClusterProtocol::default(), &[refused]).first().map(|line| line[..4].to_owned())
         };
         assert_eq!(level(DutyKind::SyncContribution, Reason::ThinAggregate), None);
@@ -376,7 +376,7 @@ mod tests {
                 duty,
                 key,
                 missed: Some(reason),
-                refusal: None,
+                rejection: None,
                 participants: Vec::new(),
                 absent: Vec::new(),
             };

@@ -97,7 +97,7 @@ pub struct Metrics {
     registration_requests: Counter,
     registration_errors: Counter,
     exits: Family<OfKey, Counter>,
-    refusals: Family<OfReason, Counter>,
+    rejections: Family<OfReason, Counter>,
     stored: Family<OfPeerIndex, Histogram>,
     aggregated: Family<OfDuty, Histogram>,
     broadcasts: Family<OfDuty, Counter>,
@@ -166,7 +166,7 @@ impl Metrics {
             registration_requests: Counter::default(),
             registration_errors: Counter::default(),
             exits: Family::default(),
-            refusals: Family::default(),
+            rejections: Family::default(),
             stored: Family::new_with_constructor(slot_histogram),
             aggregated: Family::new_with_constructor(short_histogram),
             broadcasts: Family::default(),
@@ -203,8 +203,8 @@ impl Metrics {
         }
         drop(self.heads_differed.get_or_create(&OfDuty { duty: DutyKind::SyncMessage.name() }));
         for duty in [DutyKind::Attester, DutyKind::Proposer].map(DutyKind::name) {
-            for reason in slashing::Refusal::CODES {
-                drop(self.refusals.get_or_create(&OfReason { duty, reason }));
+            for reason in slashing::Rejection::CODES {
+                drop(self.rejections.get_or_create(&OfReason { duty, reason }));
             }
         }
     }
@@ -260,8 +260,8 @@ impl Metrics {
         );
         let exits = "Partial exit signatures, by validator";
         registry.register("core_parsigdb_exit", exits, self.exits.clone());
-        let refusals = "Signatures blocked by slashing protection";
-        registry.register("phalanx_ledger_refusals", refusals, self.refusals.clone());
+        let rejections = "Signatures blocked by slashing protection";
+        registry.register("phalanx_ledger_refusals", rejections, self.rejections.clone());
         let stored = "Seconds from a duty's due time until its partial signature";
         registry.register("core_parsigdb_store", stored, self.stored.clone());
         let aggregated = "Seconds spent combining partial signatures";
@@ -363,9 +363,9 @@ impl Metrics {
             | EngineEvent::DoppelgangerCheckEnded(_) => {}
             // The readiness shows it.
             EngineEvent::Brake(_) => {}
-            EngineEvent::SigningRefused { duty, refusal, .. } => {
-                let label = OfReason { duty: duty.kind.name(), reason: refusal.code() };
-                self.refusals.get_or_create(&label).inc();
+            EngineEvent::SigningRefused { duty, rejection, .. } => {
+                let label = OfReason { duty: duty.kind.name(), reason: rejection.code() };
+                self.rejections.get_or_create(&label).inc();
             }
             EngineEvent::Fault { peer, duty, .. } => {
                 self.faults.get_or_create(&self.of_peer(*duty, usize::from(peer.0))).inc();

@@ -3,7 +3,7 @@
 use beacon::server::ApiError;
 use custody::SignerError;
 use duty::Reason;
-use slashing::Refusal;
+use slashing::Rejection;
 
 const STOPPING: &str = "stopping";
 
@@ -23,7 +23,7 @@ pub enum Failure {
     Signer(#[from] SignerError),
     /// The slashing ledger does not permit the signature.
     #[error("slashing protection blocked the signature: {0}")]
-    Ledger(Refusal),
+    Ledger(Rejection),
     /// The head is not verified, so nothing of the sync committee is signed.
     #[error("{}", Reason::HeadOptimistic.text())]
     HeadOptimistic,
@@ -70,7 +70,7 @@ impl Failure {
     /// Whether the failure is worth a warning. The node itself logs a slashing and its own stop, once for all duties.
     pub(crate) fn is_noteworthy(&self) -> bool {
         match self {
-            Failure::Ledger(Refusal::ValidatorSlashed) => false,
+            Failure::Ledger(Rejection::ValidatorSlashed) => false,
             Failure::Node(error) => error.reason != STOPPING,
             _ => true,
         }
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn a_planned_stop_causes_no_warning_for_each_duty() {
         assert!(!Failure::from(node_stopping()).is_noteworthy());
-        assert!(!Failure::Ledger(Refusal::ValidatorSlashed).is_noteworthy());
+        assert!(!Failure::Ledger(Rejection::ValidatorSlashed).is_noteworthy());
         assert!(Failure::from(ApiError::new(503, Reason::Expired.code(), "")).is_noteworthy());
     }
 

@@ -12,7 +12,7 @@ use duty::Signed;
 use eth::{PublicKeyBytes, SignatureBytes, Slot};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
-use slashing::{DutyId, Kind, Refusal, Request};
+use slashing::{DutyId, Kind, Rejection, Request};
 
 use crate::{Client, Failure, Node};
 
@@ -25,7 +25,7 @@ pub(crate) type Batches<'a, Name> = BoxStream<'a, Vec<(Name, SignatureBytes)>>;
 /// The slashing ledger as the client sees it.
 pub trait Permits: Send + Sync + fmt::Debug {
     /// Permits what is on record, or can be recorded. It may leave out items without a refusal.
-    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>>;
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>>;
 
     /// Signs the messages that are on record, if the ledger's owner holds the key shares for all of them. That owner checks its ledger
     /// before it signs, so a request for a permit would only add a round trip. Returns the signatures by validator, and leaves out all
@@ -129,8 +129,8 @@ impl<N: Node> Client<N> {
         let messages = OrderedMessage::all(messages, &self.parts.spec);
         let request = Request { duty, items: messages.iter().filter_map(OrderedMessage::item).collect() };
         let permit = self.parts.permits.permit(request).await.map_err(Failure::Ledger)?;
-        for (_, refusal) in permit.refused() {
-            report(duty.slot, &Failure::Ledger(refusal.clone()));
+        for (_, rejection) in permit.refused() {
+            report(duty.slot, &Failure::Ledger(rejection.clone()));
         }
         let order = SigningOrder::permitted(permit, messages, self.deadline_of(duty));
         let keys: Vec<PublicKeyBytes> = order.messages().iter().map(|message| message.key().0).collect();

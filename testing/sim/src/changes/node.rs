@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cluster::{Lock, NodeKey};
 use qbft::PeerIndex;
-use reconfiguration::{Action, Board, Content, Id, InEffect, Kind, Refusal, State, Statement};
+use reconfiguration::{Action, Board, Content, Id, InEffect, Kind, Rejection, State, Statement};
 
 use super::checker::Checker;
 use super::contents;
@@ -112,7 +112,7 @@ impl Node {
         refused
     }
 
-    fn store(&mut self, said: Result<Statement, Refusal>, checker: &mut Checker) -> Result<Id, Refusal> {
+    fn store(&mut self, said: Result<Statement, Rejection>, checker: &mut Checker) -> Result<Id, Rejection> {
         let statement = said?;
         let id = statement.id();
         checker.says(&statement);
@@ -125,7 +125,7 @@ impl Node {
         content: Content,
         lifetime_s: u64,
         checker: &mut Checker,
-    ) -> Result<Id, Refusal> {
+    ) -> Result<Id, Rejection> {
         let said = self.board.suggest(content, self.now, lifetime_s);
         self.store(said, checker)
     }
@@ -136,7 +136,7 @@ impl Node {
         id: Id,
         is_cut_short: bool,
         checker: &mut Checker,
-    ) -> Result<Id, Refusal> {
+    ) -> Result<Id, Rejection> {
         let approval = self.board.approve(id, self.now)?;
         checker.consents(self.me(), self.board.entry(id).expect("it is approved"));
         self.disk.consents.insert(id);
@@ -147,7 +147,7 @@ impl Node {
         self.store(Ok(approval), checker)
     }
 
-    pub(super) fn decline(&mut self, id: Id, checker: &mut Checker) -> Result<Id, Refusal> {
+    pub(super) fn decline(&mut self, id: Id, checker: &mut Checker) -> Result<Id, Rejection> {
         let said = self.board.decline(id, self.now);
         self.store(said, checker).inspect(|_| checker.declines(self.me(), id))
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cluster::NewCluster;
 use qbft::{PeerIndex, faults};
 use reconfiguration::limits::{LIFETIME_S, USUAL_LIFETIME_S};
-use reconfiguration::{Content, Id, Question, Refusal, Statement};
+use reconfiguration::{Content, Id, Question, Rejection, Statement};
 
 use super::checker::{Checker, Invariant};
 use super::contents;
@@ -208,11 +208,17 @@ impl World<'_> {
     }
 
     /// An operator that insists follows the advice of a refusal, and declines what is in the way.
-    fn approve(&mut self, peer: PeerIndex, id: Id, is_cut_short: bool, insists: bool) -> Result<Id, Refusal> {
+    fn approve(
+        &mut self,
+        peer: PeerIndex,
+        id: Id,
+        is_cut_short: bool,
+        insists: bool,
+    ) -> Result<Id, Rejection> {
         loop {
             let approved = self
                 .at(peer, &format!("approves {id}"), |node, checker| node.approve(id, is_cut_short, checker));
-            let (Err(Refusal::Conflict(name)), true) = (&approved, insists) else { return approved };
+            let (Err(Rejection::Conflict(name)), true) = (&approved, insists) else { return approved };
             let mut ids = self.nodes[&peer].board.entries().into_iter().map(|entry| entry.id);
             let other = ids.find(|other| other.to_string() == *name).expect("the board names it");
             if self
@@ -225,7 +231,7 @@ impl World<'_> {
         }
     }
 
-    fn suggest(&mut self, peer: PeerIndex, content: Content, lifetime_s: u64) -> Result<Id, Refusal> {
+    fn suggest(&mut self, peer: PeerIndex, content: Content, lifetime_s: u64) -> Result<Id, Rejection> {
         let what = format!("suggests {content:?} for {lifetime_s} s");
         let id = self.at(peer, &what, |node, checker| node.suggest(content, lifetime_s, checker))?;
         self.topics.push(id);
@@ -283,12 +289,12 @@ impl World<'_> {
             _ => Content::RemoveOperators { leaving, helping: Vec::new(), threshold: None },
         };
         let id = self.suggest(author, content, USUAL_LIFETIME_S).expect("an honest author has room");
-        let mut refusals = BTreeMap::new();
+        let mut rejections = BTreeMap::new();
         for _ in 0..ROUNDS {
             for peer in self.honest() {
                 let node = &self.nodes[&peer];
                 if node.board.entry(id).is_some_and(|entry| node.board.waits_for_me(entry, node.now)) {
-                    refusals.insert(peer, self.approve(peer, id, false, true).err());
+                    rejections.insert(peer, self.approve(peer, id, false, true).err());
                 }
             }
             self.round();
@@ -300,6 +306,6 @@ impl World<'_> {
         // A new lock voids all suggestions for the old one.
         let is_void = !self.checker.locks.is_empty();
         self.checker
-            .require(is_void, Invariant::CarriedOut, || format!("{id} is not; refusals: {refusals:?}"));
+            .require(is_void, Invariant::CarriedOut, || format!("{id} is not; refusals: {rejections:?}"));
     }
 }

@@ -2,7 +2,7 @@
 
 use duty::Reason;
 
-use super::{Case, Coverage, EventKind, FaultKind, InputKind, OutputKind, RefusalKind, ValueKind};
+use super::{Case, Coverage, EventKind, FaultKind, InputKind, OutputKind, RejectionKind, ValueKind};
 
 /// Worlds that a run needs for the comparison.
 pub const ENOUGH_WORLDS: u64 = 10_000;
@@ -46,8 +46,8 @@ pub fn expected(case: Case) -> Expected {
         Case::Request(reason) => of_reason(reason)[4],
         Case::Submission(reason) => of_reason(reason)[5],
         Case::Missed(reason) => of_reason(reason)[6],
-        Case::Objection(refusal) => of_refusal(refusal)[0],
-        Case::Refusal(refusal) => of_refusal(refusal)[1],
+        Case::Objection(rejection) => of_rejection(rejection)[0],
+        Case::Rejection(rejection) => of_rejection(rejection)[1],
         Case::Input(InputKind::PeerReadsNoPlurals | InputKind::WatermarksUnsupported) => OTHER_CLIENTS,
         Case::Input(InputKind::Builders) => Expected::Unreached("only scenarios list builders"),
         Case::Input(InputKind::SharesContradicted | InputKind::DoubtedPeers) => {
@@ -181,26 +181,28 @@ const fn of_payload_vote(reason: Reason) -> Expected {
 }
 
 /// Where worlds reach a refusal of the ledger: for a proposed value, and for a decided one.
-const fn of_refusal(refusal: RefusalKind) -> [Expected; 2] {
-    match refusal {
-        RefusalKind::UnknownValidator => [FIRST, FIRST],
-        RefusalKind::DutyMismatch => [FIRST, FIRST],
-        RefusalKind::NumberOutOfRange => [FIRST, FIRST],
-        RefusalKind::BeyondPresent => [FIRST, FIRST],
-        RefusalKind::SourceAfterTarget => [FIRST, FIRST],
-        RefusalKind::DoubleVote => [YES, YES],
-        RefusalKind::Surrounding => [LONG, LONG],
-        RefusalKind::Surrounded => [LONG, LONG],
-        RefusalKind::SourceBelowFloor => [YES, YES],
-        RefusalKind::TargetBelowFloor => [YES, YES],
-        RefusalKind::ConflictingBlock => [FEW, FEW],
-        RefusalKind::SlotBelowFloor => [FEW, FEW],
-        RefusalKind::SharesExpired => [HANDOVER, HANDOVER],
-        RefusalKind::DoppelgangerCheck | RefusalKind::SignedElsewhere | RefusalKind::ValidatorSlashed => {
+const fn of_rejection(rejection: RejectionKind) -> [Expected; 2] {
+    match rejection {
+        RejectionKind::UnknownValidator => [FIRST, FIRST],
+        RejectionKind::DutyMismatch => [FIRST, FIRST],
+        RejectionKind::NumberOutOfRange => [FIRST, FIRST],
+        RejectionKind::BeyondPresent => [FIRST, FIRST],
+        RejectionKind::SourceAfterTarget => [FIRST, FIRST],
+        RejectionKind::DoubleVote => [YES, YES],
+        RejectionKind::Surrounding => [LONG, LONG],
+        RejectionKind::Surrounded => [LONG, LONG],
+        RejectionKind::SourceBelowFloor => [YES, YES],
+        RejectionKind::TargetBelowFloor => [YES, YES],
+        RejectionKind::ConflictingBlock => [FEW, FEW],
+        RejectionKind::SlotBelowFloor => [FEW, FEW],
+        RejectionKind::SharesExpired => [HANDOVER, HANDOVER],
+        RejectionKind::DoppelgangerCheck
+        | RejectionKind::SignedElsewhere
+        | RejectionKind::ValidatorSlashed => {
             [Expected::Unreached("the node still votes for values that it may not sign"), YES]
         }
-        RefusalKind::StoreFailed => [Expected::Unreached("a check writes nothing"), YES],
-        RefusalKind::LedgerClosed => [YES, YES],
+        RejectionKind::StoreFailed => [Expected::Unreached("a check writes nothing"), YES],
+        RejectionKind::LedgerClosed => [YES, YES],
     }
 }
 

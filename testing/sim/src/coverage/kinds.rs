@@ -7,7 +7,7 @@ use duty::{
     SkipCause, Submission, To, TrustReason, WatermarkReply,
 };
 use qbft::{Kind, Missing};
-use slashing::Refusal;
+use slashing::Rejection;
 
 /// Names each pattern. The compiler refuses an incomplete `match`, and with it an incomplete list.
 macro_rules! kinds {
@@ -303,25 +303,25 @@ kinds! {
 
 kinds! {
     /// Refusals of the ledger.
-    RefusalKind of Refusal {
-        Refusal::UnknownValidator => UnknownValidator,
-        Refusal::DutyMismatch => DutyMismatch,
-        Refusal::NumberOutOfRange { .. } => NumberOutOfRange,
-        Refusal::BeyondPresent { .. } => BeyondPresent,
-        Refusal::SourceAfterTarget { .. } => SourceAfterTarget,
-        Refusal::DoubleVote { .. } => DoubleVote,
-        Refusal::Surrounding { .. } => Surrounding,
-        Refusal::Surrounded { .. } => Surrounded,
-        Refusal::SourceBelowFloor { .. } => SourceBelowFloor,
-        Refusal::TargetBelowFloor { .. } => TargetBelowFloor,
-        Refusal::ConflictingBlock { .. } => ConflictingBlock,
-        Refusal::SlotBelowFloor { .. } => SlotBelowFloor,
-        Refusal::SharesExpired { .. } => SharesExpired,
-        Refusal::DoppelgangerCheck => DoppelgangerCheck,
-        Refusal::SignedElsewhere => SignedElsewhere,
-        Refusal::ValidatorSlashed => ValidatorSlashed,
-        Refusal::StoreFailed { .. } => StoreFailed,
-        Refusal::LedgerClosed => LedgerClosed,
+    RejectionKind of Rejection {
+        Rejection::UnknownValidator => UnknownValidator,
+        Rejection::DutyMismatch => DutyMismatch,
+        Rejection::NumberOutOfRange { .. } => NumberOutOfRange,
+        Rejection::BeyondPresent { .. } => BeyondPresent,
+        Rejection::SourceAfterTarget { .. } => SourceAfterTarget,
+        Rejection::DoubleVote { .. } => DoubleVote,
+        Rejection::Surrounding { .. } => Surrounding,
+        Rejection::Surrounded { .. } => Surrounded,
+        Rejection::SourceBelowFloor { .. } => SourceBelowFloor,
+        Rejection::TargetBelowFloor { .. } => TargetBelowFloor,
+        Rejection::ConflictingBlock { .. } => ConflictingBlock,
+        Rejection::SlotBelowFloor { .. } => SlotBelowFloor,
+        Rejection::SharesExpired { .. } => SharesExpired,
+        Rejection::DoppelgangerCheck => DoppelgangerCheck,
+        Rejection::SignedElsewhere => SignedElsewhere,
+        Rejection::ValidatorSlashed => ValidatorSlashed,
+        Rejection::StoreFailed { .. } => StoreFailed,
+        Rejection::LedgerClosed => LedgerClosed,
     }
 }
 

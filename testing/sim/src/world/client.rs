@@ -188,7 +188,7 @@ impl World {
         let is_observed = self.settings.is_observed;
         match answer {
             Answer::Refused(_) | Answer::Received(_) | Answer::Aggregators(_) if !is_observed => {}
-            Answer::Refused(reason) => self.nodes[node].refusals.push((self.now, what, reason)),
+            Answer::Refused(reason) => self.nodes[node].rejections.push((self.now, what, reason)),
             Answer::Received(items) => self.nodes[node].received.push((what, items)),
             Answer::AttestationData(data) => self.client_attests(node, data),
             Answer::Block(proposal) => self.client_proposes(node, &proposal),

@@ -8,7 +8,7 @@ use duty::{
 };
 use eth::SignedProposal;
 use qbft::{Draft, Hash};
-use slashing::{Refusal, Request};
+use slashing::{Rejection, Request};
 
 use super::disk::Disk;
 use super::disk::is_durable;
@@ -257,7 +257,7 @@ impl World {
     fn consult(&mut self, node: usize, duty: Duty, value: Hash, request: &Request) {
         let verdicts = match self.open_ledger(node) {
             Some(ledger) => ledger.check(request),
-            None => vec![Err(Refusal::LedgerClosed); request.items.len()],
+            None => vec![Err(Rejection::LedgerClosed); request.items.len()],
         };
         let peer = self.peer(node);
         // The ledger lacks what a duplicate of the node signed.
@@ -292,7 +292,7 @@ impl World {
                 }
                 ledger.permit(request)
             }
-            None => Err(Refusal::LedgerClosed),
+            None => Err(Rejection::LedgerClosed),
         };
         if let Ok(permit) = &permit {
             self.trace_records(node, "permit", permit.granted(), &floors);

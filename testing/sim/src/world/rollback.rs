@@ -6,7 +6,7 @@ use duty::{
 };
 use eth::Slot;
 use qbft::PeerIndex;
-use slashing::{Ledger, MemoryStore, Refusal, Watermark};
+use slashing::{Ledger, MemoryStore, Rejection, Watermark};
 
 use super::network::Packet;
 use super::{Disk, Node, World};
@@ -66,10 +66,10 @@ impl World {
     }
 
     pub(super) fn fast_forward(&mut self, node: usize, seen: &[(GroupKey, Watermark)]) {
-        let closed = |_| Refusal::LedgerClosed;
+        let closed = |_| Rejection::LedgerClosed;
         let behind = match self.open_ledger(node) {
             Some(ledger) => ledger.reconcile(seen).map_err(closed),
-            None => Err(Refusal::LedgerClosed),
+            None => Err(Rejection::LedgerClosed),
         };
         self.input_soon(node, Input::FastForwarded(behind));
     }

@@ -39,7 +39,7 @@ pub(crate) fn a_request_without_a_duty_is_refused_at_once() {
     let committee = CommitteeIndex(0);
     world.put(0, Asked::Attestation(slot), Question::AttestationData { slot, committee });
     let told = (world.now, Asked::Attestation(slot), Reason::NotOurDuty);
-    assert_eq!(world.nodes[0].refusals.last(), Some(&told), "the client does not wait");
+    assert_eq!(world.nodes[0].rejections.last(), Some(&told), "the client does not wait");
 }
 
 #[test]

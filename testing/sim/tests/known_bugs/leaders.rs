@@ -11,7 +11,7 @@ use crate::liars::{Says, no_value, two_proposals};
 use crate::{SLOT, duty, quiet};
 
 /// The round of the next leader. A proposal doubles its round, so the second ends together with the first.
-const AFTER_A_REFUSAL: u64 = 3;
+const AFTER_A_REJECTION: u64 = 3;
 
 /// The leader of the first round lies to a cluster of which two validators attest.
 fn lied_to(lie: Lie) -> World {
@@ -66,7 +66,7 @@ pub(crate) fn a_node_that_refused_a_value_still_proposes_its_own() {
     let world = lied_to(Lie::OmitsValidators);
     for node in honest() {
         assert_eq!(world.refused(node, duty()), [Reason::OmitsValidators]);
-        assert_eq!(world.decided_in(node, duty()), Some(AFTER_A_REFUSAL), "the next leader has a value");
+        assert_eq!(world.decided_in(node, duty()), Some(AFTER_A_REJECTION), "the next leader has a value");
     }
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn a_leader_on_another_fork_is_not_followed() {
     for node in honest() {
         assert_eq!(
             world.decided_in(node, duty()),
-            Some(AFTER_A_REFUSAL),
+            Some(AFTER_A_REJECTION),
             "the cluster votes for another target"
         );
         assert_eq!(world.refused(node, duty()), [Reason::CheckpointsDiffer]);

@@ -306,9 +306,9 @@ fn share_keys_of_another_validator_give_no_signature_and_no_culprit() {
     let mut misconfigured = validator.item(root(1), &partials);
     misconfigured.key = &foreign;
     let outcomes = combine_batch(THRESHOLD, &[misconfigured, neighbour.item(root(1), &good)], SEED);
-    let refusal = outcomes[0].signature.expect_err("the group key is another's");
-    assert_eq!(refusal, NotEnough { usable: 4, needed: 3 });
-    assert!(refusal.to_string().contains("check the cluster lock"));
+    let rejection = outcomes[0].signature.expect_err("the group key is another's");
+    assert_eq!(rejection, NotEnough { usable: 4, needed: 3 });
+    assert!(rejection.to_string().contains("check the cluster lock"));
     assert!(outcomes[0].culprits.is_empty());
     assert_signed(&outcomes[1], &neighbour, &root(1));
 }

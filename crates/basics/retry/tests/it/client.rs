@@ -125,7 +125,7 @@ impl Client {
                     self.endpoint.note_failed_hedge(open.id, Duration::from_millis(now));
                     open.wake_at = now;
                 }
-                (Reply::Refusal, _) => {
+                (Reply::Rejection, _) => {
                     self.endpoint.note_rejected_hedge(open.id);
                     open.is_refused = true;
                 }

@@ -31,7 +31,7 @@ pub(crate) struct Habits {
 pub(crate) enum Reply {
     Answer,
     Failure,
-    Refusal,
+    Rejection,
 }
 
 #[derive(Default)]
@@ -62,7 +62,7 @@ impl Server {
         if is_unlucky || self.habits.outage.contains(&now) || self.habits.unknown.contains(&message) {
             self.replies.push((message, copy, Reply::Failure));
         } else if !self.seen.insert(message) && self.habits.refuses_duplicates {
-            self.replies.push((message, copy, Reply::Refusal));
+            self.replies.push((message, copy, Reply::Rejection));
         } else {
             self.queue.push_back((message, copy, 0));
         }

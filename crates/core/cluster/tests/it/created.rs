@@ -56,8 +56,8 @@ fn nodes_have_the_shares_of_the_lock() {
 #[test]
 fn a_foreign_node_key_has_no_share() {
     let stranger = NodeKey::from_bytes(&[1; 32]).expect("a key").public_key();
-    let refusal = cluster(4, 1).lock.share_index(&stranger);
-    assert_eq!(refusal, Err(Error::NotAnOperator(stranger.to_string())));
+    let rejection = cluster(4, 1).lock.share_index(&stranger);
+    assert_eq!(rejection, Err(Error::NotAnOperator(stranger.to_string())));
 }
 
 #[test]
@@ -265,8 +265,8 @@ fn impossible_options_are_refused() {
         (Options { name: "x".repeat(257), ..good() }, Error::TooLong { field: "name", limit: 256 }),
     ];
     for (options, expected) in cases {
-        let refusal = create(&options, Secrets::New(3), &mut randomness(7)).map(|created| created.lock);
-        assert_eq!(refusal, Err(expected));
+        let rejection = create(&options, Secrets::New(3), &mut randomness(7)).map(|created| created.lock);
+        assert_eq!(rejection, Err(expected));
     }
 }
 

@@ -234,8 +234,8 @@ fn forged_hashes_do_not_help() {
     for (position, (forge, expected)) in cases.into_iter().enumerate() {
         let mut forged = lock.clone();
         forge(&mut forged);
-        let refusal = verdict(&rehashed(forged)).expect_err("a forged lock is refused");
-        assert!(expected(&refusal), "case {position}: {refusal:?}");
+        let rejection = verdict(&rehashed(forged)).expect_err("a forged lock is refused");
+        assert!(expected(&rejection), "case {position}: {rejection:?}");
     }
 }
 
@@ -287,16 +287,16 @@ fn the_first_faulty_validator_is_named() {
     for validator in [first, later] {
         shares.validators[validator].shares.swap(0, 1);
     }
-    let refusal = together(&resigned(shares, &created.nodes));
-    assert!(matches!(refusal, Err(Error::Sharing { validator: 530, .. })), "{refusal:?}");
+    let rejection = together(&resigned(shares, &created.nodes));
+    assert!(matches!(rejection, Err(Error::Sharing { validator: 530, .. })), "{rejection:?}");
     let mut registrations = created.lock.clone();
     for validator in [first, later] {
         let registration = registrations.validators[validator].builder_registration.as_mut();
         registration.expect("there is one").message.gas_limit += 1;
     }
     let problem = RegistrationProblem::Signature;
-    let refusal = together(&resigned(registrations, &created.nodes));
-    assert_eq!(refusal, Err(Error::Registration { validator: first, problem }));
+    let rejection = together(&resigned(registrations, &created.nodes));
+    assert_eq!(rejection, Err(Error::Registration { validator: first, problem }));
 }
 
 #[test]

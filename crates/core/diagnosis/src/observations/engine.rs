@@ -5,7 +5,7 @@ use std::sync::Arc;
 use duty::{DuplicateStatus, DutyFault, DutyKind, Engine, EngineEvent, Input, PartialSet, Time};
 use eth::Spec;
 use qbft::PeerIndex;
-use slashing::Refusal;
+use slashing::Rejection;
 
 use super::Observations;
 use crate::risk::Risk;
@@ -30,7 +30,7 @@ impl Observations {
             }
             // A node whose ledger cannot be read votes for nothing. If that stops the cluster, no permit is ever requested.
             Input::Consulted { refused, .. }
-                if matches!(refused.first(), Some((_, Refusal::LedgerClosed))) =>
+                if matches!(refused.first(), Some((_, Rejection::LedgerClosed))) =>
             {
                 self.is_ledger_closed = true
             }

@@ -49,17 +49,17 @@ fn every_change_of_up_to_seven_operators_is_refused_beforehand_or_makes_a_lock_t
     let more =
         Change::AddValidators(vec![ValidatorAddresses { fee_recipient: address(), withdrawal: address() }]);
     for (size, running) in (1_u8..).zip(clusters) {
-        let refusal = |joining: &[NodeKey], change: &Change| changed(&running, joining, change).err();
+        let rejection = |joining: &[NodeKey], change: &Change| changed(&running, joining, change).err();
         let single = || (size == 1).then_some(ChangeError::SingleOperator);
-        assert_eq!(refusal(&[], &Change::Reshare), single(), "{size}");
-        assert_eq!(refusal(&[], &more), single(), "{size}");
-        assert_eq!(refusal(&new, &Change::AddOperators(vec![record(&new[0])])), None, "{size}");
+        assert_eq!(rejection(&[], &Change::Reshare), single(), "{size}");
+        assert_eq!(rejection(&[], &more), single(), "{size}");
+        assert_eq!(rejection(&new, &Change::AddOperators(vec![record(&new[0])])), None, "{size}");
         let replace = Change::ReplaceOperator { leaving: PeerIndex(0), joining: record(&new[0]) };
         let lacks_shares = (size == 2).then_some(ChangeError::TooFewShares { present: 1, needed: 2 });
-        assert_eq!(refusal(&new, &replace), single().or(lacks_shares), "{size}");
+        assert_eq!(rejection(&new, &replace), single().or(lacks_shares), "{size}");
         for leaving in 1..=size {
             let none_left = (leaving == size).then_some(ChangeError::NoOperator);
-            assert_eq!(refusal(&[], &removal(leaving, None)), none_left, "{size} - {leaving}");
+            assert_eq!(rejection(&[], &removal(leaving, None)), none_left, "{size} - {leaving}");
         }
     }
     assert_eq!(changed(&cluster(7, 1), &[], &removal(1, Some(5))).map(|made| made.nodes.len()), Ok(6));

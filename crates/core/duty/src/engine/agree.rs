@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use qbft::{Hash, PeerIndex, Role, Round};
-use slashing::Refusal;
+use slashing::Rejection;
 
 use super::{Config, Engine};
 use crate::agreement::{Agreement, Excess, ValueStatus, namer_in, signer_names_stray_value};
@@ -267,13 +267,13 @@ impl Engine {
         }
     }
 
-    /// Refuses the value for that reason. `refusal` is set if the reason comes from the ledger.
+    /// Refuses the value for that reason. `rejection` is set if the reason comes from the ledger.
     fn refuse_value(
         &mut self,
         duty: Duty,
         value: Hash,
         reason: Reason,
-        refusal: Option<Refusal>,
+        rejection: Option<Rejection>,
         out: &mut Vec<Output>,
     ) {
         let now = self.now;
@@ -296,7 +296,7 @@ impl Engine {
             let round = agreement.round;
             let is_own = agreement.own_vote == Some(value) && agreement.instance.proposal() != Some(value);
             let leader = if is_own { me } else { agreement.leader() };
-            out.push(Output::Event(EngineEvent::ValueRefused { duty, round, leader, reason, refusal }));
+            out.push(Output::Event(EngineEvent::ValueRefused { duty, round, leader, reason, rejection }));
         }
         if duty.kind == DutyKind::Proposer {
             self.step_consensus(duty, verdict, out);
@@ -308,7 +308,7 @@ impl Engine {
         &mut self,
         duty: Duty,
         value: Hash,
-        refused: &[(GroupKey, Refusal)],
+        refused: &[(GroupKey, Rejection)],
         out: &mut Vec<Output>,
     ) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
@@ -318,15 +318,15 @@ impl Engine {
         let Some(validators) = agreement.values.get(&value).map(|value| value.content.validators()) else {
             return;
         };
-        let (reason, refusal) = permit::why_refused(refused);
+        let (reason, rejection) = permit::why_refused(refused);
         // One validator with a conflicting history must not cost all the others their duty: the permit leaves that validator out.
         if reason != Reason::LedgerUnavailable && refused.len() < validators {
             agreement.refused = None;
             agreement.values.set_status(&value, ValueStatus::Accepted);
             self.step_consensus(duty, qbft::Input::Verdict { value, accept: true }, out);
         } else {
-            agreement.refused = refusal.map(|refusal| (reason, refusal.clone()));
-            self.refuse_value(duty, value, reason, refusal.cloned(), out);
+            agreement.refused = rejection.map(|rejection| (reason, rejection.clone()));
+            self.refuse_value(duty, value, reason, rejection.cloned(), out);
         }
     }
 
@@ -390,7 +390,7 @@ impl Engine {
             Ok(()) if duty.kind.is_slashable() => self.ask_permit(duty, out),
             Ok(()) => self.answer_held_requests(duty, out),
             Err(reason) => {
-                let refused = EngineEvent::ValueRefused { duty, round, leader, reason, refusal: None };
+                let refused = EngineEvent::ValueRefused { duty, round, leader, reason, rejection: None };
                 out.push(Output::Event(refused));
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Refused(reason));
                 self.answer_held_requests(duty, out);

@@ -365,7 +365,7 @@ impl Engine {
         agreement.own.refused = Some(reason);
         agreement.ask_again(now);
         let round = agreement.round;
-        out.push(Output::Event(EngineEvent::ValueRefused { duty, round, leader, reason, refusal: None }));
+        out.push(Output::Event(EngineEvent::ValueRefused { duty, round, leader, reason, rejection: None }));
     }
 
     pub(super) fn handle_failed_fetch(&mut self, duty: Duty, out: &mut Vec<Output>) {

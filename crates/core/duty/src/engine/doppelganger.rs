@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cluster::GroupKey;
 use eth::Epoch;
 use qbft::PeerIndex;
-use slashing::Refusal;
+use slashing::Rejection;
 
 use super::{Engine, Job, MAX_JOBS};
 use crate::doppelganger::is_sign_of_life;
@@ -30,13 +30,13 @@ impl Engine {
     pub(super) fn doppelganger_miss_cause(&self, duty: Duty, key: &GroupKey) -> Option<MissCause<'static>> {
         let ended =
             self.doppelganger_ended.filter(|(slot, _)| duty.slot <= *slot && is_sign_of_life(duty.kind));
-        let refusal = match self.doppelganger.as_ref().map(|check| check.refusal(key)) {
-            Some(Refusal::SignedElsewhere) => &Refusal::SignedElsewhere,
-            _ => &Refusal::DoppelgangerCheck,
+        let rejection = match self.doppelganger.as_ref().map(|check| check.rejection(key)) {
+            Some(Rejection::SignedElsewhere) => &Rejection::SignedElsewhere,
+            _ => &Rejection::DoppelgangerCheck,
         };
         let reason = self.holds_back(duty.kind).or(ended.map(|(_, reason)| reason))?;
-        let refusal = if reason == Reason::LedgerRefused { Some(refusal) } else { None };
-        Some(MissCause { reason, refusal })
+        let rejection = if reason == Reason::LedgerRefused { Some(rejection) } else { None };
+        Some(MissCause { reason, rejection })
     }
 
     pub(super) fn advance_doppelganger_check(&mut self, out: &mut Vec<Output>) {

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use cluster::GroupKey;
 use eth::Root;
-use slashing::{Item, Permit, Refusal};
+use slashing::{Item, Permit, Rejection};
 
 use super::Engine;
 use super::rollback::slashable;
@@ -25,7 +25,7 @@ enum RequestVerdict {
     /// The request waits, and is checked again whenever the reason could have changed.
     Wait(Reason),
     /// The request is refused for these validators, for the rest of this duty.
-    Closed(Vec<(GroupKey, Refusal)>),
+    Closed(Vec<(GroupKey, Rejection)>),
 }
 
 impl Engine {
@@ -79,7 +79,7 @@ impl Engine {
         }
         // If the node was not restored, the doppelganger check lasts for whole epochs. This duty cannot wait that long, so refuse it.
         RequestVerdict::Closed(
-            items.iter().map(|item| (item.key, doppelganger_check.refusal(&item.key))).collect(),
+            items.iter().map(|item| (item.key, doppelganger_check.rejection(&item.key))).collect(),
         )
     }
 
@@ -145,7 +145,7 @@ impl Engine {
     pub(super) fn handle_permit_response(
         &mut self,
         duty: Duty,
-        response: Result<Permit, Refusal>,
+        response: Result<Permit, Rejection>,
         out: &mut Vec<Output>,
     ) {
         if !matches!(self.permit_status(duty), Some(PermitStatus::Asked)) {
@@ -153,11 +153,11 @@ impl Engine {
         }
         match &response {
             Ok(permit) => out.extend(signing_refused(duty, permit.refused())),
-            Err(refusal) => {
+            Err(rejection) => {
                 out.push(Output::Event(EngineEvent::SigningRefused {
                     duty,
                     key: None,
-                    refusal: refusal.clone(),
+                    rejection: rejection.clone(),
                 }));
             }
         }
@@ -247,11 +247,11 @@ impl Engine {
     }
 }
 
-fn signing_refused(duty: Duty, refused: &[(GroupKey, Refusal)]) -> impl Iterator<Item = Output> {
-    let event = move |(key, refusal): &(GroupKey, Refusal)| EngineEvent::SigningRefused {
+fn signing_refused(duty: Duty, refused: &[(GroupKey, Rejection)]) -> impl Iterator<Item = Output> {
+    let event = move |(key, rejection): &(GroupKey, Rejection)| EngineEvent::SigningRefused {
         duty,
         key: Some(*key),
-        refusal: refusal.clone(),
+        rejection: rejection.clone(),
     };
     refused.iter().map(event).map(Output::Event)
 }

@@ -63,12 +63,12 @@ impl Engine {
         let absent = (0..self.config.peers).filter_map(|peer| u8::try_from(peer).ok().map(PeerIndex));
         let absent = absent.filter(is_absent).collect();
         let missed = cause.map(|cause| cause.reason);
-        let refusal = cause.and_then(|cause| cause.refusal).cloned();
+        let rejection = cause.and_then(|cause| cause.rejection).cloned();
         Output::Event(EngineEvent::Over(DutyReport {
             duty,
             key: assignment.key,
             missed,
-            refusal,
+            rejection,
             participants,
             absent,
         }))

@@ -2,7 +2,7 @@
 
 use eth::Slot;
 use qbft::{PeerIndex, Time};
-use slashing::{Behind, Refusal, Signable, Watermark};
+use slashing::{Behind, Rejection, Signable, Watermark};
 
 use super::{Config, Engine};
 use crate::rollback::own_duplicates::DuplicateStatus;
@@ -146,7 +146,7 @@ impl Engine {
 
     pub(super) fn handle_raised_floors(
         &mut self,
-        behind: Result<Vec<Behind>, Refusal>,
+        behind: Result<Vec<Behind>, Rejection>,
         out: &mut Vec<Output>,
     ) {
         let Found { behind, claimants } =

@@ -46,7 +46,7 @@ fn all_committees_of_a_slot_are_aggregated_at_once() {
         assert_eq!(world.checks.publishers(aggregating(9), assignment), 4);
     }
     assert!((0..4).all(|node| world.decided_in(node, aggregating(9)) == Some(1)));
-    assert!((0..4).all(|node| world.nodes[node].refusals.is_empty()));
+    assert!((0..4).all(|node| world.nodes[node].rejections.is_empty()));
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn where_no_beacon_node_has_aggregates_the_report_says_so() {
     let whys = why(&world, 0, aggregating(9));
     assert_eq!(whys, [Some(Reason::BeaconNodeSilent); 8]);
     let asked = Asked::Aggregate(Slot(9), CommitteeIndex(0));
-    assert!(world.nodes[0].refusals.contains(&(world.at(11, 0), asked, Reason::BeaconNodeSilent)));
+    assert!(world.nodes[0].rejections.contains(&(world.at(11, 0), asked, Reason::BeaconNodeSilent)));
     world.assert_nobody_waits();
 }
 
@@ -184,7 +184,7 @@ fn clients_that_never_prove_a_selection_are_reported() {
     world.run_until(world.at(12, 8_000));
     ask(&mut world, 0, 12);
     world.run_until_slot(15);
-    assert!(world.nodes[0].refusals.contains(&(
+    assert!(world.nodes[0].rejections.contains(&(
         world.at(14, 0),
         Asked::Aggregate(Slot(12), CommitteeIndex(0)),
         Reason::SelectionsMissing
@@ -209,8 +209,8 @@ fn questions_for_what_nobody_aggregates_end_with_the_reason() {
     world.run_until(world.at(nobody, 8_000));
     ask(&mut world, 0, nobody);
     world.run_until_slot(nobody + 3);
-    let [(at, _, Reason::NotAnAggregator)] = world.nodes[0].refusals[..] else {
-        panic!("{:?}", world.nodes[0].refusals)
+    let [(at, _, Reason::NotAnAggregator)] = world.nodes[0].rejections[..] else {
+        panic!("{:?}", world.nodes[0].rejections)
     };
     assert_eq!(at, world.at(nobody, 8_000), "at once: all selection proofs are there, and none selects");
 }
@@ -222,11 +222,11 @@ fn a_client_beside_a_lagging_beacon_node_is_told_that_there_is_no_aggregate() {
     world.run_until(world.at(25, 11_000));
     // Nobody aggregates the next slot with this node.
     (1..4).for_each(|node| world.crash(node));
-    world.nodes[0].refusals.clear();
+    world.nodes[0].rejections.clear();
     ask(&mut world, 0, 26);
     world.run_until_slot(29);
     let of_aggregates =
-        world.nodes[0].refusals.iter().filter(|(_, what, _)| matches!(what, Asked::Aggregate(..)));
+        world.nodes[0].rejections.iter().filter(|(_, what, _)| matches!(what, Asked::Aggregate(..)));
     let reasons: Vec<Reason> = of_aggregates.map(|(_, _, reason)| *reason).collect();
     assert!(!reasons.is_empty() && !reasons.contains(&Reason::DutiesUnknown), "{reasons:?}");
 }
@@ -238,10 +238,10 @@ fn a_question_for_the_aggregate_of_something_else_ends_with_the_decision() {
     let what = Asked::Aggregate(Slot(9), CommitteeIndex(3));
     let (slot, data_root, committee) = (Slot(9), eth::Root([1; 32]), CommitteeIndex(3));
     world.put(0, what, Question::Aggregate { slot, data_root, committee });
-    assert_eq!(world.nodes[0].refusals, [], "the cluster may decide on it");
+    assert_eq!(world.nodes[0].rejections, [], "the cluster may decide on it");
     world.run_until(world.at(9, 7_000));
-    let [(_, _, Reason::NotTheDecidedValue)] = world.nodes[0].refusals[..] else {
-        panic!("{:?}", world.nodes[0].refusals)
+    let [(_, _, Reason::NotTheDecidedValue)] = world.nodes[0].rejections[..] else {
+        panic!("{:?}", world.nodes[0].rejections)
     };
 }
 
@@ -252,10 +252,10 @@ fn a_decided_aggregate_is_given_for_its_own_committee_and_data_only() {
     let slot = Slot(9);
     let data_root = world.chain.attestation_data(slot, &world.nodes[0].beacon).root();
     let mut refused = |data_root, committee| {
-        world.nodes[0].refusals.clear();
+        world.nodes[0].rejections.clear();
         let what = Asked::Aggregate(slot, CommitteeIndex(committee));
         world.put(0, what, Question::Aggregate { slot, data_root, committee: CommitteeIndex(committee) });
-        world.nodes[0].refusals.last().map(|(_, _, reason)| *reason)
+        world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
     assert_eq!(refused(data_root, 3), None);
     assert_eq!(refused(data_root, 4), Some(Reason::NotTheDecidedValue));
@@ -343,7 +343,7 @@ fn a_majority_cannot_make_a_node_sign_two_aggregates_of_one_committee() {
     world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values: vec![value] }));
     world.run_until_slot(20);
     assert!(world.decided_in(0, duty).is_some() && !world.has_signed(0, duty));
-    let told: Vec<Reason> = world.nodes[0].refusals.iter().map(|(_, _, reason)| *reason).collect();
+    let told: Vec<Reason> = world.nodes[0].rejections.iter().map(|(_, _, reason)| *reason).collect();
     assert_eq!(told, [Reason::AggregatesDiffer; 4], "one question for each committee");
     let published = |why: &Option<Reason>| why.is_none();
     assert!(why(&world, 0, duty).iter().all(published), "it has the others' shares, and passes them on");

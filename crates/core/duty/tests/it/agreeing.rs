@@ -6,7 +6,7 @@ use duty::{
 };
 use eth::{Fork, Slot};
 use qbft::{Hash, Kind, Message, PeerIndex, Round};
-use slashing::Refusal;
+use slashing::Rejection;
 
 use sim::world::beacon::{Beacon, value};
 use sim::world::chain::{FEE_RECIPIENT, block_root};
@@ -101,18 +101,18 @@ fn what_the_own_beacon_node_said_before_is_not_proposed_once_its_newer_word_is_r
 
 #[test]
 fn one_validator_that_may_not_sign_costs_the_other_nothing() {
-    let double = Refusal::DoubleVote { target_epoch: eth::Epoch(1) };
-    for (refused, refusal, is_prepared) in [
+    let double = Rejection::DoubleVote { target_epoch: eth::Epoch(1) };
+    for (refused, rejection, is_prepared) in [
         (vec![0], double.clone(), true),
         (vec![1], double.clone(), true),
         (vec![0, 1], double, false),
-        (vec![1], Refusal::LedgerClosed, false),
+        (vec![1], Rejection::LedgerClosed, false),
     ] {
         let mut node = begun(0);
         let leaders = node.vote(10, 0);
         let proposed = node.proposed(DUTY, 1, &leaders);
         let [(duty, value, request)] = proposed.consulted()[..] else { panic!("{proposed:?}") };
-        let refused = refused.into_iter().map(|place: usize| (request.items[place].key, refusal.clone()));
+        let refused = refused.into_iter().map(|place: usize| (request.items[place].key, rejection.clone()));
         let outputs = node.step(Input::Consulted { duty, value, refused: refused.collect() });
         assert_eq!(!outputs.said(DUTY).is_empty(), is_prepared, "{outputs:?}");
     }
@@ -123,12 +123,12 @@ fn what_the_ledger_refuses_for_good_is_refused_once() {
     let mut node = begun(0);
     let leaders = node.vote(10, 0);
     let proposed = node.proposed(DUTY, 1, &leaders);
-    let refusal = Refusal::DoubleVote { target_epoch: eth::Epoch(1) };
-    let outputs = node.refuse(&proposed, &refusal);
+    let rejection = Rejection::DoubleVote { target_epoch: eth::Epoch(1) };
+    let outputs = node.refuse(&proposed, &rejection);
     assert!(outputs.said(DUTY).is_empty());
     let (round, leader, reason) = (Round::FIRST, PeerIndex(1), Reason::LedgerRefusesValue);
     let refused =
-        EngineEvent::ValueRefused { duty: DUTY, round, leader, reason, refusal: Some(refusal.clone()) };
+        EngineEvent::ValueRefused { duty: DUTY, round, leader, reason, rejection: Some(rejection.clone()) };
     assert!(outputs.has(&refused), "the operator is told which rule it was: {outputs:?}");
     let head = node.chain.head(Slot(10), &Beacon::default());
     let updates = node.step(sim::world::head_event(head));
@@ -140,10 +140,10 @@ fn what_the_ledger_refuses_for_good_is_refused_once() {
     // Nothing else is decided: that is why the duty is missed.
     let end = node.at(19, 0);
     let reports = end.events().into_iter().filter_map(|event| match event {
-        EngineEvent::Over(report) if report.duty == DUTY => Some((report.missed, report.refusal.as_ref())),
+        EngineEvent::Over(report) if report.duty == DUTY => Some((report.missed, report.rejection.as_ref())),
         _ => None,
     });
-    assert_eq!(reports.collect::<Vec<_>>(), [(Some(reason), Some(&refusal)); 2]);
+    assert_eq!(reports.collect::<Vec<_>>(), [(Some(reason), Some(&rejection)); 2]);
 }
 
 #[test]
@@ -412,10 +412,10 @@ fn a_running_node_takes_another_fee_recipient_and_the_former_one_until_its_last_
         node.at(12, 0);
         let value = block(&node);
         let proposed = node.proposed(proposing(12), 1, &value);
-        let is_refusal = |event: &&EngineEvent| {
+        let is_rejection = |event: &&EngineEvent| {
             matches!(event, EngineEvent::ValueRefused { reason: Reason::WrongFeeRecipient, .. })
         };
-        assert_eq!(proposed.events().iter().any(is_refusal), !is_signed, "{proposed:?}");
+        assert_eq!(proposed.events().iter().any(is_rejection), !is_signed, "{proposed:?}");
         assert_eq!(node.decided(proposing(12), &value).permits().len(), usize::from(is_signed));
     }
 }

@@ -242,7 +242,7 @@ fn duties_that_come_late_are_begun_when_they_come() {
     world.run_until_slot(18);
     world.assert_nothing_missed(12..16);
     let told = (world.at(10, 0), Asked::Attestation(Slot(8)), Reason::DutiesUnknown);
-    assert!(world.nodes[0].refusals.contains(&told), "{:?}", world.nodes[0].refusals);
+    assert!(world.nodes[0].rejections.contains(&told), "{:?}", world.nodes[0].rejections);
 }
 
 #[test]

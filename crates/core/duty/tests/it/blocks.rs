@@ -107,10 +107,10 @@ fn rounds_that_a_node_passes_alone_are_no_turns_of_their_leaders() {
     let justification = (1..8).map(|peer| said(Kind::RoundChange, peer, 7, None)).collect();
     let proposal = said(Kind::PrePrepare, leader(duty, 7, 10) as u8, 7, Some(fewer.hash));
     let outputs = node.receive(duty, qbft::Message { justification, ..proposal }, &[&fewer]);
-    let is_refusal = |event: &&EngineEvent| {
+    let is_rejection = |event: &&EngineEvent| {
         matches!(event, EngineEvent::ValueRefused { reason: Reason::OmitsValidators, .. })
     };
-    assert!(outputs.events().iter().any(is_refusal), "{outputs:?}");
+    assert!(outputs.events().iter().any(is_rejection), "{outputs:?}");
 }
 
 #[test]

@@ -53,9 +53,9 @@ fn a_leaders_promise_is_worth_only_what_the_cluster_trusts() {
             is_taken,
             "builder {builder}, trusted with {trusted_gwei}"
         );
-        let refusals: &[Reason] = if is_taken { &[] } else { &[Reason::PaysTooLittle] };
+        let rejections: &[Reason] = if is_taken { &[] } else { &[Reason::PaysTooLittle] };
         for peer in (0..4).filter(|node| *node != first) {
-            assert_eq!(world.refused(peer, proposing(SLOT)), refusals);
+            assert_eq!(world.refused(peer, proposing(SLOT)), rejections);
         }
     }
 }

@@ -31,7 +31,7 @@ fn a_client_with_anothers_share_is_refused_and_nothing_leaves() {
     world.run_until_slot(10);
     assert!(results(&world, 1).iter().all(|result| *result == Err(Reason::WrongSignature)));
     let refused = |what| {
-        world.nodes[1].refusals.iter().any(|(_, of, why)| (*of, *why) == (what, Reason::WrongSignature))
+        world.nodes[1].rejections.iter().any(|(_, of, why)| (*of, *why) == (what, Reason::WrongSignature))
     };
     assert!(refused(Asked::Block(Slot(4))), "a wrong RANDAO reveal is no good either");
     assert!(world.nodes[1].sent_partials.is_empty());
@@ -89,22 +89,22 @@ fn a_request_ends_with_a_reason_at_its_deadline() {
     world.partition(&[]);
     world.run_until_slot(12);
     for node in &world.nodes {
-        let ended = |asked, at, why| node.refusals.contains(&(at, asked, why));
+        let ended = |asked, at, why| node.rejections.contains(&(at, asked, why));
         // A proposal is over 5/12 into its slot; attestation data is worth waiting for until two slots later.
         assert!(
             ended(Asked::Block(Slot(8)), world.at(8, 5_000), Reason::RandaoIncomplete),
             "{:?}",
-            node.refusals
+            node.rejections
         );
         assert!(
             ended(Asked::Attestation(Slot(8)), world.at(10, 0), Reason::Undecided),
             "{:?}",
-            node.refusals
+            node.rejections
         );
         assert!(
             ended(Asked::Attestation(Slot(9)), world.at(11, 0), Reason::Undecided),
             "{:?}",
-            node.refusals
+            node.rejections
         );
     }
     world.assert_nobody_waits();
@@ -115,10 +115,10 @@ fn duties_of_other_slots_are_refused() {
     let mut world = World::new(Settings::default());
     world.run_until(world.at(20, 6_000));
     let ask = |world: &mut World, slot: u64| {
-        world.nodes[0].refusals.clear();
+        world.nodes[0].rejections.clear();
         let question = Question::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
         world.put(0, Asked::Attestation(Slot(slot)), question);
-        world.nodes[0].refusals.last().map(|(_, _, reason)| *reason)
+        world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
     assert_eq!(ask(&mut world, 22), Some(Reason::TooEarly));
     assert_eq!(ask(&mut world, u64::MAX), Some(Reason::TooEarly));
@@ -139,7 +139,7 @@ fn duties_of_nobody_are_refused_at_once() {
     }
     let question = Question::Block { slot: Slot(5), randao_reveal: SignatureBytes([0; 96]) };
     world.put(0, Asked::Block(Slot(5)), question);
-    let reasons: Vec<Reason> = world.nodes[0].refusals.iter().map(|(_, _, reason)| *reason).collect();
+    let reasons: Vec<Reason> = world.nodes[0].rejections.iter().map(|(_, _, reason)| *reason).collect();
     assert_eq!(reasons, [Reason::NotOurDuty; 3]);
 }
 
@@ -166,7 +166,8 @@ fn clients_that_knew_nothing_of_a_duty_are_told_when_it_turns_out_to_be_nobodys(
     let asked = Asked::Attestation(Slot(8));
     let question = Question::AttestationData { slot: Slot(8), committee: CommitteeIndex(0) };
     world.put(0, asked, question);
-    let refused = |world: &World| world.nodes[0].refusals.iter().find(|(_, what, _)| *what == asked).copied();
+    let refused =
+        |world: &World| world.nodes[0].rejections.iter().find(|(_, what, _)| *what == asked).copied();
     assert_eq!(refused(&world), None, "who knows");
     world.nodes[0].beacon.is_up = true;
     world.run_until(world.at(9, 500));

@@ -22,12 +22,12 @@ fn checking() -> Node {
 }
 
 /// The codes with which the node refuses to sign the slot's decided attestations. Empty if it requests a permit.
-fn refusals(node: &mut Node, slot: u64) -> BTreeSet<&'static str> {
+fn rejections(node: &mut Node, slot: u64) -> BTreeSet<&'static str> {
     node.at(slot, 4_000);
     node.resolve(slot / 8);
     let decided = node.decided(attesting(slot), &node.vote(slot, 0));
     let code = |event: &EngineEvent| match event {
-        EngineEvent::SigningRefused { refusal, .. } => Some(refusal.code()),
+        EngineEvent::SigningRefused { rejection, .. } => Some(rejection.code()),
         _ => None,
     };
     let codes: BTreeSet<_> = decided.events().into_iter().filter_map(code).collect();
@@ -52,16 +52,16 @@ fn deletes_marker(outputs: &Outputs) -> bool {
 #[test]
 fn the_node_signs_when_two_epochs_were_quiet() {
     let mut node = checking();
-    assert_eq!(refusals(&mut node, 10), ["keys_watched"].into());
+    assert_eq!(rejections(&mut node, 10), ["keys_watched"].into());
     assert!(!deletes_marker(&report(&mut node, 2, Some(false))));
-    assert_eq!(refusals(&mut node, 26), ["keys_watched"].into());
+    assert_eq!(rejections(&mut node, 26), ["keys_watched"].into());
     assert!(node.engine.is_checking_for_doppelgangers());
     let ended = report(&mut node, 3, Some(false));
     assert!(
         deletes_marker(&ended) && ended.has(&EngineEvent::DoppelgangerCheckEnded(DoppelgangerEnd::Quiet))
     );
     assert!(!node.engine.is_checking_for_doppelgangers());
-    assert_eq!(refusals(&mut node, 34), [].into());
+    assert_eq!(rejections(&mut node, 34), [].into());
 }
 
 #[test]
@@ -73,10 +73,10 @@ fn the_node_keeps_still_while_another_client_attests() {
         matches!(event, EngineEvent::DoppelgangerFound { epoch: Epoch(3), epochs: 2, .. })
     };
     assert!(found.events().into_iter().any(is_named) && !deletes_marker(&found), "{found:?}");
-    assert_eq!(refusals(&mut node, 34), ["signed_elsewhere"].into());
+    assert_eq!(rejections(&mut node, 34), ["signed_elsewhere"].into());
     assert!(!deletes_marker(&report(&mut node, 4, Some(false))), "the quiet epoch before does not count");
     assert!(deletes_marker(&report(&mut node, 5, Some(false))));
-    assert_eq!(refusals(&mut node, 50), [].into());
+    assert_eq!(rejections(&mut node, 50), [].into());
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn the_check_ends_when_more_peers_sign_than_may_be_byzantine() {
     assert!(!signs(2, DutyKind::Randao), "a node signs that during its own check");
     assert!(!signs(0, DutyKind::Attester) && !signs(4, DutyKind::Attester), "neither is a peer");
     assert!(signs(2, DutyKind::Attester));
-    assert_eq!(refusals(&mut node, 10), [].into());
+    assert_eq!(rejections(&mut node, 10), [].into());
 }
 
 /// The node needs that to tell the cluster's block from one of the other client.
@@ -130,7 +130,7 @@ fn a_cluster_takes_over_from_the_former_client_and_checks_only_once() {
     let mut world = World::new(Settings { split_keys, ..Settings::default() });
     world.run_until_slot(33);
     assert!((0..4).all(|node| world.checks.releases(node) == 0));
-    assert!(world.nodes[0].refusals.iter().any(|(_, _, reason)| *reason == Reason::LedgerRefused));
+    assert!(world.nodes[0].rejections.iter().any(|(_, _, reason)| *reason == Reason::LedgerRefused));
     world.run_until_slot(34);
     world.crash(0);
     world.start(0);
@@ -158,7 +158,7 @@ fn the_clusters_own_messages_do_not_prolong_the_check_and_no_client_is_blamed_fo
         if matches!(report.duty.kind, Aggregator | SyncMessage | SyncContribution | PayloadAttestation) {
             assert_ne!(report.missed, Some(Reason::ValidatorClientSilent), "{report:?}");
         }
-        if report.refusal.as_ref().is_some_and(|refusal| refusal.code() == "keys_watched") {
+        if report.rejection.as_ref().is_some_and(|rejection| rejection.code() == "keys_watched") {
             watched.insert(report.duty.kind);
         }
     }
@@ -190,8 +190,8 @@ fn a_restored_node_signs_the_duty_that_a_threshold_of_peers_signs_with_its_share
     let mut node = restored();
     node.at(10, 4_000);
     let decided = node.decided(attesting(10), &node.vote(10, 0));
-    let is_refusal = |event: &EngineEvent| matches!(event, EngineEvent::SigningRefused { .. });
-    assert!(decided.permits().is_empty() && !decided.events().into_iter().any(is_refusal));
+    let is_rejection = |event: &EngineEvent| matches!(event, EngineEvent::SigningRefused { .. });
+    assert!(decided.permits().is_empty() && !decided.events().into_iter().any(is_rejection));
     for peer in [1, 2] {
         assert!(!deletes_marker(&attests(&mut node, peer, 10, true)), "these may have expired shares too");
     }
@@ -255,5 +255,5 @@ fn signatures_of_different_epochs_do_not_add_up_and_a_quiet_chain_ends_the_wait(
     }
     assert!(!deletes_marker(&report(&mut node, 2, Some(false))));
     assert!(deletes_marker(&report(&mut node, 3, Some(false))));
-    assert_eq!(refusals(&mut node, 34), [].into());
+    assert_eq!(rejections(&mut node, 34), [].into());
 }

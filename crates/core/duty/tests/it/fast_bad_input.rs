@@ -78,7 +78,7 @@ fn a_payload_that_pays_the_leader_is_not_signed_and_its_sender_is_named() {
         assert!((1..4).all(|node| world.has_signed(node, payload) == (slot != stolen)), "slot {slot}");
     }
     assert!(world.faults(1).contains(&(index(LIAR), DutyFault::WrongPayload)));
-    assert!(world.nodes[1].refusals.iter().any(|(_, _, reason)| *reason == Reason::LeaderDidNotPublish));
+    assert!(world.nodes[1].rejections.iter().any(|(_, _, reason)| *reason == Reason::LeaderDidNotPublish));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use eth::Fork;
 use qbft::{Hash, Kind, PeerIndex, Round};
 use sim::world::beacon::{Beacon, value};
 use sim::world::{BeaconSetup, attesting, head_event};
-use slashing::Refusal;
+use slashing::Rejection;
 
 use crate::homes::{fast_node, homes, messages, running, tell};
 use crate::node::{ME, Node, Outputs, said};
@@ -110,10 +110,10 @@ fn skipped_rounds_do_not_weaken_the_rules_for_values_before_two_seconds() {
 fn the_leader_is_not_blamed_for_an_own_value_that_the_ledger_refuses() {
     let (mut node, duty) = (fast_node(Fork::Fulu, (SLOT, 4_000)), attesting(SLOT));
     let fetched = node.fetched(duty, &node.vote(SLOT, 0));
-    let (reason, refusal) = (Reason::LedgerUnavailable, Some(Refusal::LedgerClosed));
-    let refused = node.refuse(&fetched, &Refusal::LedgerClosed);
+    let (reason, rejection) = (Reason::LedgerUnavailable, Some(Rejection::LedgerClosed));
+    let refused = node.refuse(&fetched, &Rejection::LedgerClosed);
     assert!(
-        refused.has(&EngineEvent::ValueRefused { duty, round: Round::FIRST, leader: ME, reason, refusal }),
+        refused.has(&EngineEvent::ValueRefused { duty, round: Round::FIRST, leader: ME, reason, rejection }),
         "{refused:?}"
     );
 }

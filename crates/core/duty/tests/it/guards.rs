@@ -241,7 +241,7 @@ fn assert_may_be_signed(scene: &mut Scene, sample: &Sample, may_be_signed: bool,
         && block.own_payload_root().is_some()
     {
         let asked = scene.node.ask(Question::Payload { slot: block.slot(), block: block.block_root() });
-        assert_eq!(asked.refusals().is_empty(), may_be_signed, "{what}: its payload is shown");
+        assert_eq!(asked.rejections().is_empty(), may_be_signed, "{what}: its payload is shown");
         let payload = Sample::new(&scene.node, block.slot().0, DutyKind::Payload);
         scene.client_signs(&payload);
         assert_eq!(scene.sent(payload.duty), assignments, "{what}: its payload leaves the node");

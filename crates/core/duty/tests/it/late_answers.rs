@@ -79,7 +79,7 @@ fn a_permit_is_taken_back_whether_it_comes_before_the_late_answer_or_after_it() 
         assert!(!world.has_signed(NODE, attesting(14)), "seed {seed}");
         let (asked, node) = (Asked::Attestation(Slot(14)), &world.nodes[NODE]);
         let gets_no_data =
-            node.refusals.iter().any(|(_, what, why)| (*what, *why) == (asked, Reason::LedgerRefused));
+            node.rejections.iter().any(|(_, what, why)| (*what, *why) == (asked, Reason::LedgerRefused));
         let may_not_sign = node.received.contains(&(asked, vec![Err(Reason::LedgerRefused)]));
         assert_eq!(
             (gets_no_data, may_not_sign),

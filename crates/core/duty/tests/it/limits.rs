@@ -74,7 +74,7 @@ fn requests_beyond_the_limit_are_refused_and_none_is_lost() {
         world.put(0, Asked::Attestation(Slot(9)), question);
     }
     assert_eq!(holdings(&world).requests, 4_096);
-    assert_eq!(world.nodes[0].refusals.len(), 5_000 - 4_096);
+    assert_eq!(world.nodes[0].rejections.len(), 5_000 - 4_096);
     world.run_until_slot(12);
     world.assert_nobody_waits();
 }
@@ -91,10 +91,10 @@ fn questions_for_selections_beyond_the_limit_are_refused_and_none_is_lost() {
         world.put(0, what, Question::CommitteeSelections(vec![selection]));
     }
     assert_eq!(holdings(&world).jobs, 4_096);
-    assert_eq!(world.nodes[0].refusals.len(), 5_000 - 4_096);
+    assert_eq!(world.nodes[0].rejections.len(), 5_000 - 4_096);
     world.run_until_slot(2);
     assert_eq!(holdings(&world).requests, 0, "they were held, and ended without a proof");
-    assert_eq!(world.nodes[0].refusals.len(), 5_000);
+    assert_eq!(world.nodes[0].rejections.len(), 5_000);
     assert_eq!(world.nodes[0].sent_partials.len(), 1, "the same proof leaves once");
 }
 
@@ -131,7 +131,7 @@ fn a_client_does_not_wait_for_workers_that_lose_their_jobs() {
     world.run_until_slot(28);
     world.assert_nobody_waits();
     let told = |asked| {
-        world.nodes[0].refusals.iter().any(|(_, what, why)| (*what, *why) == (asked, Reason::Expired))
+        world.nodes[0].rejections.iter().any(|(_, what, why)| (*what, *why) == (asked, Reason::Expired))
     };
     assert!(told(Asked::Block(Slot(8))));
     let expired = world.nodes[0].received.iter().filter(|(_, items)| items.contains(&Err(Reason::Expired)));

@@ -12,7 +12,7 @@ use duty::{
 };
 use eth::{AttestationData, Epoch, Fork, Genesis, Preset, Root, SingleAttestation, Slot, Spec, Version};
 use qbft::{Hash, Kind, Message, PeerIndex, Round};
-use slashing::{Ledger, MemoryStore, Refusal, Request};
+use slashing::{Ledger, MemoryStore, Rejection, Request};
 
 use sim::world::Settings;
 use sim::world::beacon::Beacon;
@@ -231,9 +231,9 @@ impl Node {
     }
 
     /// Refuses the value to all its validators, as the ledger would.
-    pub(crate) fn refuse(&mut self, consulted: &Outputs, refusal: &Refusal) -> Outputs {
+    pub(crate) fn refuse(&mut self, consulted: &Outputs, rejection: &Rejection) -> Outputs {
         let [(duty, value, request)] = consulted.consulted()[..] else { panic!("{consulted:?}") };
-        let refused = request.items.iter().map(|item| (item.key, refusal.clone())).collect();
+        let refused = request.items.iter().map(|item| (item.key, rejection.clone())).collect();
         self.step(Input::Consulted { duty, value, refused })
     }
 
@@ -324,9 +324,9 @@ impl Outputs {
     }
 
     /// Why requests were refused.
-    pub(crate) fn refusals(&self) -> Vec<Reason> {
-        let refusal = |answer: &&Answer| if let Answer::Refused(why) = answer { Some(*why) } else { None };
-        self.answers().iter().filter_map(refusal).collect()
+    pub(crate) fn rejections(&self) -> Vec<Reason> {
+        let rejection = |answer: &&Answer| if let Answer::Refused(why) = answer { Some(*why) } else { None };
+        self.answers().iter().filter_map(rejection).collect()
     }
 
     /// What became of what was handed in, item by item.

@@ -9,7 +9,7 @@ use duty::{
 };
 use eth::{AttestationData, CommitteeIndex, Epoch, Root, Slot};
 use qbft::PeerIndex;
-use slashing::{Behind, DutyId, Item, Kind, Refusal, Request, Signable};
+use slashing::{Behind, DutyId, Item, Kind, Rejection, Request, Signable};
 
 use sim::world::chain::{FEE_RECIPIENT, block_root};
 use sim::world::{attesting, proposing};
@@ -159,20 +159,20 @@ fn a_block_that_the_ledger_refuses_is_not_shown() {
     drop(node.ledger.permit(Request { duty, items: vec![other] }).expect("the store is good"));
     let decided = node.decided(proposing(12), &value);
     let permitted = node.carry_out(&decided);
-    assert_eq!(permitted.refusals(), [Reason::LedgerRefused]);
+    assert_eq!(permitted.rejections(), [Reason::LedgerRefused]);
     assert!(permitted.events().iter().any(|event| matches!(
         event,
-        EngineEvent::SigningRefused { key: Some(of), refusal: Refusal::ConflictingBlock { .. }, .. } if *of == key
+        EngineEvent::SigningRefused { key: Some(of), rejection: Rejection::ConflictingBlock { .. }, .. } if *of == key
     )));
     let again = node.ask(question);
-    assert_eq!(node.carry_out(&again).refusals(), [Reason::LedgerRefused]);
+    assert_eq!(node.carry_out(&again).rejections(), [Reason::LedgerRefused]);
 }
 
 #[test]
 fn a_ledger_that_cannot_write_shows_nothing_and_is_asked_again() {
     let (mut node, value, decided) = decided();
     let [request] = decided.permits()[..] else { panic!("{decided:?}") };
-    let failed = Err(Refusal::StoreFailed { cause: "no space".to_owned() });
+    let failed = Err(Rejection::StoreFailed { cause: "no space".to_owned() });
     let outputs = node.step(Input::Permitted { duty: attesting(10), permit: failed });
     assert!(outputs.answers().is_empty());
     let early = node.submit(node.attestations(data(&value)));
@@ -231,7 +231,7 @@ fn a_permit_that_is_on_its_way_when_peers_tell_more_is_used_for_nothing() {
     let keys: Vec<GroupKey> = votes(&node, data(&value)).into_keys().collect();
     taken_back(&mut node, keys);
     let permitted = node.carry_out(&decided);
-    assert_eq!(permitted.refusals(), [Reason::LedgerRefused]);
+    assert_eq!(permitted.rejections(), [Reason::LedgerRefused]);
     assert_eq!(node.submit(node.attestations(data(&value))).received(), [Err(Reason::LedgerRefused); 2]);
 }
 

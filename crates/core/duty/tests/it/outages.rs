@@ -6,7 +6,7 @@ use eth::{Epoch, Fork, Slot};
 use qbft::PeerIndex;
 use sim::world::beacon::Beacon;
 use sim::world::fake::key;
-use slashing::Refusal;
+use slashing::Rejection;
 
 use crate::samples::{SLOT, Sample, due_ms, every_kind};
 use crate::scene::{Responder, Scene};
@@ -47,7 +47,7 @@ fn stuck(fork: Fork, kind: DutyKind, stage: Stuck) -> (Scene, Sample) {
             Stuck::Ledger => {
                 scene.hold_back(Responder::Ledger);
                 scene.fulfil(&sample);
-                scene.step(Input::Permitted { duty: sample.duty, permit: Err(Refusal::LedgerClosed) });
+                scene.step(Input::Permitted { duty: sample.duty, permit: Err(Rejection::LedgerClosed) });
             }
             Stuck::Workers => scene.fulfil(&sample),
         }
@@ -152,7 +152,7 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
         let (end, mut wakes) = (scene.node.now.plus_ms(5 * EPOCH_MS), 0);
         while scene.node.now < end {
             if scene.waiting.0.pop().is_some() {
-                scene.step(Input::FastForwarded(Err(Refusal::LedgerClosed)));
+                scene.step(Input::FastForwarded(Err(Rejection::LedgerClosed)));
             }
             scene.jump_to(scene.node.engine.deadline(scene.node.now));
             wakes += 1;

@@ -99,8 +99,8 @@ fn nobody_votes_and_nobody_misses_a_duty_where_there_is_no_block() {
     let begun = node.at(12, 6_000);
     assert!(!begun.events().iter().any(|event| matches!(event, EngineEvent::Expected { duty: VOTING, .. })));
     node.at(12, 9_500);
-    assert_eq!(node.step(Input::FetchFailed { duty: VOTING, source: None }).refusals(), [Reason::NoBlock]);
-    assert_eq!(node.ask(Question::PayloadAttestationData { slot: SLOT }).refusals(), [Reason::NoBlock]);
+    assert_eq!(node.step(Input::FetchFailed { duty: VOTING, source: None }).rejections(), [Reason::NoBlock]);
+    assert_eq!(node.ask(Question::PayloadAttestationData { slot: SLOT }).rejections(), [Reason::NoBlock]);
     let end = node.time(15, 0);
     let over = node.wake_through(end);
     assert!(over.reported(VOTING).is_empty() && !over.has(&EngineEvent::Undecided(VOTING)), "{over:?}");
@@ -208,7 +208,7 @@ fn only_members_are_answered() {
     let (mut node, members) = before();
     begun(&mut node, &votes(&members, SEEN));
     assert_eq!(
-        node.ask(Question::PayloadAttestationData { slot: Slot(13) }).refusals(),
+        node.ask(Question::PayloadAttestationData { slot: Slot(13) }).rejections(),
         [Reason::NotOurDuty],
         "no validator of the cluster is in that committee"
     );

@@ -82,13 +82,13 @@ fn a_validator_that_the_ledger_refuses_misses_its_duty_for_that_and_the_other_fo
     let end = node.at(19, 0);
     let whys = [(first, Some(Reason::LedgerRefused)), (second, Some(Reason::ValidatorClientSilent))];
     assert_eq!(end.reported(DUTY), whys.into());
-    let refusals = end.events().into_iter().filter_map(|event| match event {
+    let rejections = end.events().into_iter().filter_map(|event| match event {
         EngineEvent::Over(report) if report.duty == DUTY => {
-            report.refusal.as_ref().map(|why| (report.key, why.code()))
+            report.rejection.as_ref().map(|why| (report.key, why.code()))
         }
         _ => None,
     });
-    assert_eq!(refusals.collect::<Vec<_>>(), [(first, "double_vote")], "the ledger's own word for it");
+    assert_eq!(rejections.collect::<Vec<_>>(), [(first, "double_vote")], "the ledger's own word for it");
 }
 
 #[test]

@@ -134,7 +134,7 @@ fn a_cluster_that_restarts_as_a_whole_aggregates_again_when_its_clients_ask_agai
     let told = |(_, what, why): &(_, Asked, Reason)| {
         matches!(what, Asked::Aggregate(..)) && *why == Reason::SelectionsMissing
     };
-    assert!(world.nodes[0].refusals.iter().any(told), "nobody can tell who aggregates, and says so");
+    assert!(world.nodes[0].rejections.iter().any(told), "nobody can tell who aggregates, and says so");
     let sync = of_kind(12, DutyKind::SyncContribution);
     assert_eq!(
         world.checks.published_assignments(sync).len(),

@@ -160,8 +160,8 @@ fn what_a_withheld_decision_waited_for_is_the_reason_of_a_refusal() {
     let copy = world.backup(NODE);
     comes_back_with(&mut world, copy);
     world.run_until_slot(16);
-    let refusals = &world.nodes[NODE].refusals;
-    assert!(refusals.iter().any(|(_, _, reason)| *reason == Reason::LedgerUnwitnessed), "{refusals:?}");
+    let rejections = &world.nodes[NODE].rejections;
+    assert!(rejections.iter().any(|(_, _, reason)| *reason == Reason::LedgerUnwitnessed), "{rejections:?}");
 }
 
 #[test]

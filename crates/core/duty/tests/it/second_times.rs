@@ -8,7 +8,7 @@ use duty::{
 use eth::{Epoch, Fork};
 use qbft::PeerIndex;
 use sim::world::fake::keys;
-use slashing::Refusal;
+use slashing::Rejection;
 
 use crate::samples::Sample;
 use crate::scene::{Responder, Scene};
@@ -152,7 +152,7 @@ fn each_time_the_floors_cannot_be_written_nothing_is_permitted_until_they_are() 
         for _ in 0..2 {
             let writes = scene.waiting.0.extract_if(.., |output| matches!(output, Output::FastForward(_)));
             assert_eq!(writes.count(), 1, "epoch {epoch}: one write at a time");
-            scene.step(Input::FastForwarded(Err(Refusal::LedgerClosed)));
+            scene.step(Input::FastForwarded(Err(Rejection::LedgerClosed)));
             scene.wait(500);
             assert_eq!(scene.permits(block.duty), 0, "epoch {epoch}");
         }

@@ -178,7 +178,7 @@ fn what_a_contribution_lacked_is_told_to_who_waited_for_it() {
         let (slot, subcommittee, block) = (Slot(10), SubcommitteeIndex(0), block_root(Slot(10), 0));
         assert!(node.ask(Question::Contribution { slot, subcommittee, block }).answers().is_empty());
         let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
-        assert_eq!((node.now, ended.refusals()), (node.time(11, 1_000), vec![reason]));
+        assert_eq!((node.now, ended.rejections()), (node.time(11, 1_000), vec![reason]));
     }
 }
 
@@ -195,7 +195,7 @@ fn who_aggregates_nothing_is_told_at_once() {
         Question::Aggregate { slot, data_root: block, committee: CommitteeIndex(0) },
         Question::Contribution { slot, subcommittee: SubcommitteeIndex(0), block },
     ] {
-        assert_eq!(node.ask(question.clone()).refusals(), [Reason::NotOurDuty], "{question:?}");
+        assert_eq!(node.ask(question.clone()).rejections(), [Reason::NotOurDuty], "{question:?}");
     }
 }
 
@@ -224,7 +224,7 @@ fn a_client_is_told_before_it_has_to_aggregate_that_a_proof_is_missing() {
         assert!(ask_selection(&mut node, slot).answers().is_empty());
         let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
         assert_eq!(node.now, node.time(told.0, told.1), "asked at {asked:?} for slot {slot}");
-        assert_eq!(ended.refusals(), [Reason::SelectionsMissing]);
+        assert_eq!(ended.rejections(), [Reason::SelectionsMissing]);
     }
 }
 
@@ -243,7 +243,7 @@ fn a_proof_of_another_slot_proves_nothing() {
     let (validator_index, slot) = (first.validator_index, Slot(10));
     let asked = BeaconCommitteeSelection { validator_index, slot, selection_proof: signature };
     let outputs = node.ask(Question::CommitteeSelections(vec![asked]));
-    assert_eq!(node.carry_out(&outputs).refusals(), [Reason::WrongSignature]);
+    assert_eq!(node.carry_out(&outputs).rejections(), [Reason::WrongSignature]);
 }
 
 #[test]

@@ -28,9 +28,9 @@ fn ask(world: &mut World, node: usize, slots: std::ops::Range<u64>) {
     world.put(node, EPOCH, Question::CommitteeSelections(selections));
 }
 
-fn refusals(world: &World, node: usize) -> Vec<(i64, Reason)> {
-    let refusals = world.nodes[node].refusals.iter();
-    refusals.map(|(at, _, reason)| ((at.0 - world.at(0, 0).0) / 1_000_000, *reason)).collect()
+fn rejections(world: &World, node: usize) -> Vec<(i64, Reason)> {
+    let rejections = world.nodes[node].rejections.iter();
+    rejections.map(|(at, _, reason)| ((at.0 - world.at(0, 0).0) / 1_000_000, *reason)).collect()
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn a_question_is_held_until_all_its_proofs_are_complete() {
     ask(&mut world, 2, 12..16);
     world.run_until(world.at(0, 4_000));
     assert_eq!((known_proofs(&world, 0), known_proofs(&world, 1)), (8, 8));
-    assert!((0..4).all(|node| world.nodes[node].refusals.is_empty()));
+    assert!((0..4).all(|node| world.nodes[node].rejections.is_empty()));
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn in_time_a_question_is_answered_with_what_is_there() {
     assert_eq!(known_proofs(&world, 0), 0);
     world.run_until(world.at(0, 10_100));
     assert_eq!(known_proofs(&world, 0), 1, "three quarters of a slot after the question");
-    assert!(world.nodes[0].refusals.is_empty());
+    assert!(world.nodes[0].rejections.is_empty());
 }
 
 #[test]
@@ -84,8 +84,8 @@ fn a_question_without_any_complete_proof_is_refused_in_time() {
     ask(&mut world, 1, 8..16);
     world.run_until_slot(1);
     for node in [0, 1] {
-        let [(at_ms, Reason::SelectionsMissing)] = refusals(&world, node)[..] else {
-            panic!("{:?}", refusals(&world, node))
+        let [(at_ms, Reason::SelectionsMissing)] = rejections(&world, node)[..] else {
+            panic!("{:?}", rejections(&world, node))
         };
         assert!((10_000..10_100).contains(&at_ms), "{at_ms}");
     }
@@ -98,7 +98,7 @@ fn clients_may_ask_for_one_proof_at_a_time() {
     world.run_until_slot(12);
     world.assert_nothing_missed(0..10);
     world.assert_nobody_waits();
-    assert!(world.nodes.iter().all(|node| node.refusals.is_empty()));
+    assert!(world.nodes.iter().all(|node| node.rejections.is_empty()));
 }
 
 #[test]
@@ -166,7 +166,9 @@ fn a_client_with_anothers_share_is_told_and_the_others_go_on() {
     world.nodes[1].client = Client::WrongShare;
     (0..4).for_each(|node| ask(&mut world, node, 8..16));
     world.run_until(world.at(0, 2_000));
-    let [(_, Reason::WrongSignature)] = refusals(&world, 1)[..] else { panic!("{:?}", refusals(&world, 1)) };
+    let [(_, Reason::WrongSignature)] = rejections(&world, 1)[..] else {
+        panic!("{:?}", rejections(&world, 1))
+    };
     assert!(world.nodes[1].sent_partials.is_empty());
     assert!([0, 2, 3].into_iter().all(|node| known_proofs(&world, node) == 8));
 }
@@ -179,9 +181,9 @@ fn questions_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_n
     let ask = |world: &mut World, slot, validator_index| {
         let mut item = world.selection(0, &duty);
         (item.slot, item.validator_index) = (Slot(slot), validator_index);
-        world.nodes[0].refusals.clear();
+        world.nodes[0].rejections.clear();
         world.put(0, EPOCH, Question::CommitteeSelections(vec![item]));
-        world.nodes[0].refusals.last().map(|(_, _, reason)| *reason)
+        world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
     let ours = validator_index(0);
     assert_eq!(ask(&mut world, 64, ours), Some(Reason::TooEarly), "three epochs ahead");
@@ -190,11 +192,11 @@ fn questions_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_n
     assert_eq!(ask(&mut world, 41, ValidatorIndex(7)), Some(Reason::NotOurDuty));
     let mut item = world.sync_selections(0, Slot(40))[0];
     item.subcommittee_index = SubcommitteeIndex(4);
-    world.nodes[0].refusals.clear();
+    world.nodes[0].rejections.clear();
     world.put(0, EPOCH, Question::SyncSelections(vec![item]));
-    assert_eq!(world.nodes[0].refusals.last().map(|(_, _, reason)| *reason), Some(Reason::WrongCommittee));
+    assert_eq!(world.nodes[0].rejections.last().map(|(_, _, reason)| *reason), Some(Reason::WrongCommittee));
     world.put(0, EPOCH, Question::CommitteeSelections(vec![]));
-    assert_eq!(world.nodes[0].refusals.len(), 1, "nothing is asked, nothing is refused");
+    assert_eq!(world.nodes[0].rejections.len(), 1, "nothing is asked, nothing is refused");
 }
 
 #[test]

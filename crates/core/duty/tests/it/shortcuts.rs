@@ -131,7 +131,8 @@ fn a_signature_that_is_known_vouches_for_no_other_message_and_its_message_for_no
         for (signed, signature) in wrong {
             scene.log.0.clear();
             scene.client_hands_in(sample.duty.slot, &signed, signature);
-            let is_refused = scene.log.refusals().len() == 1 || matches!(scene.log.received()[..], [Err(_)]);
+            let is_refused =
+                scene.log.rejections().len() == 1 || matches!(scene.log.received()[..], [Err(_)]);
             assert!(is_refused && scene.log.sent().is_empty(), "{fork}: {signed:?} gives {:?}", scene.log);
         }
     }

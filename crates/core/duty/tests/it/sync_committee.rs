@@ -232,7 +232,7 @@ fn a_client_that_asks_for_the_other_subcommittee_is_told_what_was_decided() {
     world.run_until_slot(11);
     let asked = Asked::Contribution(Slot(9), SubcommitteeIndex(2));
     let told = |(_, what, why): &(_, Asked, Reason)| (*what, *why) == (asked, Reason::NotTheDecidedValue);
-    assert!(world.nodes.iter().all(|node| node.refusals.iter().any(told)));
+    assert!(world.nodes.iter().all(|node| node.rejections.iter().any(told)));
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn a_request_ends_at_the_time_of_its_own_slot() {
         node.at(asked.0, asked.1);
         assert!(node.ask(for_data(slot)).answers().is_empty());
         let ended = node.wake_until(node.time(15, 0), is_answer).expect("it ends");
-        assert_eq!(ended.refusals(), [Reason::BeaconNodeSilent]);
+        assert_eq!(ended.rejections(), [Reason::BeaconNodeSilent]);
         assert_eq!(node.now, node.time(slot + 2, 0), "asked at {asked:?} for slot {slot}");
     }
     let mut node = Node::before(12);
@@ -79,7 +79,7 @@ fn a_request_ends_at_the_time_of_its_own_slot() {
     let asked = node.ask(Question::Block { slot: Slot(12), randao_reveal });
     node.carry_out(&asked);
     let ended = node.wake_until(node.time(15, 0), is_answer).expect("it ends");
-    assert_eq!((node.now, ended.refusals()), (node.time(12, 5_000), vec![Reason::RandaoIncomplete]));
+    assert_eq!((node.now, ended.rejections()), (node.time(12, 5_000), vec![Reason::RandaoIncomplete]));
     let proposing = Duty::new(Slot(12), DutyKind::Proposer);
     assert_eq!(node.engine.deadline_of(proposing), node.now);
 }

@@ -3,7 +3,7 @@
 use eth::{Epoch, SignatureBytes};
 use reconfiguration::exit_record::Holder;
 use reconfiguration::limits::{AFTER_EXPIRY_S, USUAL_LIFETIME_S};
-use reconfiguration::{Action, Board, Body, Content, Question, Refusal, State};
+use reconfiguration::{Action, Board, Body, Content, Question, Rejection, State};
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 
@@ -15,14 +15,14 @@ fn signatures_are_released_after_a_threshold_of_approvals_and_only_by_those_who_
     let id = scene.suggest(0, exit());
     scene.approve(&[0, 1], id);
     assert!(scene.boards.iter().all(|board| board.actions(NOW).is_empty()));
-    assert_eq!(scene.boards[0].release(id, vec![SIGNATURE], NOW), Err(Refusal::Closed));
+    assert_eq!(scene.boards[0].release(id, vec![SIGNATURE], NOW), Err(Rejection::Closed));
     scene.approve(&[2], id);
     for node in 0..3 {
         assert_eq!(scene.boards[node].actions(NOW), [Action::Release(id)]);
         scene.boards[node].release(id, vec![SIGNATURE], NOW).expect("it is due");
     }
     assert_eq!(scene.boards[3].actions(NOW), []);
-    assert_eq!(scene.boards[0].decline(id, NOW), Err(Refusal::TooLate));
+    assert_eq!(scene.boards[0].decline(id, NOW), Err(Rejection::TooLate));
     assert_eq!(
         scene.boards[0].check_conflicts(&Content::NewShares, None, NOW),
         Ok(()),
@@ -85,7 +85,7 @@ fn nothing_is_due_after_a_withdrawal_a_revoked_approval_or_the_expiry() {
         }
         scene.spread();
         assert_eq!((scene.state(0, id), scene.boards[0].actions(NOW)), (state, vec![]));
-        assert_eq!(scene.boards[declining[0]].approve(id, NOW), Err(Refusal::Closed));
+        assert_eq!(scene.boards[declining[0]].approve(id, NOW), Err(Rejection::Closed));
     }
     let (mut scene, id) = agreed();
     let expires = NOW + USUAL_LIFETIME_S;
@@ -93,7 +93,7 @@ fn nothing_is_due_after_a_withdrawal_a_revoked_approval_or_the_expiry() {
     assert_eq!(scene.boards[0].actions(expires), []);
     assert_eq!(scene.boards[0].sweep(expires + AFTER_EXPIRY_S), [id]);
     let replayed = Question::of(&scene.boards[0]).answer(&scene.boards[1])[0].clone();
-    assert_eq!(scene.boards[0].take(replayed, expires + AFTER_EXPIRY_S), Err(Refusal::Time));
+    assert_eq!(scene.boards[0].take(replayed, expires + AFTER_EXPIRY_S), Err(Rejection::Time));
 }
 
 #[test]
@@ -104,12 +104,12 @@ fn an_operator_has_one_of_two_conflicting_suggestions_approved_at_a_time() {
     scene.approve(&[2], first);
     let board = &mut scene.boards[2];
     for conflicting in [overlapping, reshare] {
-        assert_eq!(board.approve(conflicting, NOW), Err(Refusal::Conflict(first.to_string())));
+        assert_eq!(board.approve(conflicting, NOW), Err(Rejection::Conflict(first.to_string())));
     }
     assert_eq!(board.check_approval(apart, NOW), Ok(()));
     board.decline(first, NOW).expect("it is open");
     board.approve(reshare, NOW).expect("nothing is in its way");
-    assert_eq!(board.approve(apart, NOW), Err(Refusal::Conflict(reshare.to_string())));
+    assert_eq!(board.approve(apart, NOW), Err(Rejection::Conflict(reshare.to_string())));
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_ceremony_is_called_off_when_an_approver_leaves_and_blocks_other_ceremonies_
     assert_eq!(scene.boards[0].actions(NOW), [Action::CallOff(id)]);
     assert_eq!(
         scene.boards[0].check_conflicts(&Content::NewShares, None, NOW),
-        Err(Refusal::Conflict(id.to_string()))
+        Err(Rejection::Conflict(id.to_string()))
     );
     assert_eq!(scene.boards[0].check_approval(other, NOW), Ok(()));
     assert_eq!(scene.boards[0].sweep(u64::MAX), [other]);
@@ -138,8 +138,8 @@ fn an_operator_leaves_on_the_word_of_more_operators_than_may_lie() {
         scene.signed(operator, Body::Changed { id, last_epoch: Some(Epoch(last)) })
     };
     let lie = changed(&scene, 0, 1);
-    assert_eq!(scene.boards[3].take(lie.clone(), NOW), Err(Refusal::Misplaced));
-    assert_eq!(scene.boards[3].approve(id, NOW), Err(Refusal::NotAsked));
+    assert_eq!(scene.boards[3].take(lie.clone(), NOW), Err(Rejection::Misplaced));
+    assert_eq!(scene.boards[3].approve(id, NOW), Err(Rejection::NotAsked));
     scene.approve(&[0, 1, 2], id);
     for (statement, due) in [
         (lie, vec![]),
@@ -173,7 +173,7 @@ fn no_node_combines_exits_for_files_and_they_stay_open_until_their_author_has_th
     let id = scene.suggest(0, crate::scene::exit_files());
     assert_eq!(scene.boards[0].entry(id).expect("it is known").content().exits(&scene.lock), []);
     scene.approve(&[0, 1, 2], id);
-    assert_eq!(scene.boards[1].release(id, vec![SIGNATURE; 34], NOW), Err(Refusal::Misplaced));
+    assert_eq!(scene.boards[1].release(id, vec![SIGNATURE; 34], NOW), Err(Rejection::Misplaced));
     // If one of the first three has lied, the fourth still helps.
     scene.approve(&[3], id);
     for node in 1..4 {
@@ -225,9 +225,9 @@ fn a_list_of_builders_holds_at_every_node_once_a_threshold_cannot_decline_it_any
     for node in 0..3 {
         assert_eq!(scene.boards[3].actions(NOW), []);
         assert_eq!(scene.boards[node].actions(NOW), [Action::Release(id)]);
-        assert_eq!(scene.boards[node].release(id, vec![SIGNATURE], NOW), Err(Refusal::Misplaced));
+        assert_eq!(scene.boards[node].release(id, vec![SIGNATURE], NOW), Err(Rejection::Misplaced));
         scene.boards[node].release(id, Vec::new(), NOW).expect("it is due");
-        assert_eq!(scene.boards[node].decline(id, NOW), Err(Refusal::TooLate));
+        assert_eq!(scene.boards[node].decline(id, NOW), Err(Rejection::TooLate));
         scene.spread();
     }
     assert!((0..4).all(|node| scene.boards[node].actions(NOW) == [Action::Combine(id)]));
@@ -237,7 +237,10 @@ fn a_list_of_builders_holds_at_every_node_once_a_threshold_cannot_decline_it_any
 fn a_list_of_builders_that_no_later_one_could_replace_is_refused() {
     let mut scene = Scene::new();
     for timestamp in [0, NOW + 61, u64::MAX] {
-        assert!(matches!(scene.boards[0].suggest(builders(timestamp), NOW, 60), Err(Refusal::Impossible(_))));
+        assert!(matches!(
+            scene.boards[0].suggest(builders(timestamp), NOW, 60),
+            Err(Rejection::Impossible(_))
+        ));
     }
 }
 

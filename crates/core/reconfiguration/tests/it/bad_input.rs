@@ -4,7 +4,7 @@ use eth::{Address, Root, SignatureBytes};
 use qbft::PeerIndex;
 use reconfiguration::limits::{LIFETIME_S, NEW_VALIDATORS, PER_AUTHOR};
 use reconfiguration::{
-    Body, Content, NewValidators, Newcomer, Question, Refusal, State, Statement, Suggestion,
+    Body, Content, NewValidators, Newcomer, Question, Rejection, State, Statement, Suggestion,
 };
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
@@ -30,7 +30,7 @@ fn a_statement_holds_only_for_its_lock_its_operator_and_its_content() {
         changed(good.clone(), &|statement| statement.operator = 200),
         changed(good.clone(), &|statement| statement.body = suggestion(fees(5, &[0]))),
     ] {
-        assert_eq!(scene.boards[0].take(forged, NOW), Err(Refusal::Forged));
+        assert_eq!(scene.boards[0].take(forged, NOW), Err(Rejection::Forged));
     }
     assert_eq!([(); 2].map(|()| scene.boards[0].take(good.clone(), NOW)), [Ok(true), Ok(false)]);
 }
@@ -54,7 +54,7 @@ fn a_flood_fills_only_its_authors_room() {
     let mut scene = Scene::new();
     for number in 1..=200 {
         let (statement, node) = (scene.signed(3, suggestion(fees(number, &[0]))), usize::from(number % 2));
-        let expected = if usize::from(number) <= 2 * PER_AUTHOR { Ok(true) } else { Err(Refusal::TooMany) };
+        let expected = if usize::from(number) <= 2 * PER_AUTHOR { Ok(true) } else { Err(Rejection::TooMany) };
         assert_eq!(scene.boards[node].take(statement, NOW), expected);
     }
     let honest = scene.boards[1].suggest(exit(), NOW + 1, 60).expect("its room is free");
@@ -68,11 +68,11 @@ fn signatures_are_not_kept_before_the_approvals_or_in_another_number() {
     let [one, two] = [1, 2].map(|count| {
         scene.signed(3, Body::Signatures { id, signatures: vec![SignatureBytes([1; 96]); count] })
     });
-    assert_eq!(scene.boards[0].take(one.clone(), NOW), Err(Refusal::Misplaced));
+    assert_eq!(scene.boards[0].take(one.clone(), NOW), Err(Rejection::Misplaced));
     scene.approve(&[1, 2, 3], id);
     assert_eq!(
         [two, one].map(|statement| scene.boards[0].take(statement, NOW)),
-        [Err(Refusal::Misplaced), Ok(true)]
+        [Err(Rejection::Misplaced), Ok(true)]
     );
 }
 
@@ -110,11 +110,11 @@ fn an_impossible_change_or_time_is_refused() {
         Content::RemoveOperators { leaving: vec![0, 1, 2, 3], helping: vec![0, 1, 2], threshold: None },
     ] {
         let statement = scene.signed(3, suggestion(content.clone()));
-        assert!(matches!(scene.boards[0].take(statement, NOW), Err(Refusal::Impossible(_))), "{content:?}");
+        assert!(matches!(scene.boards[0].take(statement, NOW), Err(Rejection::Impossible(_))), "{content:?}");
     }
     for (created, expires) in [(NOW + 3_600, NOW + 7_200), (NOW, NOW), (NOW, NOW + LIFETIME_S + 1), (NOW, 0)]
     {
         let statement = scene.signed(3, Body::Suggestion(Suggestion { created, expires, content: exit() }));
-        assert_eq!(scene.boards[0].take(statement, NOW), Err(Refusal::Time));
+        assert_eq!(scene.boards[0].take(statement, NOW), Err(Rejection::Time));
     }
 }

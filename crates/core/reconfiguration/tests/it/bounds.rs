@@ -5,7 +5,7 @@ use qbft::PeerIndex;
 use reconfiguration::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
 use reconfiguration::parcel::{RecoveryKey, RecoveryKeys};
 use reconfiguration::{
-    Body, Content, End, Ends, Id, NewValidators, Question, Refusal, Statement, Suggestion,
+    Body, Content, End, Ends, Id, NewValidators, Question, Rejection, Statement, Suggestion,
 };
 
 use crate::ends::{key, lock};
@@ -61,7 +61,7 @@ fn an_authors_room_keeps_its_first_suggestions_and_is_free_again_when_they_are_f
             scene.boards[0].sweep(now);
             for number in 0..count {
                 let statement = suggestion(&scene, 3, number, now);
-                let expected = if number < PER_AUTHOR { Ok(true) } else { Err(Refusal::TooMany) };
+                let expected = if number < PER_AUTHOR { Ok(true) } else { Err(Rejection::TooMany) };
                 assert_eq!(scene.boards[0].take(statement, now), expected, "{number} of {count}");
             }
             assert_eq!(scene.boards[0].entries().len(), count.min(PER_AUTHOR));

@@ -3,7 +3,7 @@
 use cluster::NodeKey;
 use eth::{Epoch, Root};
 use qbft::PeerIndex;
-use reconfiguration::{Body, End, Ends, Id, LockSummary, Refusal, Statement};
+use reconfiguration::{Body, End, Ends, Id, LockSummary, Rejection, Statement};
 
 const ID: Id = Id(Root([7; 32]));
 
@@ -29,9 +29,9 @@ fn only_two_operators_of_four_with_the_same_epoch_prove_an_end() {
         (report(1, 1, 1, 8), Ok(true), None),
         (report(1, 0, 0, 9), Ok(true), None),
         (report(2, 1, 1, 9), Ok(true), None),
-        (report(1, 1, 0, 9), Err(Refusal::Forged), None),
-        (report(1, 4, 4, 9), Err(Refusal::Forged), None),
-        (approval, Err(Refusal::Forged), None),
+        (report(1, 1, 0, 9), Err(Rejection::Forged), None),
+        (report(1, 4, 4, 9), Err(Rejection::Forged), None),
+        (approval, Err(Rejection::Forged), None),
     ] {
         let mut ends = Ends::open(lock(1, 1), key(3), b"");
         assert_eq!((ends.take(&[report(1, 0, 0, 9), second]), ends.last_epoch()), (taken, last));

@@ -3,7 +3,7 @@
 use cluster::GroupKey;
 use cluster::builders::BuilderList;
 use eth::{SignatureBytes, ValidatorRegistration};
-use reconfiguration::{Action, Content, Id, InEffect, Refusal, State};
+use reconfiguration::{Action, Content, Id, InEffect, Rejection, State};
 
 use crate::scene::{NOW, Scene, exit, exit_files, fees};
 
@@ -65,7 +65,7 @@ fn an_overtaken_suggestion_binds_nobody_and_is_not_carried_out() {
     let board = &scene.boards[0];
     assert_eq!(scene.state(0, id), State::Overtaken);
     assert_eq!(board.actions(NOW), []);
-    assert_eq!(board.check_approval(id, NOW), Err(Refusal::Closed));
+    assert_eq!(board.check_approval(id, NOW), Err(Rejection::Closed));
     assert_eq!(board.check_conflicts(&content, None, NOW), Ok(()));
     assert!(board.repeated_by(&content, NOW).is_none());
 }

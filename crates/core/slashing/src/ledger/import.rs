@@ -7,7 +7,7 @@ use eth::PublicKeyBytes;
 
 use crate::history::{History, check_in_range};
 use crate::{
-    Batch, Error, Interchange, Kind, Ledger, RETAINED_BLOCKS, RETAINED_VOTES, Record, Refusal, Signable,
+    Batch, Error, Interchange, Kind, Ledger, RETAINED_BLOCKS, RETAINED_VOTES, Record, Rejection, Signable,
     Store, Watermark,
 };
 
@@ -41,7 +41,7 @@ pub struct Conflict {
     /// The record.
     pub record: Record,
     /// The slashing condition that the record breaks.
-    pub why: Refusal,
+    pub why: Rejection,
 }
 
 impl<S: Store> Ledger<S> {
@@ -90,7 +90,7 @@ impl<S: Store> Ledger<S> {
 }
 
 /// Groups the file's records by validator. Refuses the file if an epoch or slot is out of range.
-fn records_by_key(interchange: &Interchange) -> Result<BTreeMap<PublicKeyBytes, Vec<Record>>, Refusal> {
+fn records_by_key(interchange: &Interchange) -> Result<BTreeMap<PublicKeyBytes, Vec<Record>>, Rejection> {
     let mut by_key = BTreeMap::<_, Vec<Record>>::new();
     for validator in &interchange.data {
         let records = by_key.entry(validator.pubkey).or_default();

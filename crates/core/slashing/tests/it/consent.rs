@@ -1,6 +1,8 @@
 //! Which requests are granted, and why others are refused.
 
-use slashing::{AttestationEpochs, DutyId, Floor, Kind, Ledger, RETAINED_VOTES, Refusal, Request, Watermark};
+use slashing::{
+    AttestationEpochs, DutyId, Floor, Kind, Ledger, RETAINED_VOTES, Rejection, Request, Watermark,
+};
 
 use crate::setting::*;
 
@@ -88,7 +90,7 @@ fn an_item_of_another_duty_is_refused() {
     let items = vec![vote(key(1), 1, 2, root(1)), block(key(1), 65, root(1)), block(key(1), 64, root(1))];
     let permit = ledger.permit(Request { duty, items }).expect("the store works");
     assert_eq!(permit.granted(), [block(key(1), 64, root(1))]);
-    assert_eq!(permit.refused(), vec![(key(1), Refusal::DutyMismatch); 2]);
+    assert_eq!(permit.refused(), vec![(key(1), Rejection::DutyMismatch); 2]);
 }
 
 #[test]
@@ -120,7 +122,7 @@ fn check_answers_like_permit_and_records_nothing() {
     let asked = request(vec![vote(key(1), 1, 2, root(2)), vote(key(2), 1, 2, root(2))]);
     for _ in 0..2 {
         let verdicts = ledger.check(&asked);
-        assert_eq!(verdicts[0].as_ref().map_err(Refusal::code), Err("double_vote"));
+        assert_eq!(verdicts[0].as_ref().map_err(Rejection::code), Err("double_vote"));
         assert_eq!(verdicts[1], Ok(()));
     }
     assert_eq!(ledger.watermark(&key(2)), Some(Watermark::default()));
@@ -156,7 +158,7 @@ fn a_raised_floor_refuses_possibly_lost_signatures() {
     let mut reopened = Ledger::open(ledger.into_store()).expect("loads");
     assert_eq!(verdict(&mut reopened, vote(key(1), 10, 11, root(1))), "target_below_watermark");
     let unknown = reopened.raise(&[(key(2), mark)]);
-    assert!(matches!(unknown, Err(slashing::Error::Refused(Refusal::UnknownValidator))), "{unknown:?}");
+    assert!(matches!(unknown, Err(slashing::Error::Refused(Rejection::UnknownValidator))), "{unknown:?}");
 }
 
 #[test]
@@ -220,8 +222,8 @@ fn a_raised_floor_covers_all_records() {
 
 #[test]
 fn every_refusal_has_its_own_code() {
-    let mut codes = Refusal::CODES.to_vec();
+    let mut codes = Rejection::CODES.to_vec();
     codes.sort_unstable();
     codes.dedup();
-    assert_eq!(codes.len(), Refusal::CODES.len());
+    assert_eq!(codes.len(), Rejection::CODES.len());
 }

@@ -2,8 +2,8 @@
 
 use eth::{Epoch, Slot};
 use slashing::{
-    AttestationEpochs, Error, Fault, Handover, Interchange, Ledger, MemoryStore, Refusal, SignedAttestation,
-    Strategy, ValidatorHistory, Watermark,
+    AttestationEpochs, Error, Fault, Handover, Interchange, Ledger, MemoryStore, Rejection,
+    SignedAttestation, Strategy, ValidatorHistory, Watermark,
 };
 
 use crate::setting::*;
@@ -30,7 +30,7 @@ fn after_the_handover_a_ledger_permits_no_vote_and_no_block() {
     let refused = ledger.check(&request(vec![vote(key(2), 10, 11, root(1))]));
     assert_eq!(
         refused,
-        [Err(Refusal::SharesExpired { last_epoch: Epoch(10) })],
+        [Err(Rejection::SharesExpired { last_epoch: Epoch(10) })],
         "the same word before it is decided"
     );
 }
@@ -87,7 +87,7 @@ fn a_promise_counts_when_it_is_on_disk() {
             store.fail_next(fault);
             let mut ledger = Ledger::open(store).expect("loads");
             let failed = ledger.promise_handover(until(10)).expect_err("the disk failed");
-            assert!(matches!(failed, Error::Refused(Refusal::StoreFailed { .. })), "{failed}");
+            assert!(matches!(failed, Error::Refused(Rejection::StoreFailed { .. })), "{failed}");
             assert!(ledger.is_closed(), "nobody knows whether it is promised, so nothing is signed");
             let mut ledger = Ledger::open(ledger.into_store().crash(survives)).expect("loads");
             assert_eq!(ledger.handover().is_some(), survives && fault == Fault::Sync);
@@ -133,5 +133,5 @@ fn what_was_imported_since_is_not_repeated_after_the_handover() {
 #[test]
 fn an_epoch_that_no_chain_reaches_is_no_promise() {
     let refused = ledger_of([key(1)]).promise_handover(until(u64::MAX)).expect_err("too large for a store");
-    assert!(matches!(refused, Error::Refused(Refusal::NumberOutOfRange { .. })), "{refused}");
+    assert!(matches!(refused, Error::Refused(Rejection::NumberOutOfRange { .. })), "{refused}");
 }

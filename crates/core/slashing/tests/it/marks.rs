@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use eth::Slot;
 use slashing::{
-    Behind, Fault, Interchange, Ledger, MemoryStore, Refusal, Signable, Store as _, Strategy, Watermark,
+    Behind, Fault, Interchange, Ledger, MemoryStore, Rejection, Signable, Store as _, Strategy, Watermark,
 };
 
 use crate::setting::*;
@@ -102,7 +102,7 @@ fn only_signatures_that_conflict_are_slashable() {
     ] {
         let refused = sign(&mut ledger, item).expect_err("it conflicts, or might");
         assert_eq!(refused.is_slashable(), is_slashable, "{refused}");
-        assert!(Refusal::CODES.contains(&refused.code()), "{refused}");
+        assert!(Rejection::CODES.contains(&refused.code()), "{refused}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Nothing is granted beyond the present.
 
 use eth::Slot;
-use slashing::{Present, Refusal, Watermark};
+use slashing::{Present, Rejection, Watermark};
 
 use crate::setting::{block, key, ledger_of, request, root, verdict, vote};
 
@@ -31,8 +31,8 @@ fn a_vote_far_ahead_leaves_no_record_that_would_surround_the_real_ones() {
     let mut ledger = ledger_of([key(1)]);
     ledger.set_present(at(1_004 * 32));
     let far = vote(key(1), 1_002, 2_009, root(1));
-    let refusal = Refusal::BeyondPresent { slot: Slot(2_009 * 32), present: Slot(1_004 * 32) };
-    assert_eq!(ledger.check(&request(vec![far])), [Err(refusal)]);
+    let rejection = Rejection::BeyondPresent { slot: Slot(2_009 * 32), present: Slot(1_004 * 32) };
+    assert_eq!(ledger.check(&request(vec![far])), [Err(rejection)]);
     assert_eq!(verdict(&mut ledger, far), "beyond_present");
     assert_eq!(ledger.watermark(&key(1)), Some(Watermark::default()));
     assert_eq!(verdict(&mut ledger, vote(key(1), 1_003, 1_004, root(2))), "granted");

@@ -3,7 +3,7 @@
 use cluster::GroupKey;
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
 use slashing::{
-    AttestationEpochs, DutyId, Item, Kind, Ledger, MemoryStore, Permit, Refusal, Request, Signable, Store,
+    AttestationEpochs, DutyId, Item, Kind, Ledger, MemoryStore, Permit, Rejection, Request, Signable, Store,
     Watermark,
 };
 
@@ -53,16 +53,16 @@ pub(crate) fn permit<S: Store>(ledger: &mut Ledger<S>, items: Vec<Item>) -> Perm
 }
 
 /// The answer for one item, which is recorded if granted.
-pub(crate) fn sign<S: Store>(ledger: &mut Ledger<S>, item: Item) -> Result<(), Refusal> {
+pub(crate) fn sign<S: Store>(ledger: &mut Ledger<S>, item: Item) -> Result<(), Rejection> {
     let permit = permit(ledger, vec![item]);
     match permit.refused() {
         [] => {
             assert_eq!(permit.granted(), [item]);
             Ok(())
         }
-        [(key, refusal)] => {
+        [(key, rejection)] => {
             assert_eq!((*key, permit.granted()), (item.key, [].as_slice()));
-            Err(refusal.clone())
+            Err(rejection.clone())
         }
         more => panic!("one item, several verdicts: {more:?}"),
     }
@@ -70,5 +70,5 @@ pub(crate) fn sign<S: Store>(ledger: &mut Ledger<S>, item: Item) -> Result<(), R
 
 /// The code of the refusal, or `granted`.
 pub(crate) fn verdict<S: Store>(ledger: &mut Ledger<S>, item: Item) -> &'static str {
-    sign(ledger, item).map_or_else(|refusal| refusal.code(), |()| "granted")
+    sign(ledger, item).map_or_else(|rejection| rejection.code(), |()| "granted")
 }

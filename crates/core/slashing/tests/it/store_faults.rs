@@ -1,6 +1,6 @@
 //! After a disk failure nothing is granted and no record is lost.
 
-use slashing::{Error, Fault, Ledger, Refusal};
+use slashing::{Error, Fault, Ledger, Rejection};
 
 use crate::setting::*;
 
@@ -12,10 +12,10 @@ fn a_failed_commit_grants_nothing_and_closes_the_ledger() {
         assert_eq!(refused.code(), "store_failed");
         assert!(ledger.is_closed());
         let again = ledger.permit(request(vec![vote(key(1), 1, 2, root(1))]));
-        assert_eq!(again.expect_err("the ledger stays closed until it is reopened"), Refusal::LedgerClosed);
+        assert_eq!(again.expect_err("the ledger stays closed until it is reopened"), Rejection::LedgerClosed);
         assert_eq!(
             ledger.check(&request(vec![vote(key(1), 7, 8, root(1))])),
-            vec![Err(Refusal::LedgerClosed)]
+            vec![Err(Rejection::LedgerClosed)]
         );
     }
 }
@@ -41,7 +41,7 @@ fn a_record_that_survived_an_unsynced_write_only_restricts() {
 fn a_failed_registration_import_or_compaction_closes_the_ledger() {
     let mut ledger = ledger_with_fault(Fault::Write);
     let error = ledger.register([key(2)]).expect_err("the disk failed");
-    assert!(matches!(error, Error::Refused(Refusal::StoreFailed { .. })), "{error}");
+    assert!(matches!(error, Error::Refused(Rejection::StoreFailed { .. })), "{error}");
     assert!(ledger.is_closed());
 
     let mut ledger = ledger_with_fault(Fault::Write);

@@ -37,7 +37,7 @@ fn decode(bytes: &[u8]) -> DecodedPartials {
     codec().bundle(bytes, FROM).expect("a sound bundle")
 }
 
-fn refusal(bytes: &[u8]) -> Reject {
+fn rejection(bytes: &[u8]) -> Reject {
     codec().bundle(bytes, FROM).expect_err("it is refused")
 }
 
@@ -192,11 +192,11 @@ fn a_validator_counts_once_and_only_the_first_refusals_are_reported() {
 
 #[test]
 fn empty_groups_too_many_entries_and_unknown_duties_are_refused() {
-    assert_eq!(refusal(&[vec![7, 33], reveals(0)].concat()), Reject::EmptySet);
+    assert_eq!(rejection(&[vec![7, 33], reveals(0)].concat()), Reject::EmptySet);
     let too_many = [vec![7, 33], reveals(1), reveals(16_384)].concat();
-    assert_eq!(refusal(&too_many), Reject::TooManyEntries { limit: 16_384 });
-    assert_eq!(refusal(&[99, 33]), Reject::DutyType(99));
-    assert_eq!(refusal(&[13, 33]), Reject::UnsupportedDuty(DutyKind::InfoSync));
+    assert_eq!(rejection(&too_many), Reject::TooManyEntries { limit: 16_384 });
+    assert_eq!(rejection(&[99, 33]), Reject::DutyType(99));
+    assert_eq!(rejection(&[13, 33]), Reject::UnsupportedDuty(DutyKind::InfoSync));
 }
 
 /// Each entry gets a copy of the aggregate, whose format has room for all committees of a slot.

@@ -30,7 +30,7 @@ fn pin(message: &PeerMessage, bytes: &[u8]) {
     assert_eq!(format!("{decoded:?}"), format!("{message:?}"));
 }
 
-fn refusal(bytes: &[u8]) -> Reject {
+fn rejection(bytes: &[u8]) -> Reject {
     codec().peer_message(bytes).expect_err("it is refused")
 }
 
@@ -83,17 +83,17 @@ fn a_vote_with_a_value_that_it_does_not_name_is_refused() {
 
 #[test]
 fn votes_are_verified_as_in_charons_encoding() {
-    let refusal = |vote: &ConsensusMessage| codec().vote(&encode_vote(vote, false)).err();
+    let rejection = |vote: &ConsensusMessage| codec().vote(&encode_vote(vote, false)).err();
     let mut forged = prepare(1, 9);
     forged.message =
         charon::sign(&key(2), PeerIndex(1), attester(9), draft(Kind::Prepare, forged.values.first()));
-    assert_eq!(refusal(&forged), Some(Reject::Signature(PeerIndex(1))));
+    assert_eq!(rejection(&forged), Some(Reject::Signature(PeerIndex(1))));
     let mut foreign = round_change();
     foreign.message.justification[0] = prepare(0, 10).message;
-    assert_eq!(refusal(&foreign), Some(Reject::ForeignJustification));
+    assert_eq!(rejection(&foreign), Some(Reject::ForeignJustification));
     let mut long = round_change();
     long.message.justification = vec![prepare(0, 9).message; 9];
-    assert_eq!(refusal(&long), Some(Excess::Justifications { have: 9, limit: 8 }.into()));
+    assert_eq!(rejection(&long), Some(Excess::Justifications { have: 9, limit: 8 }.into()));
 }
 
 #[test]
@@ -102,8 +102,8 @@ fn a_vote_without_its_value_does_not_exist_in_charons_encoding() {
         assert!(charon::can_encode(&whole));
         let bare = ConsensusMessage { values: Vec::new(), ..whole.clone() };
         assert!(!charon::can_encode(&bare));
-        let refusal = codec().consensus_message(&charon::encode_consensus(&bare)).err();
-        assert_eq!(refusal, Some(Reject::MissingValue(whole.values[0].hash)));
+        let rejection = codec().consensus_message(&charon::encode_consensus(&bare)).err();
+        assert_eq!(rejection, Some(Reject::MissingValue(whole.values[0].hash)));
     }
 }
 
@@ -149,18 +149,18 @@ fn what_a_later_version_adds_to_a_status_is_ignored_up_to_a_limit() {
     let later = |more: usize| [&[2, 0x80][..], &[0; 8], &[0, 2, 99, 7, 2, 7], &vec![1; more]].concat();
     let Ok(PeerMessage::Status(status)) = codec().peer_message(&later(4096)) else { panic!("a status") };
     assert_eq!((status.failed, status.needs_full_blocks), (vec![attester(7)], false));
-    assert!(matches!(refusal(&later(4097)), Reject::Malformed(_)));
+    assert!(matches!(rejection(&later(4097)), Reject::Malformed(_)));
 }
 
 #[test]
 fn a_status_with_more_than_eight_failed_duties_is_refused() {
     let bytes = [&[2, 0][..], &[0; 8], &[0, 9], &[2, 7].repeat(9)].concat();
-    assert_eq!(refusal(&bytes), Reject::TooManyEntries { limit: 8 });
+    assert_eq!(rejection(&bytes), Reject::TooManyEntries { limit: 8 });
 }
 
 #[test]
 fn a_report_of_more_than_64_slashed_validators_is_refused() {
-    assert_eq!(refusal(&[&[11, 65][..], &[1; 65]].concat()), Reject::TooManyEntries { limit: 64 });
+    assert_eq!(rejection(&[&[11, 65][..], &[1; 65]].concat()), Reject::TooManyEntries { limit: 64 });
 }
 
 fn small_messages() -> [(PeerMessage, Vec<u8>); 6] {
@@ -183,7 +183,7 @@ fn small_messages() -> [(PeerMessage, Vec<u8>); 6] {
 fn skips_requests_and_heads_have_fixed_fields() {
     for (message, bytes) in small_messages() {
         pin(&message, &bytes);
-        assert!(matches!(refusal(&[&bytes[..], &[0]].concat()), Reject::Malformed(_)));
+        assert!(matches!(rejection(&[&bytes[..], &[0]].concat()), Reject::Malformed(_)));
     }
 }
 
@@ -191,7 +191,7 @@ fn skips_requests_and_heads_have_fixed_fields() {
 fn a_message_that_is_cut_off_is_refused() {
     let messages = small_messages().map(|(_, bytes)| bytes);
     for bytes in messages.into_iter().chain([encode_message(&PeerMessage::Status(status()))]) {
-        assert!((0..bytes.len()).all(|length| matches!(refusal(&bytes[..length]), Reject::Malformed(_))));
+        assert!((0..bytes.len()).all(|length| matches!(rejection(&bytes[..length]), Reject::Malformed(_))));
     }
     let (vote, codec) = (encode_vote(&round_change(), false), codec());
     assert!((0..vote.len()).all(|length| codec.vote(&vote[..length]).is_err()));
@@ -199,11 +199,11 @@ fn a_message_that_is_cut_off_is_refused() {
 
 #[test]
 fn unknown_types_duties_without_consensus_and_impossible_rounds_are_refused() {
-    assert_eq!(refusal(&[12, 1, 2]), Reject::FrameType(12));
-    assert_eq!(refusal(&[3, 99, 9, 2]), Reject::DutyType(99));
-    assert_eq!(refusal(&[3, 7, 9, 2]), Reject::UnsupportedDuty(DutyKind::Randao));
-    assert!(matches!(refusal(&[3, 2, 9, 0]), Reject::Round { .. }));
-    assert!(matches!(refusal(&[&[3, 2, 9][..], &[0xff; 9], &[1]].concat()), Reject::Round { .. }));
+    assert_eq!(rejection(&[12, 1, 2]), Reject::FrameType(12));
+    assert_eq!(rejection(&[3, 99, 9, 2]), Reject::DutyType(99));
+    assert_eq!(rejection(&[3, 7, 9, 2]), Reject::UnsupportedDuty(DutyKind::Randao));
+    assert!(matches!(rejection(&[3, 2, 9, 0]), Reject::Round { .. }));
+    assert!(matches!(rejection(&[&[3, 2, 9][..], &[0xff; 9], &[1]].concat()), Reject::Round { .. }));
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn a_value_follows_its_hash_and_must_have_it() {
     let value = attester_value(9);
     let bytes = |hash: Hash| [&[5, 2, 9][..], &hash.0, &value.bytes].concat();
     pin(&PeerMessage::Value { duty: attester(9), value: value.clone() }, &bytes(value.hash));
-    assert_eq!(refusal(&bytes(attester_value(10).hash)), Reject::ValueHash);
+    assert_eq!(rejection(&bytes(attester_value(10).hash)), Reject::ValueHash);
 }
 
 #[test]
@@ -238,5 +238,5 @@ fn a_whole_block_travels_with_its_blobs() {
 #[test]
 fn a_payload_of_a_fork_before_gloas_is_refused() {
     let bytes = encode_message(&PeerMessage::Payload(proposal(9).into()));
-    assert_eq!(refusal(&bytes), Reject::Malformed("payload: its fork has no envelopes"));
+    assert_eq!(rejection(&bytes), Reject::Malformed("payload: its fork has no envelopes"));
 }

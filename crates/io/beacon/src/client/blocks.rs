@@ -75,7 +75,7 @@ impl Client {
         let post =
             Call::ask_json(&self.inner.config, "proposal", path.clone(), json_body(builders), Limits::BLOCK);
         match self.request_block(preset, slot, post.with_fork(Fork::Gloas), read::fork).await {
-            Err(error) if error.has_refusal() && builders.builders.is_empty() => {
+            Err(error) if error.has_rejection() && builders.builders.is_empty() => {
                 let path = format!("{path}&builder_boost_factor={}", builders.builder_boost_factor);
                 self.request_block(preset, slot, self.get("proposal", path, Limits::BLOCK), read::fork).await
             }

@@ -62,7 +62,7 @@ impl Client {
             self.first_answer(at_head(self.get("proposer_duties", path, Limits::DUTIES)), read::json)
         };
         match ask("v2").await {
-            Err(error) if error.has_refusal() => ask("v1").await,
+            Err(error) if error.has_rejection() => ask("v1").await,
             result => result,
         }
     }

@@ -122,7 +122,7 @@ impl Listener {
             self.client.log_result(
                 &endpoint,
                 "events",
-                opened.as_ref().err().filter(|problem| !problem.is_refusal()),
+                opened.as_ref().err().filter(|problem| !problem.is_rejection()),
             );
         }
         match opened {
@@ -185,7 +185,7 @@ impl Connection {
         topics: &[String],
     ) -> Result<Connection, Problem> {
         let response = match subscribe(client, &endpoint, topics).await {
-            Err(problem) if problem.is_refusal() => {
+            Err(problem) if problem.is_rejection() => {
                 let offered = accepted_topics(client, &endpoint, topics).await;
                 endpoint.log_missing_topics(topics, &offered, &problem);
                 if offered.is_empty() {
@@ -227,7 +227,7 @@ impl Connection {
 
 impl Endpoint {
     /// Logs the topics that the endpoint does not support, each once.
-    fn log_missing_topics(&self, asked: &[String], offered: &[String], refusal: &Problem) {
+    fn log_missing_topics(&self, asked: &[String], offered: &[String], rejection: &Problem) {
         let mut told = self.logged_topics.lock();
         told.retain(|topic| !offered.contains(topic));
         if told.len() > LOGGED_TOPICS_MAX {
@@ -241,7 +241,7 @@ impl Endpoint {
                 tracing::warn!(
                     endpoint = self.name(),
                     topics,
-                    "Event stream rejected: beacon node {refusal}"
+                    "Event stream rejected: beacon node {rejection}"
                 );
             }
             topics => {
@@ -263,7 +263,7 @@ async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]
     let asked = topics.iter().map(|topic| async move {
         let answer = request(client, endpoint, std::slice::from_ref(topic));
         match timeout(client.inner.config.timeout, answer).await {
-            Ok(Err(problem)) if problem.is_refusal() => None,
+            Ok(Err(problem)) if problem.is_rejection() => None,
             // A timeout counts as accepted, because some beacon nodes answer only with the first event. Refusals come
             // at once.
             _ => Some(topic.clone()),

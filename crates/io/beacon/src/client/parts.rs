@@ -81,7 +81,7 @@ fn join_results<T>(
         Err(problem) if problem.is_duplicate() => 1,
         Err(Problem::Status { code: 400..=499, failures, .. }) if !failures.is_empty() => 2,
         // The caller tries again only if it is no refusal.
-        Err(problem) if problem.is_refusal() => 3,
+        Err(problem) if problem.is_rejection() => 3,
         Err(_) => 4,
     };
     if severity(&next) > severity(&earlier) { next } else { earlier }

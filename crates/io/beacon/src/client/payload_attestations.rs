@@ -66,7 +66,7 @@ impl Client {
         };
         let mut answer = ask(format!("{path}?slot={slot}")).await;
         let mut is_none = sees_none(&answer);
-        if answer.as_ref().is_err_and(Error::has_refusal) {
+        if answer.as_ref().is_err_and(Error::has_rejection) {
             // Some beacon nodes have the slot in the path.
             answer = ask(format!("{path}/{slot}")).await;
             is_none |= sees_none(&answer);

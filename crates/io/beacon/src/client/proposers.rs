@@ -15,7 +15,7 @@ use crate::error::{EndpointFailure, Error, Problem};
 
 /// What a refusal says of the endpoint.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Refusal {
+enum Rejection {
     /// It fails.
     Fault,
     /// Nothing: it may have its reasons, which are logged.
@@ -36,7 +36,7 @@ impl Client {
         let config = &self.inner.config;
         let body = json_body(&preparations);
         let call = Call::submit(config, "submit_proposal_preparations", path, MediaType::Json, body);
-        self.send_to_each(&call, Refusal::Fault).await
+        self.send_to_each(&call, Rejection::Fault).await
     }
 
     /// Sends the fee recipients from Gloas on, when signed preferences ([`Client::submit_proposer_preferences`]) replace them.
@@ -46,7 +46,7 @@ impl Client {
         let config = &self.inner.config;
         let body = json_body(&preparations);
         let call = Call::submit(config, "submit_proposal_preparations", path, MediaType::Json, body);
-        self.send_to_each(&call, Refusal::Expected).await;
+        self.send_to_each(&call, Rejection::Expected).await;
     }
 
     /// Sends signed preferences of proposers to every endpoint. From Gloas on these replace fee recipients
@@ -60,7 +60,7 @@ impl Client {
         let config = &self.inner.config;
         let body = json_body(&preferences);
         let call = Call::submit(config, "submit_proposer_preferences", path, MediaType::Json, body);
-        self.send_to_each(&call.with_fork(fork), Refusal::Fault).await
+        self.send_to_each(&call.with_fork(fork), Rejection::Fault).await
     }
 
     /// Tells builders through every endpoint which proposers will ask them for a payload. They may also do without, and older
@@ -72,7 +72,7 @@ impl Client {
         let call = Call::submit(config, "submit_builder_preferences", path, MediaType::Json, body);
         let timeout = config.submit_timeout.max(config.forward_timeout);
         let call = Call { timeout, ..call.with_fork(fork) };
-        self.send_to_each(&call, Refusal::Excused).await;
+        self.send_to_each(&call, Rejection::Excused).await;
     }
 
     /// Sends the validators' registrations to every endpoint, which forwards them to its builders. An endpoint without
@@ -91,7 +91,7 @@ impl Client {
         let body = json_body(&registrations);
         let call = Call::submit(config, request, path, MediaType::Json, body);
         let timeout = config.submit_timeout.max(config.forward_timeout);
-        let acknowledgements = self.send_to_each(&Call { timeout, ..call }, Refusal::Excused).await;
+        let acknowledgements = self.send_to_each(&Call { timeout, ..call }, Rejection::Excused).await;
         if acknowledgements.iter().any(|(_, result)| result.is_ok()) {
             return Ok(());
         }
@@ -103,7 +103,7 @@ impl Client {
 
     /// Submits to all endpoints in parallel. Returns when each has answered or timed out. Once one has accepted, those that are known to
     /// be silent are not waited for; their requests go on in the background.
-    async fn send_to_each(&self, call: &Call, refusal: Refusal) -> Acknowledgements {
+    async fn send_to_each(&self, call: &Call, rejection: Rejection) -> Acknowledgements {
         let endpoints = self.receivers();
         let started = Instant::now();
         self.inner.metrics.request(call.name);
@@ -112,7 +112,7 @@ impl Client {
             let client = self.clone();
             let endpoint = endpoint.clone();
             let call = call.clone();
-            submissions.push(tokio::spawn(async move { client.send_to(&endpoint, &call, refusal).await }));
+            submissions.push(tokio::spawn(async move { client.send_to(&endpoint, &call, rejection).await }));
         }
         let answers = gather(submissions, |answers| {
             let is_accepted = answers.iter().any(|answer| matches!(answer, Some(Ok(Ok(())))));
@@ -128,20 +128,20 @@ impl Client {
             acknowledgements.push((endpoint.name().to_owned(), result));
         }
         let is_failed =
-            refusal != Refusal::Expected && acknowledgements.iter().any(|(_, result)| result.is_err());
+            rejection != Rejection::Expected && acknowledgements.iter().any(|(_, result)| result.is_err());
         self.count_finished(call.name, started, is_failed);
         acknowledgements
     }
 
-    async fn send_to(&self, endpoint: &Endpoint, call: &Call, refusal: Refusal) -> Result<(), Problem> {
+    async fn send_to(&self, endpoint: &Endpoint, call: &Call, rejection: Rejection) -> Result<(), Problem> {
         let result = match self.submit_in_parts(endpoint, call, &|_| Ok(())).await {
             Err(problem) if problem.is_duplicate() => Ok(()),
             result => result,
         };
-        if refusal == Refusal::Fault {
+        if rejection == Rejection::Fault {
             self.note_submission(endpoint, &result);
         }
-        if refusal != Refusal::Expected {
+        if rejection != Rejection::Expected {
             self.log_result(endpoint, call.name, result.as_ref().err());
         }
         result

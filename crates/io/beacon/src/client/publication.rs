@@ -253,7 +253,7 @@ impl Client {
             }
 
             // A gateway that spoils one encoding makes the block look invalid.
-            if problem.is_refusal() || matches!(problem, Problem::Status { code: 500, .. }) {
+            if problem.is_rejection() || matches!(problem, Problem::Status { code: 500, .. }) {
                 media = other_encoding(media);
             }
             let enough = if is_authoritative && !problem.is_absence() {

@@ -86,7 +86,7 @@ impl Client {
             match (authoritative.contains(&endpoint.position), result) {
                 (true, Ok(())) => return Ok(()),
                 (true, Err(problem)) => {
-                    is_refused |= problem.is_refusal();
+                    is_refused |= problem.is_rejection();
                     may_recover |= !problem.is_absence();
                     failures.push(endpoint.failure(problem));
                 }
@@ -173,13 +173,13 @@ fn combine_failures(request: &'static str, failures: Vec<EndpointFailure>) -> Re
     if validated.is_empty() {
         return Err(Error::Failed { request, failures });
     }
-    let mut refusals: BTreeMap<usize, (usize, &str)> = BTreeMap::new();
+    let mut rejections: BTreeMap<usize, (usize, &str)> = BTreeMap::new();
     for failure in
         validated.iter().flat_map(|items| items.iter()).filter(|item| !is_already_known(&item.message))
     {
-        refusals.entry(failure.index).or_insert((0, &failure.message)).0 += 1;
+        rejections.entry(failure.index).or_insert((0, &failure.message)).0 += 1;
     }
-    let unanimous = refusals.iter().filter(|(_, (count, _))| *count >= validated.len());
+    let unanimous = rejections.iter().filter(|(_, (count, _))| *count >= validated.len());
     let failures: Vec<IndexedFailure> = unanimous
         .map(|(&index, &(_, message))| IndexedFailure { index, message: message.chars().take(256).collect() })
         .collect();

@@ -52,7 +52,7 @@ pub(crate) fn transport_problem(error: reqwest::Error) -> Problem {
     if error.is_decode() {
         return Problem::Malformed(format!("the response body cannot be decoded ({})", innermost(&error)));
     }
-    if let Some(why) = https::certificate_refusal(&error) {
+    if let Some(why) = https::certificate_rejection(&error) {
         return Problem::Certificate(why);
     }
     let why = https::proxy::connection_failure(&error);

@@ -70,15 +70,15 @@ impl From<Error> for ApiError {
             Error::BadPath { .. } => return ApiError::bad_request(message),
             _ => return ApiError::new(502, "beacon_node", message),
         };
-        if let Some(refusal) = failures.iter().find_map(refusal_of_the_request) {
-            return refusal;
+        if let Some(rejection) = failures.iter().find_map(rejection_of_request) {
+            return rejection;
         }
         let silent = failures.iter().all(|failure| matches!(failure.problem, Problem::TimedOut(_)));
         ApiError::new(if silent { 504 } else { 502 }, "beacon_node", message)
     }
 }
 
-fn refusal_of_the_request(failure: &EndpointFailure) -> Option<ApiError> {
+fn rejection_of_request(failure: &EndpointFailure) -> Option<ApiError> {
     match &failure.problem {
         // These concern the connection between this node and the beacon node, not the request.
         Problem::Status { code: 401 | 403 | 429, .. } => None,

@@ -104,13 +104,13 @@ fn head_v2_frame(head: HeadEvent, fork: Fork) -> Bytes {
 
 /// Tries each beacon node once. Returns an error only if all refuse the request.
 async fn connect(events: &mut Events, endpoints: usize) -> Result<(), ApiError> {
-    let mut refusal = None;
+    let mut rejection = None;
     for _ in 0..endpoints {
         let Some(EventItem::Gap(failure)) = events.next().await else { return Ok(()) };
         match &failure.problem {
             Problem::Status { code: code @ (400 | 404), message, .. } => {
                 let message = format!("{}: {message}", failure.endpoint);
-                refusal = Some(ApiError::new(*code, "beacon_node_refused", message));
+                rejection = Some(ApiError::new(*code, "beacon_node_refused", message));
             }
             _ => {
                 tracing::debug!("Event stream is waiting for a beacon node: {failure}");
@@ -118,7 +118,7 @@ async fn connect(events: &mut Events, endpoints: usize) -> Result<(), ApiError> 
             }
         }
     }
-    refusal.map_or(Ok(()), Err)
+    rejection.map_or(Ok(()), Err)
 }
 
 fn topics(uri: &Uri) -> Result<Vec<String>, ApiError> {

@@ -322,7 +322,7 @@ pub(crate) fn spec() -> Spec {
 }
 
 /// Status and error body of an answer that should be an error of the Beacon API.
-pub(crate) async fn refusal(response: reqwest::Response) -> (u16, beacon::api::ErrorBody) {
+pub(crate) async fn rejection(response: reqwest::Response) -> (u16, beacon::api::ErrorBody) {
     let status = response.status().as_u16();
     let text = response.text().await.expect("a body");
     let body: beacon::api::ErrorBody =

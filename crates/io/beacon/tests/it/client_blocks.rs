@@ -66,8 +66,9 @@ async fn a_block_is_requested_in_ssz_and_uncompressed() {
 #[tokio::test]
 async fn a_block_that_the_beacon_node_already_has_counts_as_published() {
     let signed = proposal_with_blobs(Slot(9), 3).sign(SignatureBytes([3; 96]));
-    let refusal = || async { (StatusCode::INTERNAL_SERVER_ERROR, r#"{"message":"duplicate column index"}"#) };
-    let refusing = || Router::new().route("/eth/v2/beacon/blocks", post(refusal));
+    let rejection =
+        || async { (StatusCode::INTERNAL_SERVER_ERROR, r#"{"message":"duplicate column index"}"#) };
+    let refusing = || Router::new().route("/eth/v2/beacon/blocks", post(rejection));
     let header = |root: Root| {
         let message = json!({ "slot": "9", "proposer_index": "1", "parent_root": Root([0; 32]),
             "state_root": Root([0; 32]), "body_root": Root([0; 32]) });

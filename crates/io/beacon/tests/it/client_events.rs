@@ -104,8 +104,8 @@ async fn an_endless_event_is_refused() {
 
 #[tokio::test]
 async fn a_refusal_of_the_topics_names_the_endpoint_and_its_message() {
-    let refusal = || async { (StatusCode::BAD_REQUEST, r#"{"code":400,"message":"unknown topic"}"#) };
-    let node = Node::start(Router::new().route("/eth/v1/events", get(refusal))).await;
+    let rejection = || async { (StatusCode::BAD_REQUEST, r#"{"code":400,"message":"unknown topic"}"#) };
+    let node = Node::start(Router::new().route("/eth/v1/events", get(rejection))).await;
     let mut events = client([node.url()]).events(&["tails"]);
     let EventItem::Gap(failure) = next(&mut events).await else { panic!("refused") };
     assert!(failure.to_string().contains("unknown topic"), "{failure}");

@@ -103,7 +103,7 @@ async fn the_refusal_of_a_builders_entry_reaches_the_caller() {
     let config = BuilderConfig { min_bid: 3, builder_boost_factor: 90, builders };
     let produced =
         client([node.url()]).produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &config).await;
-    assert!(produced.expect_err("it is refused").is_refusal());
+    assert!(produced.expect_err("it is refused").is_rejection());
     assert_eq!(node.requests().len(), 1);
 }
 

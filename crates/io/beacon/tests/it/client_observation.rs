@@ -57,8 +57,8 @@ async fn blocks_are_read_blinded_also_after_an_empty_slot() {
 async fn a_beacon_node_that_refuses_blinded_blocks_is_asked_for_full_ones() {
     for code in [400, 403, 404, 500, 501] {
         let status = StatusCode::from_u16(code).expect("a status");
-        let refusal = Router::new().route(&format!("{BLINDED}/{{id}}"), get(status));
-        let node = Node::start(refusal.merge(blocks(FULL, "execution_payload"))).await;
+        let rejection = Router::new().route(&format!("{BLINDED}/{{id}}"), get(status));
+        let node = Node::start(rejection.merge(blocks(FULL, "execution_payload"))).await;
 
         assert_eq!(read_three_slots(&node).await, [true, false, true], "{code}");
         assert_eq!(node.asked().last(), Some(&format!("GET {FULL}/7")));

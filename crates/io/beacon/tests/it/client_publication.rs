@@ -90,7 +90,7 @@ async fn a_slow_beacon_node_does_not_stop_retries_at_another() {
 #[tokio::test]
 async fn a_block_that_a_beacon_node_may_be_importing_counts_as_published_only_once_it_has_that_root() {
     let check = async |message| {
-        let refusal = (StatusCode::INTERNAL_SERVER_ERROR, message);
+        let rejection = (StatusCode::INTERNAL_SERVER_ERROR, message);
         let (root, asked) = (block().block_root(), Arc::new(AtomicUsize::new(0)));
         let header = move || async move {
             match asked.fetch_add(1, Ordering::SeqCst) {
@@ -99,10 +99,10 @@ async fn a_block_that_a_beacon_node_may_be_importing_counts_as_published_only_on
             }
         };
         let headers = format!("/eth/v1/beacon/headers/{root}");
-        let node = Node::start(answering(vec![refusal]).route(&headers, get(header))).await;
+        let node = Node::start(answering(vec![rejection]).route(&headers, get(header))).await;
         client([node.url()]).submit_block(&block(), Instant::now()).await.expect("a peer was first");
 
-        let node = Node::start(answering(vec![refusal, (StatusCode::OK, "")])).await;
+        let node = Node::start(answering(vec![rejection, (StatusCode::OK, "")])).await;
         client([node.url()]).submit_block(&block(), soon()).await.expect("the second attempt succeeds");
         assert_eq!(node.asked().iter().filter(|line| line.starts_with("POST")).count(), 2, "{message}");
     };

@@ -5,7 +5,7 @@ use beacon::server::{ServerConfig, Shares};
 use eth::{Attestation, CommitteeIndex, Epoch, NewerFork, Preset, Root, SignedAggregateAndProof, Slot, Spec};
 use serde_json::{Value, json};
 
-use crate::backend::{Api, refusal, spec};
+use crate::backend::{Api, rejection, spec};
 use crate::node::{Node, client};
 use crate::samples::{aggregate, signed_aggregates};
 
@@ -53,21 +53,21 @@ async fn an_aggregate_comes_in_the_preferred_encoding_with_its_fork() {
         let answer: Value = response.json().await.expect("JSON");
         assert_eq!(answer, json!({ "version": "fulu", "data": expected }));
     }
-    assert_eq!(refusal(asked(&api, 5, "text/html").await).await.0, 406);
+    assert_eq!(rejection(asked(&api, 5, "text/html").await).await.0, 406);
     assert_eq!(api.backend.given.lock().expect("no panic").votes, [VOTE; 4]);
 }
 
 #[tokio::test]
 async fn an_aggregate_that_is_not_decided_ends_in_an_error() {
     let (_node, api) = api().await;
-    assert_eq!(refusal(asked(&api, 404, "*/*").await).await.0, 504);
+    assert_eq!(rejection(asked(&api, 404, "*/*").await).await.0, 504);
     for (query, word) in [
         ("slot=5&committee_index=3", "attestation_data_root"),
         ("slot=5&committee_index=3&attestation_data_root=0x12", "attestation_data_root"),
         ("committee_index=3", "slot"),
     ] {
         let path = format!("/eth/v2/validator/aggregate_attestation?{query}");
-        let (status, body) = refusal(api.get(&path).await).await;
+        let (status, body) = rejection(api.get(&path).await).await;
         assert_eq!(status, 400);
         assert!(body.message.contains(word), "{}", body.message);
     }
@@ -99,7 +99,7 @@ async fn an_invalid_aggregate_does_not_affect_the_others_in_either_encoding() {
         [("application/octet-stream", ssz(&in_ssz)), ("application/json", json!(in_json).to_string().into())]
     {
         let response = api.post(SUBMIT, encoding).body(body).send().await.expect("an answer");
-        let (status, body) = refusal(response).await;
+        let (status, body) = rejection(response).await;
         assert_eq!(status, 400);
         assert!(body.message.contains("2 of 4 aggregates"), "{}", body.message);
         assert_eq!(body.failures.iter().map(|item| item.index).collect::<Vec<_>>(), [1, 2]);
@@ -115,7 +115,7 @@ async fn an_aggregate_of_an_unknown_fork_is_refused_at_once() {
     let spec = Spec { newer_fork: Some(newer), ..spec() };
     let api = Api::start_for(client([node.url()]), ServerConfig::default(), Shares::default(), spec).await;
     assert_eq!(asked(&api, 55, "*/*").await.status(), 200, "the last slot before");
-    let (status, body) = refusal(asked(&api, 56, "*/*").await).await;
+    let (status, body) = rejection(asked(&api, 56, "*/*").await).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("heze") && body.message.contains("upgrade"), "{}", body.message);
     assert_eq!(api.backend.given.lock().expect("no panic").votes, [VOTE]);
@@ -128,7 +128,7 @@ async fn ssz_that_is_not_a_list_is_refused() {
         [&[0; 4], &[1], &[8, 0, 0, 0, 4, 0, 0, 0], &[0xfc, 0xff, 0xff, 0xff, 0xfc, 0xff, 0xff, 0xff]];
     for bytes in hostile {
         let request = api.post(SUBMIT, "application/octet-stream").body(bytes.to_vec());
-        let (status, body) = refusal(request.send().await.expect("an answer")).await;
+        let (status, body) = rejection(request.send().await.expect("an answer")).await;
         assert_eq!(status, 400);
         assert!(body.message.contains("malformed SSZ"), "{}", body.message);
     }
@@ -142,12 +142,12 @@ async fn aggregates_of_unsupported_forks_are_refused() {
     for fork in ["deneb", "heze", "foo"] {
         let request = api.http.post(api.url(SUBMIT)).header("content-type", "application/json").body("[]");
         let response = request.header("eth-consensus-version", fork).send().await.expect("an answer");
-        let (status, body) = refusal(response).await;
+        let (status, body) = rejection(response).await;
         assert_eq!(status, 400);
         assert!(body.message.contains(fork), "{}", body.message);
     }
     let request = api.http.post(api.url(SUBMIT)).header("content-type", "application/json").body("[]");
-    let (status, body) = refusal(request.send().await.expect("an answer")).await;
+    let (status, body) = rejection(request.send().await.expect("an answer")).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("Eth-Consensus-Version"), "{}", body.message);
 }

@@ -9,7 +9,7 @@ use eth::{AttestationData, CommitteeIndex, Container, SingleAttestation, Slot, V
 use futures::stream;
 use serde_json::{Value, json};
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 
 const POOL: &str = "/eth/v2/beacon/pool/attestations";
@@ -44,7 +44,7 @@ async fn decided_data_comes_in_ssz_where_that_is_preferred() {
     let expected = AttestationData { slot: Slot(5), index: CommitteeIndex(2), ..Default::default() };
     assert_eq!(response.bytes().await.expect("a body"), expected.to_ssz());
     let response = api.http.get(&url).header("accept", "text/html").send().await.expect("an answer");
-    assert_eq!(refusal(response).await.0, 406);
+    assert_eq!(rejection(response).await.0, 406);
 }
 
 #[tokio::test]
@@ -59,7 +59,7 @@ async fn the_committee_may_be_left_out() {
 async fn a_waiting_request_ends_with_an_error_at_its_deadline() {
     let (_node, api) = api().await;
     let response = api.get("/eth/v1/validator/attestation_data?committee_index=0&slot=404").await;
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!(status, 504);
     assert!(body.message.contains("slot 404"), "{}", body.message);
 }
@@ -70,7 +70,7 @@ async fn a_request_times_out_if_the_backend_never_answers() {
     let config = ServerConfig { request_timeout: Duration::from_millis(50), ..ServerConfig::default() };
     let api = Api::start_with(client([node.url()]), config).await;
     let response = api.get("/eth/v1/validator/attestation_data?committee_index=0&slot=999").await;
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!(status, 504);
     assert!(body.message.contains("attestation_data"), "{}", body.message);
 }
@@ -82,7 +82,7 @@ async fn missing_and_malformed_parameters_are_named() {
         [("slot=5&committee_index=x", "committee_index"), ("slot=-1&committee_index=0", "slot"), ("", "slot")]
     {
         let (status, body) =
-            refusal(api.get(&format!("/eth/v1/validator/attestation_data?{query}")).await).await;
+            rejection(api.get(&format!("/eth/v1/validator/attestation_data?{query}")).await).await;
         assert_eq!(status, 400);
         assert!(body.message.contains(word), "{}", body.message);
     }
@@ -111,7 +111,7 @@ async fn an_invalid_item_does_not_affect_the_others() {
     list.insert(1, json!({ "attester_index": "no number" }));
     let response =
         api.post(POOL, "application/json").body(json!(list).to_string()).send().await.expect("an answer");
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!(status, 400);
     let failures: Vec<_> = body.failures.iter().map(|item| (item.index, item.message.as_str())).collect();
     assert_eq!(failures.len(), 2, "{failures:?}");
@@ -130,11 +130,11 @@ async fn attestations_in_ssz_are_checked_one_by_one_too() {
     let ssz: Vec<u8> = list.iter().flat_map(Container::to_ssz).collect();
     let cut = ssz[..ssz.len() - 1].to_vec();
     let response = api.post(POOL, "application/octet-stream").body(ssz).send().await.expect("an answer");
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!((status, body.failures.len(), body.failures[0].index), (400, 1, 1));
     assert_eq!(api.backend.given.lock().expect("no panic").attestations, list);
     let response = api.post(POOL, "application/octet-stream").body(cut).send().await.expect("an answer");
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("expected a list of attestations"), "{}", body.message);
 }
@@ -144,7 +144,7 @@ async fn the_error_of_an_item_is_short() {
     let (_node, api) = api().await;
     let long = json!([{ "attester_index": "x".repeat(5000) }]).to_string();
     let response = api.post(POOL, "application/json").body(long).send().await.expect("an answer");
-    let (_, body) = refusal(response).await;
+    let (_, body) = rejection(response).await;
     assert!(body.failures[0].message.len() <= 256, "{}", body.failures[0].message);
 }
 
@@ -153,7 +153,7 @@ async fn a_body_that_is_not_a_list_is_refused_with_the_position() {
     let (_node, api) = api().await;
     for text in ["[{\"a\":1},\n  oops]", "{}", "", "[1,2"] {
         let response = api.post(POOL, "application/json").body(text).send().await.expect("an answer");
-        let (status, body) = refusal(response).await;
+        let (status, body) = rejection(response).await;
         assert_eq!(status, 400, "{text}");
         assert!(body.message.contains("line") && body.message.contains("column"), "{}", body.message);
     }
@@ -175,7 +175,7 @@ async fn the_fork_must_be_named_and_be_one_with_single_attestations() {
         (Some("heze"), "unknown fork"),
         (Some("moon"), "moon"),
     ] {
-        let (status, body) = refusal(send(version).await.expect("an answer")).await;
+        let (status, body) = rejection(send(version).await.expect("an answer")).await;
         assert_eq!(status, 400);
         assert!(body.message.contains(word), "{}", body.message);
     }

@@ -6,7 +6,7 @@ use eth::{Fork, Preset, SignatureBytes, SignedProposal, Slot};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 use crate::samples::{blinded_proposal, held_proposal, proposal, proposal_with_blobs};
 
@@ -81,14 +81,14 @@ async fn a_block_whose_payload_a_node_holds_is_blinded_and_not_a_builders() {
 #[tokio::test]
 async fn an_unsupported_encoding_is_refused() {
     let (_node, api) = api().await;
-    assert_eq!(refusal(produced(&api, 9, "text/html").await).await.0, 406);
+    assert_eq!(rejection(produced(&api, 9, "text/html").await).await.0, 406);
 }
 
 #[tokio::test]
 async fn a_missing_or_short_randao_reveal_is_named() {
     let (_node, api) = api().await;
     for query in ["", "?randao_reveal=0x1234"] {
-        let (status, body) = refusal(api.get(&format!("/eth/v3/validator/blocks/9{query}")).await).await;
+        let (status, body) = rejection(api.get(&format!("/eth/v3/validator/blocks/9{query}")).await).await;
         assert_eq!(status, 400);
         assert!(body.message.contains("randao_reveal"), "{}", body.message);
     }
@@ -149,12 +149,12 @@ async fn malformed_blocks_are_refused_without_a_panic() {
     offset_out_of_range[..4].fill(0xff);
     for body in [Vec::new(), ssz[..ssz.len() - 1].to_vec(), offset_out_of_range] {
         let request = api.post("/eth/v2/beacon/blocks", "application/octet-stream").body(body);
-        let (status, body) = refusal(request.send().await.expect("an answer")).await;
+        let (status, body) = rejection(request.send().await.expect("an answer")).await;
         assert_eq!(status, 400);
         assert!(body.message.contains("malformed block"), "{}", body.message);
     }
     let request = api.post("/eth/v2/beacon/blocks", "application/json").body("{\"signed_block\":\n oops");
-    let (status, body) = refusal(request.send().await.expect("an answer")).await;
+    let (status, body) = rejection(request.send().await.expect("an answer")).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("line 2"), "{}", body.message);
 }
@@ -164,17 +164,17 @@ async fn a_block_needs_its_fork_and_a_supported_encoding() {
     let (_node, api) = api().await;
     let url = api.url("/eth/v2/beacon/blocks");
     let request = api.http.post(&url).header("content-type", "application/octet-stream").body("x");
-    let (status, body) = refusal(request.send().await.expect("an answer")).await;
+    let (status, body) = rejection(request.send().await.expect("an answer")).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("Eth-Consensus-Version"), "{}", body.message);
     for fork in ["heze", "foo", "deneb"] {
         let request = api.http.post(&url).header("eth-consensus-version", fork).body("x");
-        let (status, body) = refusal(request.send().await.expect("an answer")).await;
+        let (status, body) = rejection(request.send().await.expect("an answer")).await;
         assert_eq!(status, 400);
         assert!(body.message.contains(fork), "{}", body.message);
     }
     let request = api.post("/eth/v2/beacon/blocks", "text/plain").body("x");
-    let (status, body) = refusal(request.send().await.expect("an answer")).await;
+    let (status, body) = rejection(request.send().await.expect("an answer")).await;
     assert_eq!(status, 415);
     assert!(body.message.contains("application/octet-stream"), "{}", body.message);
 }
@@ -184,7 +184,7 @@ async fn a_refusal_of_the_backend_is_returned_with_its_message() {
     let (_node, api) = api().await;
     let signed = proposal(Slot(404)).sign(SignatureBytes([3; 96]));
     let request = api.post("/eth/v2/beacon/blocks", "application/octet-stream").body(signed.to_ssz());
-    let (status, body) = refusal(request.send().await.expect("an answer")).await;
+    let (status, body) = rejection(request.send().await.expect("an answer")).await;
     assert_eq!((status, body.message.as_str()), (400, "not the block the cluster decided"));
     let read = SignedProposal::from_ssz(Preset::Minimal, Fork::Fulu, false, &signed.to_ssz()).expect("sound");
     assert_eq!(read.block_root(), signed.block_root());

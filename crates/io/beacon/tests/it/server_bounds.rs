@@ -13,7 +13,7 @@ use futures::{StreamExt, stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 
 const POOL: &str = "/eth/v2/beacon/pool/attestations";
@@ -39,12 +39,12 @@ async fn bodies_beyond_their_limit_are_413() {
     let (_node, api) = api(ServerConfig::default()).await;
     let list = vec![b' '; LIST_BODY_MAX + 1];
     let response = api.post(POOL, "application/json").body(list).send().await.expect("an answer");
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!(status, 413);
     assert!(body.message.contains("8388608"), "{}", body.message);
     let block = vec![0; BLOCK_BODY_MAX + 1];
     let request = api.post("/eth/v2/beacon/blocks", "application/octet-stream").body(block);
-    assert_eq!(refusal(request.send().await.expect("an answer")).await.0, 413);
+    assert_eq!(rejection(request.send().await.expect("an answer")).await.0, 413);
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn more_items_than_a_list_may_have_are_413() {
     let (_node, api) = api(ServerConfig::default()).await;
     let list = format!("[{}0]", "0,".repeat(LIST_ITEMS_MAX));
     let response = api.post(POOL, "application/json").body(list).send().await.expect("an answer");
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!(status, 413);
     assert!(body.message.contains("65537 attestations"), "{}", body.message);
 }
@@ -73,7 +73,7 @@ async fn an_endless_body_times_out() {
         api(ServerConfig { body_timeout: Duration::from_millis(50), ..Default::default() }).await;
     let body = reqwest::Body::wrap_stream(stream::pending::<Result<Bytes, std::io::Error>>());
     let response = api.post(POOL, "application/json").body(body).send().await.expect("an answer");
-    assert_eq!(refusal(response).await.0, 408);
+    assert_eq!(rejection(response).await.0, 408);
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn bodies_beyond_the_memory_limit_are_503_until_others_are_done() {
         loop {
             let begin = stream::iter([Ok::<_, std::io::Error>(Bytes::from(vec![b' '; 700 << 10]))]);
             let stalled = reqwest::Body::wrap_stream(begin.chain(stream::pending()));
-            let _refusal = api.post(POOL, "application/json").body(stalled).send().await;
+            let _rejection = api.post(POOL, "application/json").body(stalled).send().await;
         }
     };
     let send = || async {

@@ -4,7 +4,7 @@ use axum::Router;
 use eth::{Container, Epoch, SignatureBytes, SignedVoluntaryExit, ValidatorIndex, VoluntaryExit};
 use serde_json::json;
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 
 const EXITS: &str = "/eth/v1/beacon/pool/voluntary_exits";
@@ -36,17 +36,17 @@ async fn an_exit_that_is_refused_or_unreadable_is_an_error() {
     let node = Node::start(Router::new()).await;
     let api = Api::start(client([node.url()])).await;
     let foreign = json!(exit(5)).to_string().into_bytes();
-    let (status, body) = refusal(posted(&api, "application/json", foreign).await).await;
+    let (status, body) = rejection(posted(&api, "application/json", foreign).await).await;
     assert_eq!((status, body.message.as_str()), (400, "validator 5 is odd"));
     let cut = exit(4).to_ssz()[..111].to_vec();
     let list = json!([exit(4)]).to_string().into_bytes();
     for (encoding, body) in [("application/octet-stream", cut), ("application/json", list)] {
-        let (status, body) = refusal(posted(&api, encoding, body).await).await;
+        let (status, body) = rejection(posted(&api, encoding, body).await).await;
         assert_eq!(status, 400);
         assert!(body.message.contains("malformed"), "{}", body.message);
     }
-    assert_eq!(refusal(posted(&api, "text/plain", Vec::new()).await).await.0, 415);
-    assert_eq!(refusal(posted(&api, "application/json", vec![b' '; 5000]).await).await.0, 413);
+    assert_eq!(rejection(posted(&api, "text/plain", Vec::new()).await).await.0, 415);
+    assert_eq!(rejection(posted(&api, "application/json", vec![b' '; 5000]).await).await.0, 413);
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use eth::{
 };
 use serde_json::{Value, json};
 
-use crate::backend::{Api, GROUP, SHARE, refusal, spec};
+use crate::backend::{Api, GROUP, SHARE, rejection, spec};
 use crate::node::{Node, client};
 use crate::samples::{proposal_of_builder, proposal_with_payload};
 
@@ -77,7 +77,7 @@ async fn a_block_is_answered_to_get_and_post_with_its_payload_or_without() {
         }
     }
     let old = api.get(&format!("/eth/v3/validator/blocks/1001?randao_reveal={REVEAL}")).await;
-    let (status, body) = refusal(old).await;
+    let (status, body) = rejection(old).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("/eth/v4/validator/blocks"), "{}", body.message);
 }
@@ -103,7 +103,7 @@ async fn a_payload_is_fetched_and_handed_in_with_and_without_its_blobs() {
     let ssz = api.http.get(api.url(&path)).header("accept", SSZ).send().await.expect("an answer");
     assert_eq!(ssz.bytes().await.expect("a body"), payload.envelope().to_ssz());
     let path = format!("/eth/v1/validator/execution_payload_envelopes/1003/{}", payload.block_root());
-    assert_eq!(refusal(api.get(&path).await).await.0, 404, "of another slot");
+    assert_eq!(rejection(api.get(&path).await).await.0, 404, "of another slot");
 
     let alone = eth::containers::gloas::SignedExecutionPayloadEnvelope {
         message: payload.envelope(),
@@ -128,11 +128,11 @@ async fn a_payload_is_fetched_and_handed_in_with_and_without_its_blobs() {
         assert_eq!(api.backend.given.lock().expect("no panic").payloads.pop(), Some(expected));
     }
     let (status, body) =
-        refusal(submission(&api, PAYLOADS, JSON).body("{}").send().await.expect("an answer")).await;
+        rejection(submission(&api, PAYLOADS, JSON).body("{}").send().await.expect("an answer")).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("malformed payload"), "{}", body.message);
     let request = submission(&api, PAYLOADS, JSON).header(blinded, "true").body("{}");
-    let (status, body) = refusal(request.send().await.expect("an answer")).await;
+    let (status, body) = rejection(request.send().await.expect("an answer")).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("request each block with its payload"), "{}", body.message);
 }
@@ -184,7 +184,7 @@ async fn votes_and_preferences_are_taken_item_by_item_in_both_encodings() {
     ] {
         for (encoding, body) in [(JSON, json), (SSZ, ssz)] {
             let response = submission(&api, path, encoding).body(body).send().await.expect("an answer");
-            let (status, body) = refusal(response).await;
+            let (status, body) = rejection(response).await;
             assert_eq!(
                 (status, body.failures.len(), body.failures[0].index),
                 (400, 1, 1),
@@ -214,7 +214,7 @@ async fn what_a_validator_signs_for_builders_is_taken_from_both_requests_in_both
     let path = "/eth/v1/validator/builder_preferences";
     for (encoding, body) in [(JSON, serde_json::to_vec(&preferences).expect("JSON")), (SSZ, ssz)] {
         let response = submission(&api, path, encoding).body(body).send().await.expect("an answer");
-        let (status, body) = refusal(response).await;
+        let (status, body) = rejection(response).await;
         assert_eq!((status, body.failures.len(), body.failures[0].index), (400, 1, 1), "{encoding}");
         let given = std::mem::take(&mut api.backend.given.lock().expect("no panic").builder_requests);
         assert_eq!(given, preferences.each_ref().map(|entry| entry.auth.clone()));

@@ -75,7 +75,7 @@ async fn keystores_of_the_wrong_node_are_reported() {
     let node = chain().await;
     let api = Api::start(client([node.url()])).await;
     for path in [format!("{VALIDATORS}?id={ANOTHERS}"), format!("{VALIDATORS}/{ANOTHERS}")] {
-        let (status, body) = crate::backend::refusal(api.get(&path).await).await;
+        let (status, body) = crate::backend::rejection(api.get(&path).await).await;
         assert_eq!(status, 400);
         assert!(body.message.contains("share 3") && body.message.contains("wrong node"), "{}", body.message);
     }
@@ -123,11 +123,12 @@ async fn duties_carry_share_keys_and_everything_else_as_it_was() {
 
 #[tokio::test]
 async fn a_refusal_of_the_beacon_node_is_returned_with_its_message() {
-    let refusal =
+    let rejection =
         || async { (axum::http::StatusCode::BAD_REQUEST, r#"{"code":400,"message":"epoch too far"}"#) };
-    let node = Node::start(Router::new().route("/eth/v1/validator/duties/proposer/9", get(refusal))).await;
+    let node = Node::start(Router::new().route("/eth/v1/validator/duties/proposer/9", get(rejection))).await;
     let api = Api::start(client([node.url()])).await;
-    let (status, body) = crate::backend::refusal(api.get("/eth/v1/validator/duties/proposer/9").await).await;
+    let (status, body) =
+        crate::backend::rejection(api.get("/eth/v1/validator/duties/proposer/9").await).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("epoch too far"), "{}", body.message);
 }

@@ -8,7 +8,7 @@ use cluster::{GroupKey, ShareKey};
 use eth::PublicKeyBytes;
 use serde_json::{Value, json};
 
-use crate::backend::{Api, refusal, spec};
+use crate::backend::{Api, rejection, spec};
 use crate::node::{Node, client, unused_address};
 
 const LIVENESS: &str = "/eth/v1/validator/liveness/{epoch}";
@@ -96,13 +96,13 @@ async fn a_validator_left_out_by_the_beacon_node_is_left_out() {
 async fn without_a_beacon_node_no_validator_is_reported_as_live() {
     let api =
         Api::start_for(client([unused_address().await]), ServerConfig::default(), shares(), spec()).await;
-    assert_eq!(refusal(ask(&api, json!(["10"])).await).await.0, 502, "the cluster's indices are unknown");
+    assert_eq!(rejection(ask(&api, json!(["10"])).await).await.0, 502, "the cluster's indices are unknown");
 
     let nonsense = || async { Json(json!({ "data": "yes" })) };
     let routes = Router::new().route("/eth/v1/validator/liveness/7", post(nonsense)).merge(chain());
     let node = Node::start(routes).await;
     let api = self::api(&node).await;
-    let (status, body) = refusal(ask(&api, json!(["7", "10"])).await).await;
+    let (status, body) = rejection(ask(&api, json!(["7", "10"])).await).await;
     assert_eq!(status, 502);
     assert!(body.message.contains("liveness"), "{}", body.message);
 }
@@ -113,8 +113,8 @@ async fn malformed_requests_are_refused() {
     let api = api(&node).await;
     for body in ["", "{}", r#"["seven"]"#, "[-1]"] {
         let request = api.post("/eth/v1/validator/liveness/7", "application/json").body(body);
-        assert_eq!(refusal(request.send().await.expect("an answer")).await.0, 400, "{body}");
+        assert_eq!(rejection(request.send().await.expect("an answer")).await.0, 400, "{body}");
     }
     let request = api.post("/eth/v1/validator/liveness/soon", "application/json").body("[]");
-    assert_eq!(refusal(request.send().await.expect("an answer")).await.0, 400);
+    assert_eq!(rejection(request.send().await.expect("an answer")).await.0, 400);
 }

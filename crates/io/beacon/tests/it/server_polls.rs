@@ -9,7 +9,7 @@ use eth::{Root, Spec};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use crate::backend::{Api, refusal, spec};
+use crate::backend::{Api, rejection, spec};
 use crate::node::{Node, client};
 
 const POLLED: [&str; 4] =
@@ -107,6 +107,6 @@ async fn a_failure_is_not_cached() {
     let route = get(move || recovering());
     let node = Node::start(Router::new().route("/eth/v1/node/syncing", route)).await;
     let api = api(&node).await;
-    assert_eq!(refusal(api.get("/eth/v1/node/syncing").await).await.0, 502);
+    assert_eq!(rejection(api.get("/eth/v1/node/syncing").await).await.0, 502);
     assert_eq!(api.get("/eth/v1/node/syncing").await.status(), 200);
 }

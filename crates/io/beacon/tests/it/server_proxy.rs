@@ -16,7 +16,7 @@ use eth::{Fork, Preset, Root, Spec};
 use futures::{StreamExt, stream};
 use tokio::sync::{mpsc, watch};
 
-use crate::backend::{Api, refusal, spec};
+use crate::backend::{Api, rejection, spec};
 use crate::client_events::streaming;
 use crate::node::{Node, client, client_with, config, unused_address};
 
@@ -199,7 +199,7 @@ async fn without_a_reachable_node_the_error_says_so() {
     for path in
         [REWARDS, "/eth/v1/node/syncing", "/eth/v1/config/spec", "/eth/v1/validator/duties/proposer/1"]
     {
-        let (status, body) = refusal(api.get(path).await).await;
+        let (status, body) = rejection(api.get(path).await).await;
         assert_eq!(status, 502);
         assert!(body.message.contains(dead.as_str().trim_end_matches('/')), "{}", body.message);
     }
@@ -289,10 +289,10 @@ async fn a_request_with_only_unknown_topics_is_refused() {
         || async { (StatusCode::BAD_REQUEST, r#"{"code":400,"message":"no such topic"}"#).into_response() };
     let node = Node::start(Router::new().route("/eth/v1/events", get(refuse))).await;
     let api = Api::start(client([node.url()])).await;
-    let (status, body) = refusal(api.get("/eth/v1/events?topics=tails").await).await;
+    let (status, body) = rejection(api.get("/eth/v1/events?topics=tails").await).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("no such topic"), "{}", body.message);
     for path in ["/eth/v1/events", "/eth/v1/events?topics=a%0Ab"] {
-        assert_eq!(refusal(api.get(path).await).await.0, 400);
+        assert_eq!(rejection(api.get(path).await).await.0, 400);
     }
 }

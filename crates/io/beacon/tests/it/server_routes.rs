@@ -4,7 +4,7 @@ use axum::Router;
 use axum::routing::{any, get, post};
 use serde_json::{Value, json};
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 
 /// A beacon node that knows every path.
@@ -53,7 +53,7 @@ async fn older_endpoint_versions_are_not_found() {
     let api = Api::start(client([node.url()])).await;
     for path in ["/eth/v1/beacon/pool/attestations", "/eth/v1/validator/aggregate_and_proofs"] {
         let response = api.post(path, "application/json").body("[]").send().await.expect("an answer");
-        assert_eq!(refusal(response).await.0, 404, "{path}");
+        assert_eq!(rejection(response).await.0, 404, "{path}");
     }
     for path in [
         "/eth/v2/validator/blocks/5",
@@ -62,7 +62,7 @@ async fn older_endpoint_versions_are_not_found() {
         "/teku_proposer_config",
         "/proposer_config",
     ] {
-        assert_eq!(refusal(api.get(path).await).await.0, 404, "{path}");
+        assert_eq!(rejection(api.get(path).await).await.0, 404, "{path}");
     }
     assert_eq!(node.asked(), [""; 0], "none of them reached the beacon node");
     assert_eq!(
@@ -87,7 +87,7 @@ async fn unsupported_duties_are_never_forwarded() {
         "/eth/v4/beacon/blocks",
     ] {
         let response = api.post(path, "application/json").body("[]").send().await.expect("an answer");
-        let (status, body) = refusal(response).await;
+        let (status, body) = rejection(response).await;
         assert_eq!(status, 404, "{path}");
         assert!(body.message.contains("newer release"), "{}", body.message);
     }
@@ -96,7 +96,7 @@ async fn unsupported_duties_are_never_forwarded() {
         "/eth/v2/validator/payload_attestation_data?slot=5",
         "/eth/v1/validator/execution_payload_envelope/5/0x00",
     ] {
-        assert_eq!(refusal(api.get(path).await).await.0, 404, "{path}");
+        assert_eq!(rejection(api.get(path).await).await.0, 404, "{path}");
     }
     assert_eq!(node.asked(), [""; 0], "none of them reached the beacon node");
     for path in
@@ -126,10 +126,10 @@ async fn ids_that_could_change_the_request_are_refused() {
     for path in
         ["/eth/v1/beacon/states/head%2F..%2Fx/validators?id=1", "/eth/v1/beacon/states/head/validators/1%3Fa"]
     {
-        assert_eq!(refusal(api.get(path).await).await.0, 400, "{path}");
+        assert_eq!(rejection(api.get(path).await).await.0, 400, "{path}");
     }
     for path in ["/eth/v1/validator/duties/proposer/soon", "/eth/v3/validator/blocks/-1"] {
-        assert_eq!(refusal(api.get(path).await).await.0, 400, "{path}");
+        assert_eq!(rejection(api.get(path).await).await.0, 400, "{path}");
     }
 }
 

@@ -9,7 +9,7 @@ use eth::{
 use futures::stream;
 use serde_json::{Value, json};
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 use crate::samples::COMBINED;
 
@@ -103,7 +103,7 @@ async fn a_request_without_readable_items_is_refused() {
     let (_node, api) = api().await;
     for path in [BEACON, SYNC, IS_AGGREGATOR] {
         for body in [json!([{ "slot": 1 }, 7]), json!({}), json!("[]")] {
-            assert_eq!(refusal(posted(&api, path, &body).await).await.0, 400, "{body}");
+            assert_eq!(rejection(posted(&api, path, &body).await).await.0, 400, "{body}");
         }
     }
     assert_eq!(api.backend.given.lock().expect("no panic").questions, 0);
@@ -114,7 +114,7 @@ async fn selections_are_accepted_in_json_only() {
     let (_node, api) = api().await;
     for path in [BEACON, SYNC, IS_AGGREGATOR] {
         let request = api.http.post(api.url(path)).header("content-type", "application/octet-stream");
-        let (status, body) = refusal(request.body("x").send().await.expect("an answer")).await;
+        let (status, body) = rejection(request.body("x").send().await.expect("an answer")).await;
         assert_eq!(status, 415, "the client tries again in JSON");
         assert!(body.message.contains("send application/json"), "{}", body.message);
     }
@@ -125,7 +125,7 @@ async fn an_error_of_the_backend_is_returned_with_its_message() {
     let (_node, api) = api().await;
     let mut selection = sync(2, 0, PARTIAL);
     selection["slot"] = json!("404");
-    let (status, body) = refusal(posted(&api, SYNC, &json!([selection])).await).await;
+    let (status, body) = rejection(posted(&api, SYNC, &json!([selection])).await).await;
     assert_eq!(status, 504);
     assert!(body.message.contains("slot 404"), "{}", body.message);
 }

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::post;
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client, unused_address};
 
 const PATHS: [&str; 2] =
@@ -53,7 +53,7 @@ async fn only_a_refusal_by_all_beacon_nodes_is_an_error() {
     let refusing = answering(StatusCode::BAD_REQUEST).await;
     let api = Api::start(client([unused_address().await, refusing.url()])).await;
     let response = api.post(PATHS[0], "application/json").body(BODY).send().await.expect("an answer");
-    assert_eq!(refusal(response).await.0, 400);
+    assert_eq!(rejection(response).await.0, 400);
     let response = api.post(PATHS[0], "application/octet-stream").body(BODY).send().await.expect("an answer");
-    assert_eq!(refusal(response).await.0, 415);
+    assert_eq!(rejection(response).await.0, 415);
 }

@@ -8,7 +8,7 @@ use eth::{
 };
 use serde_json::{Value, json};
 
-use crate::backend::{Api, refusal};
+use crate::backend::{Api, rejection};
 use crate::node::{Node, client};
 use crate::samples::contribution;
 
@@ -55,7 +55,7 @@ async fn messages_are_checked_one_by_one_in_either_encoding() {
     for (encoding, body) in
         [("application/octet-stream", in_ssz), ("application/json", json!(items).to_string().into())]
     {
-        let (status, body) = refusal(submitted(&api, MESSAGES, encoding, body).await).await;
+        let (status, body) = rejection(submitted(&api, MESSAGES, encoding, body).await).await;
         assert_eq!(status, 400);
         let failures: Vec<_> = body.failures.iter().map(|item| (item.index, item.message.as_str())).collect();
         assert_eq!(failures, [(1, "validator 1 is odd")]);
@@ -72,11 +72,11 @@ async fn an_unreadable_message_does_not_affect_the_others() {
     let mut items: Vec<Value> = messages(&[0, 2]).iter().map(|item| json!(item)).collect();
     items.insert(0, json!("nonsense"));
     let response = submitted(&api, MESSAGES, "application/json", json!(items).to_string().into()).await;
-    let (status, body) = refusal(response).await;
+    let (status, body) = rejection(response).await;
     assert_eq!((status, body.failures.len(), body.failures[0].index), (400, 1, 0));
     assert_eq!(api.backend.given.lock().expect("no panic").sync_messages, messages(&[0, 2]));
     let cut = messages(&[0])[0].to_ssz()[..143].to_vec();
-    let (status, body) = refusal(submitted(&api, MESSAGES, "application/octet-stream", cut).await).await;
+    let (status, body) = rejection(submitted(&api, MESSAGES, "application/octet-stream", cut).await).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("malformed SSZ") && body.failures.is_empty(), "{}", body.message);
 }
@@ -102,13 +102,13 @@ async fn a_contribution_that_is_not_decided_ends_in_an_error() {
     let (_node, api) = api().await;
     let path = "/eth/v1/validator/sync_committee_contribution";
     let undecided = format!("{path}?slot=404&subcommittee_index=3&beacon_block_root={BLOCK}");
-    assert_eq!(refusal(api.get(&undecided).await).await.0, 504);
+    assert_eq!(rejection(api.get(&undecided).await).await.0, 504);
     for (query, word) in [
         ("slot=5&subcommittee_index=3", "beacon_block_root"),
         ("slot=5&beacon_block_root=0x11", "subcommittee_index"),
         ("subcommittee_index=3", "slot"),
     ] {
-        let (status, body) = refusal(api.get(&format!("{path}?{query}")).await).await;
+        let (status, body) = rejection(api.get(&format!("{path}?{query}")).await).await;
         assert_eq!(status, 400);
         assert!(body.message.contains(word), "{}", body.message);
     }
@@ -122,7 +122,7 @@ async fn contributions_are_checked_one_by_one_in_either_encoding() {
     for (encoding, body) in
         [("application/octet-stream", in_ssz), ("application/json", json!(items).to_string().into())]
     {
-        let (status, body) = refusal(submitted(&api, CONTRIBUTIONS, encoding, body).await).await;
+        let (status, body) = rejection(submitted(&api, CONTRIBUTIONS, encoding, body).await).await;
         assert_eq!(status, 400);
         assert!(body.message.contains("1 of 3 contributions"), "{}", body.message);
         assert_eq!((body.failures.len(), body.failures[0].index), (1, 1));
@@ -134,12 +134,12 @@ async fn contributions_are_checked_one_by_one_in_either_encoding() {
 async fn unsupported_encodings_and_forks_are_refused() {
     let (_node, api) = api().await;
     for path in [MESSAGES, CONTRIBUTIONS] {
-        let (status, body) = refusal(submitted(&api, path, "text/plain", b"[]".to_vec()).await).await;
+        let (status, body) = rejection(submitted(&api, path, "text/plain", b"[]".to_vec()).await).await;
         assert_eq!(status, 415);
         assert!(body.message.contains("application/json or application/octet-stream"), "{}", body.message);
         for fork in ["deneb", "heze"] {
             let request = api.http.post(api.url(path)).header("eth-consensus-version", fork).body("[]");
-            let (status, body) = refusal(request.send().await.expect("an answer")).await;
+            let (status, body) = rejection(request.send().await.expect("an answer")).await;
             assert_eq!(status, 400);
             assert!(body.message.contains(fork), "{}", body.message);
         }

@@ -2,7 +2,7 @@
 
 use axum::Router;
 use beacon::server::{ServerConfig, Tls};
-use https::{certificate_refusal, client_tls_trusting};
+use https::{certificate_rejection, client_tls_trusting};
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair, date_time_ymd};
 
 use crate::backend::Api;
@@ -31,7 +31,7 @@ async fn ask(shown: &Certificate, key: &KeyPair, trusted: &[&Certificate]) -> Re
     let http =
         reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls).build().expect("a client");
     let answer = http.get(format!("https://{}/eth/v1/node/version", api.address)).send().await;
-    answer.map(|_| ()).map_err(|error| certificate_refusal(&error).expect("the certificate is at fault"))
+    answer.map(|_| ()).map_err(|error| certificate_rejection(&error).expect("the certificate is at fault"))
 }
 
 #[tokio::test]

@@ -96,7 +96,7 @@ fn lock(directory: &Path) -> Result<File, Error> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => {
-            Err(refusal(directory, "another process is converting them", "wait for it to finish"))
+            Err(rejection(directory, "another process is converting them", "wait for it to finish"))
         }
         Err(TryLockError::Error(error)) => Err(Error::io(directory, "lock", error)),
     }
@@ -128,13 +128,17 @@ fn require_convertible(
     if keystores.is_empty() {
         Err(Error::NoKeystores { directory: directory.to_owned() })
     } else if !keystores.iter().all(is_in_phalanx_layout) {
-        Err(refusal(
+        Err(rejection(
             directory,
             "they are symlinks or use a validator client's directory layout, and the client would no longer find them",
             "Write the new keystores to a different directory with --output-dir",
         ))
     } else if is_passphrase_inside {
-        Err(refusal(directory, "the new passphrase file is in the same directory", "move it somewhere else"))
+        Err(rejection(
+            directory,
+            "the new passphrase file is in the same directory",
+            "move it somewhere else",
+        ))
     } else {
         Ok(())
     }
@@ -174,7 +178,7 @@ fn write_draft(
     let has_same_secrets =
         read_back.iter().map(|copy| &copy.secret).eq(loaded.iter().map(|original| &original.secret));
     if !has_same_secrets {
-        return Err(refusal(
+        return Err(rejection(
             draft,
             "the new keystores failed verification after writing. Nothing was changed",
             "check the disk",
@@ -257,7 +261,7 @@ fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), Error> {
     if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(Error::io(path, "remove", error)) }
 }
 
-fn refusal(directory: &Path, cause: &str, remedy: &str) -> Error {
+fn rejection(directory: &Path, cause: &str, remedy: &str) -> Error {
     Error::Conversion {
         directory: directory.to_owned(),
         why: error_help::Explanation::new(cause).help(remedy),

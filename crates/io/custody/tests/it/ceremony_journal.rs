@@ -52,14 +52,14 @@ fn another_ceremonys_and_another_nodes_journal_are_refused() {
     let path = place.path().join("journal");
     let (mut journal, _) = CeremonyJournal::open(&path, &key(1), None, CEREMONY).expect("a new journal");
     journal.append(&[entry("mine")]).expect("written");
-    let refusal = |key: u8, ceremony| match CeremonyJournal::open(&path, &self::key(key), None, ceremony) {
+    let rejection = |key: u8, ceremony| match CeremonyJournal::open(&path, &self::key(key), None, ceremony) {
         Err(error @ Error::Journal { .. }) => error.to_string(),
         _ => panic!("it is refused"),
     };
-    assert!(refusal(1, CEREMONY).contains("another process"));
+    assert!(rejection(1, CEREMONY).contains("another process"));
     drop(journal);
-    assert!(refusal(2, CEREMONY).contains("a different passphrase or node key"));
-    assert!(refusal(1, Root([8; 32])).contains("a different key ceremony"));
+    assert!(rejection(2, CEREMONY).contains("a different passphrase or node key"));
+    assert!(rejection(1, Root([8; 32])).contains("a different key ceremony"));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use custody::{Custody, EpochClock, LedgerStore, SigningPermit};
 use eth::{Epoch, Root, Slot};
 use futures::FutureExt;
 use slashing::{
-    AttestationEpochs, Batch, Contents, DutyId, Fault, Floor, Item, Kind, Ledger, MemoryStore, Refusal,
+    AttestationEpochs, Batch, Contents, DutyId, Fault, Floor, Item, Kind, Ledger, MemoryStore, Rejection,
     Request, Signable, Store, StoreError, Watermark,
 };
 
@@ -74,8 +74,8 @@ impl Store for Disk {
 
 /// Only the ledger's file makes a permit that signs. `hostile_caller` covers that request.
 impl LedgerStore for Disk {
-    fn permit_to_sign(_: &mut Ledger<Self>, _: Request) -> Result<SigningPermit, Refusal> {
-        Err(Refusal::LedgerClosed)
+    fn permit_to_sign(_: &mut Ledger<Self>, _: Request) -> Result<SigningPermit, Rejection> {
+        Err(Rejection::LedgerClosed)
     }
 }
 

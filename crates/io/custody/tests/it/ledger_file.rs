@@ -190,7 +190,7 @@ fn compaction_keeps_a_vote_that_the_floor_does_not_cover() {
     let item = Item { key: key(1), what: surrounding, signing_root: root(1) };
     let duty = DutyId { slot: Slot(384), kind: Kind::Attestation };
     let verdicts = ledger.check(&Request { duty, items: vec![item] });
-    assert_eq!(verdicts[0].as_ref().map_err(|refusal| refusal.code()), Err("surrounding"));
+    assert_eq!(verdicts[0].as_ref().map_err(|rejection| rejection.code()), Err("surrounding"));
 }
 
 #[test]

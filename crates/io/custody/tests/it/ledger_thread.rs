@@ -7,7 +7,7 @@ use cluster::GroupKey;
 use custody::handover::{Command, Reply};
 use custody::{Custody, EpochClock};
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use slashing::{DutyId, Fault, Handover, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
+use slashing::{DutyId, Fault, Handover, Item, Kind, Ledger, MemoryStore, Rejection, Request, Signable};
 
 const KEY: GroupKey = GroupKey(PublicKeyBytes([1; 48]));
 const CLOCK: EpochClock = EpochClock { genesis_time: 0, slot_duration_ms: 12_000, slots_per_epoch: 32 };
@@ -52,8 +52,8 @@ async fn after_a_failed_write_nothing_is_permitted_until_the_ledger_is_reopened(
     };
     let ledger = Custody::start(Ledger::open(broken).expect("it loads"), CLOCK, reopen);
     assert_eq!(ledger.permit(vote(5, 1)).await.expect_err("the write failed").code(), "store_failed");
-    assert_eq!(ledger.permit(vote(6, 1)).await.expect_err("closed"), Refusal::LedgerClosed);
-    assert_eq!(ledger.check(vote(6, 1)).await, [Err(Refusal::LedgerClosed)]);
+    assert_eq!(ledger.permit(vote(6, 1)).await.expect_err("closed"), Rejection::LedgerClosed);
+    assert_eq!(ledger.check(vote(6, 1)).await, [Err(Rejection::LedgerClosed)]);
     disk_is_back.store(true, Ordering::SeqCst);
     assert_eq!(ledger.permit(vote(6, 1)).await.expect("open again").granted().len(), 1);
 }
@@ -73,7 +73,7 @@ async fn a_reopened_older_copy_gets_the_missing_records() {
     // The copy has neither the vote nor the promise.
     let code = async |request| {
         let permit = ledger.permit(request).await.expect("open again");
-        permit.refused().first().map(|(_, refusal)| refusal.code())
+        permit.refused().first().map(|(_, rejection)| rejection.code())
     };
     assert_eq!(code(vote(5, 2)).await, Some("target_below_watermark"));
     assert_eq!(code(vote(10, 1)).await, Some("turn_over"));
@@ -81,7 +81,7 @@ async fn a_reopened_older_copy_gets_the_missing_records() {
     let behind = ledger.fast_forward(Vec::new()).await.expect("open");
     assert_eq!(behind.iter().map(|behind| behind.key).collect::<Vec<_>>(), [KEY], "peers are asked again");
     ledger.close().await;
-    assert_eq!(ledger.permit(vote(7, 1)).await.expect_err("it is closed"), Refusal::LedgerClosed);
+    assert_eq!(ledger.permit(vote(7, 1)).await.expect_err("it is closed"), Rejection::LedgerClosed);
 }
 
 #[tokio::test]
@@ -89,10 +89,10 @@ async fn nothing_is_permitted_beyond_wall_time_also_after_the_ledger_was_opened_
     let (now, mut failing) = (CLOCK.current_epoch().0, store());
     failing.fail_next(Fault::Write);
     let ledger = Custody::start(Ledger::open(failing).expect("it loads"), CLOCK, || Ledger::open(store()));
-    assert!(matches!(ledger.check(vote(now + 3, 1)).await[..], [Err(Refusal::BeyondPresent { .. })]));
+    assert!(matches!(ledger.check(vote(now + 3, 1)).await[..], [Err(Rejection::BeyondPresent { .. })]));
     assert_eq!(ledger.permit(vote(now, 1)).await.expect_err("the write failed").code(), "store_failed");
     let ahead = ledger.permit(vote(now + 3, 1)).await.expect("open again");
-    assert!(matches!(ahead.refused(), [(KEY, Refusal::BeyondPresent { .. })]), "{ahead:?}");
+    assert!(matches!(ahead.refused(), [(KEY, Rejection::BeyondPresent { .. })]), "{ahead:?}");
     assert_eq!(ledger.permit(vote(now, 1)).await.expect("the store works").granted().len(), 1);
 }
 
@@ -109,6 +109,6 @@ async fn an_end_holds_after_later_signatures_a_withdrawal_and_a_failed_write() {
         ledger.expire(Epoch(3)).await;
         assert_eq!(ledger.execute(Command::Release, CLOCK).await, Reply::Done);
         assert_eq!(ledger.execute(Command::Promise(Epoch(3)), CLOCK).await, Reply::Late(Epoch(5)));
-        assert_eq!(ledger.check(vote(6, 1)).await, [Err(Refusal::SharesExpired { last_epoch: Epoch(3) })]);
+        assert_eq!(ledger.check(vote(6, 1)).await, [Err(Rejection::SharesExpired { last_epoch: Epoch(3) })]);
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use cluster::GroupKey;
 use custody::{LedgerStore, Owner, SigningPermit, SqliteStore};
 use eth::{Epoch, PublicKeyBytes, Root, Slot};
-use slashing::{DutyId, Interchange, Item, Kind, Ledger, Permit, Refusal, Request, Signable};
+use slashing::{DutyId, Interchange, Item, Kind, Ledger, Permit, Rejection, Request, Signable};
 
 pub(crate) const NETWORK: Root = Root([7; 32]);
 pub(crate) const LOCK: Root = Root([8; 32]);
@@ -71,7 +71,7 @@ pub(crate) fn permit_votes(
     keys: impl IntoIterator<Item = GroupKey>,
     target: u64,
     signing_root: Root,
-) -> Result<Permit, Refusal> {
+) -> Result<Permit, Rejection> {
     let what = Signable::Attestation { source: Epoch(target - 1), target: Epoch(target) };
     let items = keys.into_iter().map(|key| Item { key, what, signing_root }).collect();
     ledger.permit(Request { duty: DutyId { slot: Slot(target * 32), kind: Kind::Attestation }, items })
@@ -82,7 +82,7 @@ pub(crate) fn permit_block(
     key: GroupKey,
     slot: u64,
     signing_root: Root,
-) -> Result<Permit, Refusal> {
+) -> Result<Permit, Rejection> {
     let slot = Slot(slot);
     let items = vec![Item { key, what: Signable::Block { slot }, signing_root }];
     ledger.permit(Request { duty: DutyId { slot, kind: Kind::Block }, items })

@@ -29,7 +29,7 @@ pub(crate) struct PeerState {
     /// Its nickname and version.
     pub(crate) name: Option<(String, String)>,
     /// Why the peer does not take part in this ceremony.
-    pub(crate) refusal: Option<String>,
+    pub(crate) rejection: Option<String>,
     /// Why the peer aborted the ceremony.
     pub(crate) abort_reason: Option<String>,
     /// Whether the peer knows why we aborted the ceremony.
@@ -47,7 +47,7 @@ impl PeerState {
 
     /// Notes that the peer does not take part in this ceremony. The first reason is kept until the peer joins.
     pub(crate) fn refuse(&mut self, why: &str) {
-        self.refusal.get_or_insert_with(|| why.to_owned());
+        self.rejection.get_or_insert_with(|| why.to_owned());
     }
 
     /// Whether the peer no longer needs this node.
@@ -94,7 +94,7 @@ impl PeerTable {
             let before = peer.clone();
             change(peer);
             if peer.session().is_some() {
-                peer.refusal = None;
+                peer.rejection = None;
             }
             *peer != before
         });
@@ -161,8 +161,8 @@ fn events_of_change(peer: PeerIndex, before: &PeerState, now: &PeerState) -> Vec
             events.push(Event::Joined(peer));
         }
     }
-    if now.refusal != before.refusal
-        && let Some(why) = now.refusal.clone()
+    if now.rejection != before.rejection
+        && let Some(why) = now.rejection.clone()
     {
         events.push(Event::Refused { peer, why });
     }

@@ -50,7 +50,7 @@ impl Driver {
             .collect();
         let free: Vec<PeerIndex> =
             self.members.free().take(MAX_GUESTS - self.members.guests().count()).collect();
-        let refusals = [
+        let rejections = [
             (
                 self.subprotocols.iter().any(|open| open.name == subprotocol.name),
                 "one with this name is already open",
@@ -59,7 +59,7 @@ impl Driver {
             (new.len() > free.len(), "too many peers from outside the cluster are invited"),
             (new.iter().any(|id| self.relays.configured().contains(id)), "one of its peers is a relay"),
         ];
-        if let Some((_, why)) = refusals.into_iter().find(|(applies, _)| *applies) {
+        if let Some((_, why)) = rejections.into_iter().find(|(applies, _)| *applies) {
             return Err(Error::Subprotocol(why));
         }
         for (id, peer) in new.into_iter().zip(free) {

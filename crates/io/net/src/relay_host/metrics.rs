@@ -10,7 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     what: &'static str,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct Metrics {
     reservations: Gauge,
     circuits: Gauge,
     circuits_made: Counter,
-    refused: Family<Refusal, Counter>,
+    refused: Family<Rejection, Counter>,
     reserved: BTreeSet<PeerId>,
 }
 
@@ -38,7 +38,7 @@ impl Metrics {
     }
 
     pub(super) fn refuse(&self, what: &'static str) {
-        self.refused.get_or_create(&Refusal { what }).inc();
+        self.refused.get_or_create(&Rejection { what }).inc();
     }
 
     pub(super) fn on_relay_event(&mut self, event: &relay::Event) {

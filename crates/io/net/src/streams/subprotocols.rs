@@ -82,8 +82,8 @@ impl Subprotocols {
                 let _ = inbound.try_send(Inbound { peer, protocol, stream, slot, traffic: None });
                 Ok(())
             }
-            Err(refusal) => {
-                stream.write_all(&[refusal]).await?;
+            Err(rejection) => {
+                stream.write_all(&[rejection]).await?;
                 stream.close().await
             }
         }
@@ -137,7 +137,7 @@ impl Opener {
                 Ok(BUSY) => return Err(OpenError::Busy),
                 Ok(_) => {}
                 // An earlier release refuses the protocol of subprotocols itself.
-                Err(error) if super::is_refusal(&error) => break,
+                Err(error) if super::is_rejection(&error) => break,
                 Err(_) => return Err(OpenError::ConnectionClosed),
             }
         }

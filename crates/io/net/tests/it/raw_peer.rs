@@ -130,10 +130,10 @@ impl RawPeer {
 
     /// Refuses the protocol of every stream, until the connection ends.
     pub(crate) async fn refuse_all(&mut self) {
-        let refusal = [frame(b"/multistream/1.0.0\n"), frame(b"na\n")].concat();
+        let rejection = [frame(b"/multistream/1.0.0\n"), frame(b"na\n")].concat();
         while let Some(mut stream) = self.theirs.recv().await {
             // The other side may have given the stream up already.
-            let _ = stream.write_all(&refusal).await;
+            let _ = stream.write_all(&rejection).await;
             let _ = stream.flush().await;
             self.unwanted.push(stream);
         }

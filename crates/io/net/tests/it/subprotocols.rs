@@ -196,22 +196,22 @@ async fn stuck_subprotocols_refuse_further_streams_and_leave_duties_theirs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn subprotocols_beyond_the_limits_are_refused() {
     let node = start(config(0, 2)).await;
-    let refusal = async |config| Host::start(config).await.err().expect("it is refused").to_string();
+    let rejection = async |config| Host::start(config).await.err().expect("it is refused").to_string();
     let of_peers = |name: &str| subprotocol(name, 0, &[0, 1], Some(&node));
     for name in ["", "Upper", "a b", &"a".repeat(81)] {
-        assert!(refusal(of_peers(name)).await.contains("its name"), "{name}");
+        assert!(rejection(of_peers(name)).await.contains("its name"), "{name}");
     }
-    assert!(refusal(subprotocol("a", 1, &[0, 1], Some(&node))).await.contains("node key"));
+    assert!(rejection(subprotocol("a", 1, &[0, 1], Some(&node))).await.contains("node key"));
     let crowd: Vec<u8> = (0..35).collect();
-    assert!(refusal(subprotocol("a", 0, &crowd, Some(&node))).await.contains("too many peers"));
+    assert!(rejection(subprotocol("a", 0, &crowd, Some(&node))).await.contains("too many peers"));
     let mut subprotocols = vec![open(subprotocol("0", 0, &crowd[..34], Some(&node))).await];
-    assert!(refusal(of_peers("0")).await.contains("already open"));
+    assert!(rejection(of_peers("0")).await.contains("already open"));
     for number in 1..32 {
         subprotocols.push(open(of_peers(&number.to_string())).await);
     }
-    assert!(refusal(of_peers("32")).await.contains("too many are open"));
+    assert!(rejection(of_peers("32")).await.contains("too many are open"));
     node.host.shutdown().await;
-    assert!(refusal(of_peers("32")).await.contains("has stopped"));
+    assert!(rejection(of_peers("32")).await.contains("has stopped"));
 }
 
 /// Only node 0 has an open port, and it restarts last.

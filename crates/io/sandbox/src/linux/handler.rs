@@ -190,7 +190,7 @@ unsafe fn emulate_call(call: c_long, arguments: [usize; 4], mask: &mut u64) -> R
             connect(&mut socket, address).map(|()| 0)
         }
         _ => {
-            record_refusal(call);
+            record_denial(call);
             Err(Errno::PERM)
         }
     }
@@ -212,7 +212,7 @@ fn changed_signal_mask(before: u64, how: c_int, given: Option<u64>) -> u64 {
 
 /// Marks the system call as refused, by setting its bit in `REFUSED`. If `REFUSED` has too few bits for the call's number, the bit index
 /// wraps around.
-fn record_refusal(call: c_long) {
+fn record_denial(call: c_long) {
     let number = call as usize % (64 * REFUSED.len());
     REFUSED[number / 64].fetch_or(1 << (number % 64), Ordering::Relaxed);
 }

@@ -161,7 +161,7 @@ impl Connection {
 
     fn problem(&self, error: &reqwest::Error) -> SignerError {
         let signer = self.signer.clone();
-        match trust::refusal(error) {
+        match trust::rejection(error) {
             Some(why) => SignerError::Certificate { signer, why },
             None if error.is_timeout() => {
                 SignerError::Unreachable { signer, why: "connection timed out".to_owned() }

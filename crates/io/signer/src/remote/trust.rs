@@ -49,7 +49,7 @@ pub(super) fn client_tls(config: &RemoteSignerConfig) -> Result<ClientConfig, Ex
 }
 
 /// Why one side refused the other's certificate, if that caused the error, and what to do.
-pub(super) fn refusal(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+pub(super) fn rejection(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     match https::tls_error(error)? {
         rustls::Error::InvalidCertificate(why) => Some(describe(why)),
         rustls::Error::AlertReceived(alert) if is_about_certificate(*alert) => Some(format!(

@@ -76,11 +76,11 @@ impl WatchedSigner {
             let hedge = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             let result = tokio::select! {
                 biased;
-                result = retried.ask(self.request_signature(order), hedge, SignerError::is_refusal) => result,
+                result = retried.ask(self.request_signature(order), hedge, SignerError::is_rejection) => result,
                 never = self.report_when_overdue(delays) => match never {},
             };
             let why = match result {
-                Err(why) if !why.is_refusal() => why,
+                Err(why) if !why.is_rejection() => why,
                 answer => {
                     self.note_answer();
                     return answer;
@@ -149,7 +149,7 @@ impl WatchedSigner {
 
 /// Whether no further try can help: signing would be unsafe, the signature is wrong, or the request is invalid in itself.
 pub(super) fn is_final(error: &SignerError) -> bool {
-    error.is_refusal()
+    error.is_rejection()
         || matches!(
             error,
             SignerError::WrongSignature { .. }

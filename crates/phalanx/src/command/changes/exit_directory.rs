@@ -39,7 +39,7 @@ pub(super) fn held(
     chain: &ChainView,
     keys: &KeyTable,
 ) -> anyhow::Result<BTreeSet<GroupKey>> {
-    let refusal = |key: &GroupKey| {
+    let rejection = |key: &GroupKey| {
         let path = directory.join(file_name(key));
         format!(
             "{} is not a valid exit for that validator. Move the file aside and run this command again",
@@ -52,10 +52,10 @@ pub(super) fn held(
         match look_at(&directory.join(file_name(key)))? {
             Found::Nothing => continue,
             Found::Protected => {}
-            Found::Foreign => bail!(refusal(key)),
+            Found::Foreign => bail!(rejection(key)),
             Found::Plain(exit) => {
                 let index = chain.validators.get(key).map(|validator| validator.index);
-                ensure!(index.is_none_or(|index| index == exit.message.validator_index), refusal(key));
+                ensure!(index.is_none_or(|index| index == exit.message.validator_index), rejection(key));
                 let signing_root = Signed::Exit(exit.message).signing_root(&chain.spec);
                 claims.push(Verify { key: *key, share: None, signing_root, signature: exit.signature });
             }
@@ -63,7 +63,7 @@ pub(super) fn held(
         held.insert(*key);
     }
     for (claim, is_valid) in claims.iter().zip(keys.verify(&claims)) {
-        ensure!(is_valid, refusal(&claim.key));
+        ensure!(is_valid, rejection(&claim.key));
     }
     let unchecked = held.len() - claims.len();
     if unchecked > 0 {

@@ -293,10 +293,10 @@ pub(super) fn approve(
 
 fn resolve(choice: &FleetChoice, words: &[String]) -> anyhow::Result<Vec<Resolved>> {
     let fleet = Fleet::open(&choice.fleet_dir)?;
-    let refusals = rows::refusals(&fleet.members(&[])?);
+    let rejections = rows::rejections(&fleet.members(&[])?);
     let resolve = |name: &str, directory: &std::path::Path| {
-        if let Some(refusal) = refusals.get(name) {
-            bail!("{}", refusal.why);
+        if let Some(rejection) = rejections.get(name) {
+            bail!("{}", rejection.why);
         }
         let words = ["phalanx"].into_iter().chain(words.iter().map(String::as_str)).map(OsString::from);
         Ok(Settings::new()
@@ -441,9 +441,9 @@ mod tests {
             |other| require_one_person(2, &[first(), other].into()).map_err(|error| error.to_string());
         assert_eq!(check(cluster("b", ["cleo", "anna", "dara"])), Ok(()));
         assert_eq!(check(cluster("b", ["anna", "", ""])), Ok(()));
-        let refusal = check(cluster("b", ["anna", "dara", "cleo"])).expect_err("they are two");
-        assert!(refusal.contains("operator 2 is dara in a, but cleo in b"), "{refusal}");
-        let refusal = check(cluster("b", ["anna", "dara", ""])).expect_err("dara has another number");
-        assert!(refusal.contains("but someone else in b"), "{refusal}");
+        let rejection = check(cluster("b", ["anna", "dara", "cleo"])).expect_err("they are two");
+        assert!(rejection.contains("operator 2 is dara in a, but cleo in b"), "{rejection}");
+        let rejection = check(cluster("b", ["anna", "dara", ""])).expect_err("dara has another number");
+        assert!(rejection.contains("but someone else in b"), "{rejection}");
     }
 }

@@ -35,9 +35,9 @@ pub(super) fn each(
 ) -> anyhow::Result<Vec<(String, Row)>> {
     let fleet = Fleet::open(&flags.choice.fleet_dir)?;
     let members = fleet.members(&flags.choice.clusters)?;
-    let refusals = rows::refusals(&fleet.members(&[])?);
-    let row = |member: &Member| match refusals.get(&member.name) {
-        Some(refusal) => refusal.row(),
+    let rejections = rows::rejections(&fleet.members(&[])?);
+    let row = |member: &Member| match rejections.get(&member.name) {
+        Some(rejection) => rejection.row(),
         None => work(member).unwrap_or_else(|error| Row::failed("Failed", crate::errors::in_full(&error))),
     };
     Ok(at_once(&members, threads, row).into_iter().map(|(member, row)| (member.name.clone(), row)).collect())

@@ -66,23 +66,25 @@ fn find_invitations(text: &str) -> Result<BTreeMap<String, String>, (usize, Stri
     let mut previous = String::new();
     let mut previous_start = 0;
     for (place, start) in starts.iter().copied().enumerate() {
-        let refusal = |why: String| (text[..start].matches('\n').count() + 1, why);
+        let rejection = |why: String| (text[..start].matches('\n').count() + 1, why);
         let end = starts.get(place + 1).copied().unwrap_or(text.len());
         let invitation =
-            Invitation::from_bytes(&text.as_bytes()[start..end]).map_err(|why| refusal(why.to_string()))?;
+            Invitation::from_bytes(&text.as_bytes()[start..end]).map_err(|why| rejection(why.to_string()))?;
         if !invitation.is_to_running_cluster() {
-            return Err(refusal("this invitation is for a new cluster: use it with `phalanx up`".to_owned()));
+            return Err(rejection(
+                "this invitation is for a new cluster: use it with `phalanx up`".to_owned(),
+            ));
         }
         let name = last_word(&text[previous_start..start]);
         // Without a name, the last word is the end of the invitation before, which no message may repeat.
         if fleet::require_name(name).is_err() || previous.ends_with(name) {
-            return Err(refusal("the invitation must be preceded by a one-word cluster name".to_owned()));
+            return Err(rejection("the invitation must be preceded by a one-word cluster name".to_owned()));
         }
         previous = invitation.to_string();
         previous_start = start;
         // A reply may quote the same invitation again.
         if all.insert(name.to_owned(), previous.clone()).is_some_and(|earlier| earlier != previous) {
-            return Err(refusal("another invitation has the same name".to_owned()));
+            return Err(rejection("another invitation has the same name".to_owned()));
         }
     }
     Ok(all)

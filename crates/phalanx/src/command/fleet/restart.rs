@@ -40,7 +40,7 @@ pub(super) fn restart(flags: &FleetFlags, checks_start: bool) -> anyhow::Result<
             may_stop(&member, node, checks_start, &runtime)
         };
         let row = match allowed.map(|node| restart_one(&member.name, node, &runtime)) {
-            Err(refusal) => refusal,
+            Err(rejection) => rejection,
             Ok(Ok(())) => Row::new(Level::Good, "Restarted", Vec::new()),
             Ok(Err(error)) => {
                 has_failed = true;

@@ -76,26 +76,26 @@ pub(super) fn without_counts(text: &str) -> String {
 }
 
 /// Why no command touches a member.
-pub(super) struct Refusal {
+pub(super) struct Rejection {
     title: &'static str,
     pub(super) why: String,
 }
 
-impl Refusal {
+impl Rejection {
     pub(super) fn row(&self) -> Row {
         Row::failed(self.title, &self.why)
     }
 }
 
 /// The members that no command touches.
-pub(super) fn refusals(all: &[Member]) -> BTreeMap<String, Refusal> {
-    let mut refusals = BTreeMap::new();
+pub(super) fn rejections(all: &[Member]) -> BTreeMap<String, Rejection> {
+    let mut rejections = BTreeMap::new();
     let mut by_key: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for member in all {
         if member.is_missing() {
             let why = "The cluster's directory is missing. Put it back, or run `phalanx fleet restore`. If you have left the cluster, run \
                  `phalanx fleet remove NAME`";
-            refusals.insert(member.name.clone(), Refusal { title: "Missing", why: why.to_owned() });
+            rejections.insert(member.name.clone(), Rejection { title: "Missing", why: why.to_owned() });
         }
         if let Some(identity) = member.identity() {
             by_key.entry(identity).or_default().push(&member.name);
@@ -104,11 +104,11 @@ pub(super) fn refusals(all: &[Member]) -> BTreeMap<String, Refusal> {
     for twins in by_key.values() {
         for name in twins {
             if let Some(other) = twins.iter().find(|other| *other != name) {
-                refusals.insert((*name).to_owned(), Refusal { title: "Refused", why: same_key(other) });
+                rejections.insert((*name).to_owned(), Rejection { title: "Refused", why: same_key(other) });
             }
         }
     }
-    refusals
+    rejections
 }
 
 /// Says on a terminal, or else in a line, that one more cluster is done.

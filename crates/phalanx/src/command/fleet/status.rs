@@ -49,10 +49,10 @@ impl Node {
     pub(super) fn all(choice: &FleetChoice) -> anyhow::Result<Vec<(Member, Result<Node, Row>)>> {
         let fleet = Fleet::open(&choice.fleet_dir)?;
         let ports = fleet.ports()?;
-        let refusals = rows::refusals(&fleet.members(&[])?);
+        let rejections = rows::rejections(&fleet.members(&[])?);
         let find = |member: Member| {
-            let node = match refusals.get(&member.name) {
-                Some(refusal) => Err(refusal.row()),
+            let node = match rejections.get(&member.name) {
+                Some(rejection) => Err(rejection.row()),
                 None => {
                     Node::of(&member, monitoring_address(&member.directory, ports.get(&member.name).copied()))
                 }

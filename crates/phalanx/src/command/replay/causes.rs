@@ -6,7 +6,7 @@ use duty::{Duty, DutyKind, DutyReport, EngineEvent, Output, Reason};
 use eth::Slot;
 use qbft::PeerIndex;
 use recording::replay::Step;
-use slashing::Refusal;
+use slashing::Rejection;
 
 /// The missed duties so far, by their reason and the ledger's code.
 #[derive(Default)]
@@ -33,7 +33,7 @@ impl Causes {
         }
     }
 
-    fn add(&mut self, DutyReport { duty, missed, refusal, absent, .. }: &DutyReport) {
+    fn add(&mut self, DutyReport { duty, missed, rejection, absent, .. }: &DutyReport) {
         let Some(reason) = *missed else { return };
         let new = || Group {
             first: duty.slot,
@@ -41,7 +41,7 @@ impl Causes {
             by_kind: BTreeMap::new(),
             absent: absent.iter().copied().collect(),
         };
-        let group = self.groups.entry((reason, refusal.as_ref().map(Refusal::code))).or_insert_with(new);
+        let group = self.groups.entry((reason, rejection.as_ref().map(Rejection::code))).or_insert_with(new);
         group.first = group.first.min(duty.slot);
         if duty.slot >= group.latest.slot {
             group.latest = *duty;
@@ -98,7 +98,7 @@ mod tests {
                 duty: Duty::new(Slot(slot), kind),
                 key: cluster::GroupKey(eth::PublicKeyBytes([7; 48])),
                 missed: (slot < 499).then_some(Reason::PartialsMissing),
-                refusal: None,
+                rejection: None,
                 participants: Vec::new(),
                 absent: if slot == 30 {
                     vec![PeerIndex(1), PeerIndex(2), PeerIndex(3)]

@@ -29,7 +29,7 @@ impl Protection {
         };
         let duty = DutyId { slot, kind: what.kind() };
         let items = vec![Item { key: GroupKey(key), what, signing_root }];
-        let permit = self.0.permit(Request { duty, items }).map_err(|refusal| refusal.to_string())?;
-        permit.refused().first().map_or(Ok(()), |(_, refusal)| Err(refusal.to_string()))
+        let permit = self.0.permit(Request { duty, items }).map_err(|rejection| rejection.to_string())?;
+        permit.refused().first().map_or(Ok(()), |(_, rejection)| Err(rejection.to_string()))
     }
 }

@@ -12,7 +12,7 @@ use mockchain::Clock;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use slashing::{Ledger, MemoryStore, Refusal, Request};
+use slashing::{Ledger, MemoryStore, Rejection, Request};
 use validator_client::{Client, Parts, Permits};
 
 use super::api::{Api, Failure};
@@ -60,7 +60,7 @@ struct OwnLedger {
 }
 
 impl Permits for OwnLedger {
-    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>> {
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>> {
         let permit = self.ledger.lock().permit(request).map(|permit| self.keys.permit_whole_keys(&permit));
         Box::pin(std::future::ready(permit))
     }

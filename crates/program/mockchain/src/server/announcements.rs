@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use super::Api;
 use super::body::{read_list, validate_each, version};
-use super::reply::{Refusal, data, read_json};
+use super::reply::{ErrorReply, data, read_json};
 use crate::clients::Habit;
 use crate::validation;
 
@@ -22,7 +22,7 @@ struct Preparation {
     fee_recipient: Address,
 }
 
-pub(super) async fn prepare(State(chain): Api, body: Bytes) -> Result<StatusCode, Refusal> {
+pub(super) async fn prepare(State(chain): Api, body: Bytes) -> Result<StatusCode, ErrorReply> {
     let preparations: Vec<Preparation> = read_json(&body)?;
     let now_ns = chain.now_ns();
     let mut state = chain.state();
@@ -36,12 +36,12 @@ pub(super) async fn register(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let registrations: Vec<SignedValidatorRegistration> = read_list(&headers, &body)?;
     let has_exited =
         |one: &SignedValidatorRegistration| chain.state().has_exited(&one.message.pubkey, chain.now_ns());
     if chain.node().has(Habit::RegistersExited) && registrations.iter().any(has_exited) {
-        return Err(Refusal::bad_request(
+        return Err(ErrorReply::bad_request(
             "the relay refuses the list, because it does not know one of its validators",
         ));
     }
@@ -53,10 +53,10 @@ pub(super) async fn prefer(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let fork = version(&headers)?;
     if fork < Fork::Gloas {
-        return Err(Refusal::bad_request(format!("{fork} has no proposer preferences")));
+        return Err(ErrorReply::bad_request(format!("{fork} has no proposer preferences")));
     }
     let preferences: Vec<SignedProposerPreferences> = read_list(&headers, &body)?;
     validate_each(&chain, preferences).await
@@ -67,14 +67,14 @@ pub(super) async fn prefer_builders(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     version(&headers)?;
     let preferences: Vec<BuilderPreferencesEntry> = read_list(&headers, &body)?;
     validate_each(&chain, preferences.into_iter().map(|entry| entry.auth).collect()).await
 }
 
 /// A request has one exit.
-pub(super) async fn exit(State(chain): Api, body: Bytes) -> Result<StatusCode, Refusal> {
+pub(super) async fn exit(State(chain): Api, body: Bytes) -> Result<StatusCode, ErrorReply> {
     let exit: SignedVoluntaryExit = read_json(&body)?;
     for result in validation::messages(&chain, vec![exit]).await {
         result?;
@@ -87,20 +87,20 @@ pub(super) async fn exits(State(chain): Api) -> Response {
 }
 
 /// Subscriptions are checked and dropped: this chain has no subnets.
-pub(super) async fn subscribe_committees(body: Bytes) -> Result<StatusCode, Refusal> {
+pub(super) async fn subscribe_committees(body: Bytes) -> Result<StatusCode, ErrorReply> {
     read_json::<Vec<CommitteeSubscription>>(&body)?;
     Ok(StatusCode::OK)
 }
 
 /// Like `subscribe_committees`, for the sync committee.
-pub(super) async fn subscribe_sync(body: Bytes) -> Result<StatusCode, Refusal> {
+pub(super) async fn subscribe_sync(body: Bytes) -> Result<StatusCode, ErrorReply> {
     read_json::<Vec<SyncSubscription>>(&body)?;
     Ok(StatusCode::OK)
 }
 
 /// A beacon node cannot combine partial selection proofs.
-pub(super) async fn selections() -> Refusal {
-    Refusal::not_implemented("selections are for distributed validators; a beacon node combines no shares")
+pub(super) async fn selections() -> ErrorReply {
+    ErrorReply::not_implemented("selections are for distributed validators; a beacon node combines no shares")
 }
 
 /// Parsed to check its format.

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use eth::{Fork, SignedProposal};
 use serde_json::{Value, json};
 
-use super::reply::{Refusal, consensus_version, json_body, state_data};
+use super::reply::{ErrorReply, consensus_version, json_body, state_data};
 use super::{Api, Served};
 use crate::beacon_node::UNKNOWN_PARENT;
 use crate::contents;
@@ -13,13 +13,13 @@ use crate::fault::BuildFault;
 use crate::state::ChainState;
 use crate::tree::Block;
 
-pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let block = find(&chain, &state, &id)?;
     Ok(state_data(json!({ "root": block.root })))
 }
 
-pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     // The beacon node believes in the block that it builds on, so that only others can refuse its blocks.
     if chain.node().behaviour.build_fault == Some(BuildFault::UnknownParent)
@@ -32,31 +32,33 @@ pub(super) async fn header(State(chain): Api, Path(id): Path<String>) -> Result<
     Ok(state_data(header_of(&chain, &state, find(&chain, &state, &id)?)))
 }
 
-pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     block_response(body_of(&chain, &state, &id)?)
 }
 
-pub(super) async fn blinded_block(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn blinded_block(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let body = body_of(&chain, &state, &id)?;
     if body.fork() >= Fork::Gloas {
-        return Err(Refusal::bad_request("since gloas no block is blinded"));
+        return Err(ErrorReply::bad_request("since gloas no block is blinded"));
     }
 
-    let blinded = contents::blind(body.proposal()).map_err(|why| Refusal::bad_request(why.to_string()))?;
+    let blinded = contents::blind(body.proposal()).map_err(|why| ErrorReply::bad_request(why.to_string()))?;
     block_response(&blinded.sign(body.signature()))
 }
 
 /// Only the latest blocks have a body, and the genesis block has none.
-fn body_of<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a SignedProposal, Refusal> {
+fn body_of<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a SignedProposal, ErrorReply> {
     let block = find(chain, state, id)?;
-    state.body(&block.root).ok_or_else(|| Refusal::not_found(format!("the body of block {id} is not kept")))
+    state
+        .body(&block.root)
+        .ok_or_else(|| ErrorReply::not_found(format!("the body of block {id} is not kept")))
 }
 
-fn block_response(body: &SignedProposal) -> Result<Response, Refusal> {
+fn block_response(body: &SignedProposal) -> Result<Response, ErrorReply> {
     let contents: Value =
-        serde_json::from_slice(&body.to_json()).map_err(|why| Refusal::bad_request(why.to_string()))?;
+        serde_json::from_slice(&body.to_json()).map_err(|why| ErrorReply::bad_request(why.to_string()))?;
     // Before Gloas the block is in its contents.
     let signed = contents.get("signed_block").unwrap_or(&contents);
     let answer = json!({
@@ -75,7 +77,7 @@ pub(super) async fn headers(State(chain): Api) -> Response {
 }
 
 /// The block that an identifier of the Beacon API names; where it names a slot, one on the branch of the head.
-pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Block, Refusal> {
+pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Block, ErrorReply> {
     let node = chain.node();
     let (tree, head) = (state.tree(), state.head_at(&node, chain.now_ns()));
     let checkpoint =
@@ -86,17 +88,17 @@ pub(super) fn find<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Resul
         "finalized" => checkpoint(head.finality.finalized),
         "justified" => checkpoint(head.finality.current_justified),
         root if root.starts_with("0x") => {
-            let root = root.parse().map_err(|why| Refusal::bad_request(format!("block {id}: {why}")))?;
+            let root = root.parse().map_err(|why| ErrorReply::bad_request(format!("block {id}: {why}")))?;
             tree.any_block(&root)
         }
         slot => {
-            let slot = slot.parse().map_err(|_| Refusal::bad_request(format!("{id} names no block")))?;
+            let slot = slot.parse().map_err(|_| ErrorReply::bad_request(format!("{id} names no block")))?;
             tree.ancestor(&head.root, slot).filter(|block| block.header.slot == slot)
         }
     };
     block
         .filter(|block| block.header.slot <= head.header.slot && state.follows(&node, &block.root))
-        .ok_or_else(|| Refusal::not_found(format!("no block {id}")))
+        .ok_or_else(|| ErrorReply::not_found(format!("no block {id}")))
 }
 
 fn header_of(chain: &Served, state: &ChainState, block: &Block) -> Value {

@@ -8,7 +8,7 @@ use eth::{Container, DecodeError, Fork, Preset, Slot, split_list};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
-use super::reply::{CONSENSUS_VERSION, Refusal, is_ssz, read_json, text};
+use super::reply::{CONSENSUS_VERSION, ErrorReply, is_ssz, read_json, text};
 use crate::state::ValidatorMessage;
 use crate::{Shared, validation};
 
@@ -16,7 +16,7 @@ use crate::{Shared, validation};
 pub(super) fn read_list<T: Container + DeserializeOwned>(
     headers: &HeaderMap,
     body: &Bytes,
-) -> Result<Vec<T>, Refusal> {
+) -> Result<Vec<T>, ErrorReply> {
     if !is_ssz(headers) {
         return read_json(body);
     }
@@ -39,7 +39,7 @@ pub(super) fn read_list_of_preset<T>(
     body: &Bytes,
     preset: Preset,
     reader: Reader<T>,
-) -> Result<Vec<T>, Refusal> {
+) -> Result<Vec<T>, ErrorReply> {
     if is_ssz(headers) {
         let items = split_list((reader.size)(preset), body).map_err(invalid)?;
         return items
@@ -54,12 +54,13 @@ pub(super) fn read_list_of_preset<T>(
 }
 
 /// The fork that the header names, which must be one of this chain.
-pub(super) fn version(headers: &HeaderMap) -> Result<Fork, Refusal> {
+pub(super) fn version(headers: &HeaderMap) -> Result<Fork, ErrorReply> {
     let name = text(headers, CONSENSUS_VERSION);
-    let name = name.ok_or_else(|| Refusal::bad_request("Eth-Consensus-Version is missing"))?;
-    let fork: Fork = name.parse().map_err(|why: eth::UnknownFork| Refusal::bad_request(why.to_string()))?;
+    let name = name.ok_or_else(|| ErrorReply::bad_request("Eth-Consensus-Version is missing"))?;
+    let fork: Fork =
+        name.parse().map_err(|why: eth::UnknownFork| ErrorReply::bad_request(why.to_string()))?;
     if fork < Fork::Fulu {
-        return Err(Refusal::bad_request(format!("this chain begins at fulu, not at {fork}")));
+        return Err(ErrorReply::bad_request(format!("this chain begins at fulu, not at {fork}")));
     }
     Ok(fork)
 }
@@ -69,7 +70,7 @@ pub(super) fn check_version(
     chain: &Shared,
     headers: &HeaderMap,
     slots: impl IntoIterator<Item = Slot>,
-) -> Result<(), Refusal> {
+) -> Result<(), ErrorReply> {
     let fork = version(headers)?;
     let mut state = chain.state();
     for slot in slots {
@@ -85,13 +86,13 @@ pub(super) fn check_version(
 pub(super) async fn validate_each<S: ValidatorMessage>(
     chain: &Arc<Shared>,
     messages: Vec<S>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let results = validation::messages(chain, messages).await;
     let refused = results.into_iter().enumerate().filter_map(|(index, result)| Some((index, result.err()?)));
     let failures: Vec<(usize, String)> = refused.map(|(index, why)| (index, why.to_string())).collect();
-    if failures.is_empty() { Ok(StatusCode::OK) } else { Err(Refusal::of_items(failures)) }
+    if failures.is_empty() { Ok(StatusCode::OK) } else { Err(ErrorReply::of_items(failures)) }
 }
 
-fn invalid(why: DecodeError) -> Refusal {
-    Refusal::bad_request(format!("invalid body: {why}"))
+fn invalid(why: DecodeError) -> ErrorReply {
+    ErrorReply::bad_request(format!("invalid body: {why}"))
 }

@@ -6,28 +6,31 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde_json::json;
 
-use super::reply::{Refusal, consensus_version, data, json_body, read_json};
+use super::reply::{ErrorReply, consensus_version, data, json_body, read_json};
 use super::states::find_state;
 use super::{Api, Served};
 use crate::transaction::{Call, Transaction};
 use crate::validation;
 
-pub(super) async fn pending(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn pending(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let deposits = chain.state().pending_deposits().to_vec();
     queue(&chain, &id, deposits)
 }
 
-pub(super) async fn withdrawals(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn withdrawals(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let withdrawals = chain.state().requests().withdrawals.clone();
     queue(&chain, &id, withdrawals)
 }
 
-pub(super) async fn consolidations(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn consolidations(
+    State(chain): Api,
+    Path(id): Path<String>,
+) -> Result<Response, ErrorReply> {
     let consolidations = chain.state().requests().consolidations.clone();
     queue(&chain, &id, consolidations)
 }
 
-fn queue(chain: &Served, id: &str, entries: impl Serialize) -> Result<Response, Refusal> {
+fn queue(chain: &Served, id: &str, entries: impl Serialize) -> Result<Response, ErrorReply> {
     let fork = {
         let state = chain.state();
         state.fork_of(find_state(chain, &state, id)?.header.slot)
@@ -38,13 +41,13 @@ fn queue(chain: &Served, id: &str, entries: impl Serialize) -> Result<Response, 
 }
 
 /// Takes the place of the deposit contract.
-pub(super) async fn deposit(State(chain): Api, body: Bytes) -> Result<Response, Refusal> {
+pub(super) async fn deposit(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let top_ups = validation::deposits(&chain, read_json(&body)?).await?;
     Ok(data(json!({ "top_ups": top_ups })))
 }
 
 /// Takes the place of the execution layer.
-pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Response, Refusal> {
+pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let now_ns = chain.now_ns();
     match read_json::<Transaction>(&body)?.call()? {
         Call::Deposit(deposit) => drop(validation::deposits(&chain, vec![deposit]).await?),
@@ -59,7 +62,7 @@ pub(super) async fn transaction(State(chain): Api, body: Bytes) -> Result<Respon
 }
 
 /// Takes the place of another signer that gets the validator with this index slashed.
-pub(super) async fn slashing(State(chain): Api, body: Bytes) -> Result<Response, Refusal> {
+pub(super) async fn slashing(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let event = chain.state().slash(read_json(&body)?, chain.now_ns())?;
     chain.publish(vec![event]);
     Ok(data(()))

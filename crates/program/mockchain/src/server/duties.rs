@@ -7,7 +7,7 @@ use eth::{Epoch, Fork, Root, ValidatorIndex};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::reply::{Refusal, data, json_body, read_json};
+use super::reply::{ErrorReply, data, json_body, read_json};
 use super::{Api, Served};
 use crate::fault::View;
 use crate::state::ChainState;
@@ -16,21 +16,21 @@ pub(super) async fn attester(
     State(chain): Api,
     Path(epoch): Path<Epoch>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let validators: Vec<ValidatorIndex> = read_json(&body)?;
     let state = chain.state();
     let duties = state.attester_duties(chain.now_ns(), epoch, &validators)?;
     Ok(answer(dependent_root(&chain, &state, epoch), duties))
 }
 
-pub(super) async fn proposer(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, Refusal> {
+pub(super) async fn proposer(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let duties = state.proposer_duties(chain.now_ns(), epoch)?;
     let head = state.head_at(&chain.node(), chain.now_ns());
     Ok(answer(state.proposer_dependent_root(&head.root, epoch), duties))
 }
 
-pub(super) async fn proposer_v2(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, Refusal> {
+pub(super) async fn proposer_v2(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let duties = state.proposer_duties(chain.now_ns(), epoch)?;
     Ok(answer(dependent_root(&chain, &state, epoch), duties))
@@ -40,7 +40,7 @@ pub(super) async fn sync(
     State(chain): Api,
     Path(epoch): Path<Epoch>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let validators: Vec<ValidatorIndex> = read_json(&body)?;
     let duties = chain.state().sync_duties(chain.now_ns(), epoch, &validators)?;
     Ok(json_body(json!({ "execution_optimistic": false, "data": duties })))
@@ -51,11 +51,11 @@ pub(super) async fn payload_committee(
     State(chain): Api,
     Path(epoch): Path<Epoch>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let validators: Vec<ValidatorIndex> = read_json(&body)?;
     let state = chain.state();
     if state.spec().fork_at(epoch) < Fork::Gloas {
-        return Err(Refusal::bad_request(format!("epoch {epoch} has no payload committees")));
+        return Err(ErrorReply::bad_request(format!("epoch {epoch} has no payload committees")));
     }
     let duties = state.payload_committee_duties(chain.now_ns(), epoch, &validators)?;
     Ok(answer(dependent_root(&chain, &state, epoch), duties))
@@ -65,7 +65,7 @@ pub(super) async fn liveness(
     State(chain): Api,
     Path(epoch): Path<Epoch>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let validators: Vec<ValidatorIndex> = read_json(&body)?;
     let live = chain.state().liveness(chain.now_ns(), epoch, &validators)?;
     let say = |(index, is_live): (&ValidatorIndex, bool)| json!({ "index": index, "is_live": is_live });

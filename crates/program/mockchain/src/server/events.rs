@@ -13,7 +13,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use tokio_stream::wrappers::BroadcastStream;
 
-use super::reply::{Refusal, optimistic};
+use super::reply::{ErrorReply, optimistic};
 use super::{Api, Served};
 use crate::event::Event;
 use crate::fault::View;
@@ -26,16 +26,16 @@ const FLOOD: (usize, Duration) = (10, Duration::from_millis(10));
 type Events = Sse<BoxStream<'static, Result<sse::Event, Infallible>>>;
 
 /// The query has topics as a list or one by one.
-pub(super) async fn events(State(chain): Api, RawQuery(query): RawQuery) -> Result<Events, Refusal> {
+pub(super) async fn events(State(chain): Api, RawQuery(query): RawQuery) -> Result<Events, ErrorReply> {
     let query = query.unwrap_or_default();
     let pairs = url::form_urlencoded::parse(query.as_bytes()).filter(|(name, _)| name == "topics");
     let topics: BTreeSet<String> =
         pairs.flat_map(|(_, topics)| topics.split(',').map(str::to_owned).collect::<Vec<_>>()).collect();
     if topics.is_empty() {
-        return Err(Refusal::bad_request("topics are missing"));
+        return Err(ErrorReply::bad_request("topics are missing"));
     }
     if let Some(unknown) = topics.iter().find(|topic| !Event::is_topic(topic)) {
-        return Err(Refusal::bad_request(format!("unknown topic {unknown}")));
+        return Err(ErrorReply::bad_request(format!("unknown topic {unknown}")));
     }
     let served = chain.clone();
     let sources = [

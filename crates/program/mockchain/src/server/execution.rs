@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Api;
-use super::reply::{Refusal, json_body, read_json};
+use super::reply::{ErrorReply, json_body, read_json};
 use crate::state::ChainState;
 use crate::transaction::request_fee_wei;
 
@@ -32,7 +32,7 @@ const UNKNOWN_METHOD: CallError = CallError { code: -32_601, message: "the rehea
 const INVALID_PARAMETERS: CallError = CallError { code: -32_602, message: "invalid parameters" };
 const UNKNOWN_BLOCK: CallError = CallError { code: -32_001, message: "unknown block" };
 
-pub(super) async fn call(State(chain): Api, body: Bytes) -> Result<Response, Refusal> {
+pub(super) async fn call(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let Call { id, method, params } = read_json(&body)?;
     let answer = match result(&chain.state(), &method, &params) {
         Ok(result) => json!({ "jsonrpc": "2.0", "id": id, "result": result }),

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use serde_json::{Value, json};
 
-use super::reply::{Refusal, optimistic, text};
+use super::reply::{ErrorReply, optimistic, text};
 use super::{Api, Served};
 use crate::constants::BODY_BYTES;
 use crate::fault::{TransientFault, View};
@@ -42,13 +42,13 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     }
     let is_signed = route.contains("/validator/") && SIGNED.iter().any(|part| route.contains(part));
     let mut response = if chain.endpoint.is_down() {
-        Refusal::unavailable("the beacon node is down").into_response()
+        ErrorReply::unavailable("the beacon node is down").into_response()
     } else if behaviour.refuses_once && chain.endpoint.is_first_in_slot(&route) {
-        Refusal::unavailable("the beacon node is busy").into_response()
+        ErrorReply::unavailable("the beacon node is busy").into_response()
     } else if behaviour.is_syncing && (is_signed || route.contains("/duties/")) {
-        Refusal::unavailable("the beacon node is syncing").into_response()
+        ErrorReply::unavailable("the beacon node is syncing").into_response()
     } else if behaviour.is_optimistic && is_signed {
-        Refusal::unavailable("the head is optimistic").into_response()
+        ErrorReply::unavailable("the head is optimistic").into_response()
     } else {
         next.run(request).await
     };
@@ -71,7 +71,7 @@ async fn never_answer(chain: &Served, request: Request) -> Response {
     // Only after the body does the server notice that the client has given up.
     drop(to_bytes(request.into_body(), BODY_BYTES).await);
     chain.ended.cancelled().await;
-    Refusal::unavailable("the chain has ended").into_response()
+    ErrorReply::unavailable("the chain has ended").into_response()
 }
 
 async fn respond_with_fault(fault: TransientFault, chain: &Served, request: Request, next: Next) -> Response {

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use eth::Slot;
 
 use super::blocks::find;
-use super::reply::Refusal;
+use super::reply::ErrorReply;
 use super::{Api, Served};
 use crate::clients::Habit;
 
@@ -16,7 +16,7 @@ use crate::clients::Habit;
 const REWARD_STEPS: i64 = 6;
 const REPLAY_STEPS: i64 = 32;
 
-pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Result<Response, Refusal> {
+pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Result<Response, ErrorReply> {
     let (node, path) = (chain.node(), request.uri().path());
     if let Some(rewards) = path.strip_prefix("/eth/v1/beacon/rewards/") {
         begin_rewards(&chain, rewards)?;
@@ -24,7 +24,7 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     chain.ended.run_until_cancelled(chain.endpoint.until_free()).await;
     let names_committee = request.uri().query().is_some_and(|query| query.contains("committee_index="));
     if node.has(Habit::DemandsCommittee) && path.ends_with("/attestation_data") && !names_committee {
-        return Err(Refusal::bad_request("the query lacks committee_index"));
+        return Err(ErrorReply::bad_request("the query lacks committee_index"));
     }
     if node.has(Habit::TracksNoLiveness) && path.contains("/liveness/") {
         return Ok((StatusCode::INTERNAL_SERVER_ERROR, "liveness is not tracked").into_response());
@@ -53,12 +53,12 @@ fn slot_to_build(path: &str) -> Option<Slot> {
 }
 
 /// `rewards` is the end of the path, as in `attestations/7`.
-fn begin_rewards(chain: &Served, rewards: &str) -> Result<(), Refusal> {
+fn begin_rewards(chain: &Served, rewards: &str) -> Result<(), ErrorReply> {
     let (node, state) = (chain.node(), chain.state());
     let (kind, id) = rewards.split_once('/').unwrap_or_default();
     let epoch_of_state = match kind {
         "attestations" if node.has(Habit::LacksAttestationRewards) => {
-            return Err(Refusal::not_found("there is no such route"));
+            return Err(ErrorReply::not_found("there is no such route"));
         }
         "attestations" => id.parse().ok().map(|epoch: u64| epoch.saturating_add(1)),
         _ => find(chain, &state, id).ok().map(|block| state.spec().epoch_of(block.header.slot).0),
@@ -66,7 +66,7 @@ fn begin_rewards(chain: &Served, rewards: &str) -> Result<(), Refusal> {
     let present = state.spec().epoch_of(chain.endpoint.slot()).0;
     let is_old = epoch_of_state.is_some_and(|epoch| epoch < present.saturating_sub(2));
     if is_old && node.has(Habit::ForgetsOldStates) {
-        return Err(Refusal::not_found("that state is not in memory"));
+        return Err(ErrorReply::not_found("that state is not in memory"));
     }
     if is_old && node.has(Habit::ReplaysOldStates) {
         chain.endpoint.occupy(REPLAY_STEPS);

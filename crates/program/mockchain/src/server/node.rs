@@ -6,7 +6,7 @@ use axum::response::Response;
 use serde_json::json;
 
 use super::Api;
-use super::reply::{Refusal, data, json_body};
+use super::reply::{ErrorReply, data, json_body};
 use crate::clients::Habit;
 use crate::fault::View;
 
@@ -15,10 +15,10 @@ pub(super) async fn version(State(chain): Api) -> Response {
     data(json!({ "version": chain.node().clients.map_or(own.to_owned(), |clients| clients.user_agent()) }))
 }
 
-pub(super) async fn version_v2(State(chain): Api) -> Result<Response, Refusal> {
+pub(super) async fn version_v2(State(chain): Api) -> Result<Response, ErrorReply> {
     let node = chain.node();
     let clients = node.clients.filter(|_| !node.behaviour.is_v1_only);
-    let missing = || Refusal::not_found("this beacon node has only the first version of this request");
+    let missing = || ErrorReply::not_found("this beacon node has only the first version of this request");
     Ok(data(clients.ok_or_else(missing)?.to_json()))
 }
 

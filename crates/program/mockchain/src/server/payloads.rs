@@ -13,7 +13,7 @@ use serde_json::json;
 use super::Api;
 use super::blocks::find;
 use super::body::{check_version, read_list, validate_each};
-use super::reply::{Refusal, consensus_version, is_ssz, json_body, read_json, ssz, text, wants_ssz};
+use super::reply::{ErrorReply, consensus_version, is_ssz, json_body, read_json, ssz, text, wants_ssz};
 use crate::state::{BlobSource, ReceivedPayload};
 use crate::validation;
 
@@ -25,10 +25,10 @@ pub(super) async fn produced(
     State(chain): Api,
     headers: HeaderMap,
     Path((slot, block)): Path<(Slot, Root)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let envelope = state.produced_payload(chain.node().number, slot, &block);
-    let envelope = envelope.ok_or_else(|| Refusal::not_found(format!("no payload for block {block}")))?;
+    let envelope = envelope.ok_or_else(|| ErrorReply::not_found(format!("no payload for block {block}")))?;
     let fork = state.fork_of(slot);
     let answer = if wants_ssz(&headers) { ssz(envelope.to_ssz()) } else { versioned(fork, envelope) };
     Ok((consensus_version(fork), answer).into_response())
@@ -39,10 +39,10 @@ pub(super) async fn published(
     State(chain): Api,
     headers: HeaderMap,
     Path(id): Path<String>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let block = find(&chain, &state, &id)?;
-    let missing = || Refusal::not_found(format!("no payload apart from block {id}"));
+    let missing = || ErrorReply::not_found(format!("no payload apart from block {id}"));
     let signed = state.payload(&block.root).ok_or_else(missing)?;
     let fork = state.fork_of(block.header.slot);
     let answer = if wants_ssz(&headers) {
@@ -63,7 +63,7 @@ pub(super) async fn publish(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let payload = match text(&headers, BLOBS_INCLUDED) {
         Some("true") => {
             let contents: SignedExecutionPayloadEnvelopeContents = read(&headers, &body)?;
@@ -74,7 +74,7 @@ pub(super) async fn publish(
             read::<SignedExecutionPayloadEnvelope>(&headers, &body)?,
             BlobSource::BeaconNode(chain.node().number),
         ),
-        _ => return Err(Refusal::bad_request("Eth-Blob-Data-Included is missing")),
+        _ => return Err(ErrorReply::bad_request("Eth-Blob-Data-Included is missing")),
     };
     check_version(&chain, &headers, [payload.slot()])?;
     payload.check_copy(&chain.state())?;
@@ -94,7 +94,7 @@ pub(super) async fn attestation_data(
     State(chain): Api,
     headers: HeaderMap,
     Query(query): Query<SlotQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let head = state.head_at(&chain.node(), chain.now_ns());
     let Some(vote) = state.payload_attestation_data(chain.now_ns(), query.slot, head)? else {
@@ -105,7 +105,11 @@ pub(super) async fn attestation_data(
     Ok((consensus_version(fork), answer).into_response())
 }
 
-pub(super) async fn vote(State(chain): Api, headers: HeaderMap, body: Bytes) -> Result<StatusCode, Refusal> {
+pub(super) async fn vote(
+    State(chain): Api,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<StatusCode, ErrorReply> {
     let votes: Vec<PayloadAttestationMessage> = read_list(&headers, &body)?;
     check_version(&chain, &headers, votes.iter().map(|vote| vote.data.slot))?;
     validate_each(&chain, votes).await
@@ -115,9 +119,9 @@ fn versioned(fork: Fork, data: impl Serialize) -> Response {
     json_body(json!({ "version": fork, "data": data }))
 }
 
-fn read<T: Container + DeserializeOwned>(headers: &HeaderMap, body: &Bytes) -> Result<T, Refusal> {
+fn read<T: Container + DeserializeOwned>(headers: &HeaderMap, body: &Bytes) -> Result<T, ErrorReply> {
     if !is_ssz(headers) {
         return read_json(body);
     }
-    T::from_ssz(body).map_err(|why| Refusal::bad_request(format!("invalid payload: {why}")))
+    T::from_ssz(body).map_err(|why| ErrorReply::bad_request(format!("invalid payload: {why}")))
 }

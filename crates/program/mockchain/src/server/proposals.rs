@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::body::version;
-use super::reply::{Refusal, consensus_version, is_ssz, read_json, ssz, wants_ssz};
+use super::reply::{ErrorReply, consensus_version, is_ssz, read_json, ssz, wants_ssz};
 use super::{Api, Served};
 use crate::builders::{Builder, asks_hanging_builder};
 use crate::constants::BLOCK_VALUE_GWEI;
@@ -61,7 +61,7 @@ pub(super) async fn produce(
     headers: HeaderMap,
     Path(slot): Path<Slot>,
     Query(query): Query<BlockQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     check_generation(&chain, slot, false)?;
     let BlockQuery { randao_reveal, graffiti, builder_boost_factor } = query;
     let request = BlockRequest {
@@ -103,7 +103,7 @@ pub(super) async fn produce_v4(
     headers: HeaderMap,
     Path(slot): Path<Slot>,
     Query(query): Query<BlockQueryV4>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     produce_apart(&chain, &headers, slot, query, Builder::Public, None).await
 }
 
@@ -114,10 +114,11 @@ pub(super) async fn produce_v4_with_builders(
     Path(slot): Path<Slot>,
     Query(query): Query<BlockQueryV4>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     chain.state().check_fork(slot, version(&headers)?)?;
     let config = if is_ssz(&headers) {
-        BuilderConfig::from_ssz(&body).map_err(|why| Refusal::bad_request(format!("invalid body: {why}")))?
+        BuilderConfig::from_ssz(&body)
+            .map_err(|why| ErrorReply::bad_request(format!("invalid body: {why}")))?
     } else {
         read_json::<BuilderConfig>(&body)?
     };
@@ -141,14 +142,14 @@ async fn produce_apart(
     query: BlockQueryV4,
     winner: Builder,
     winner_url: Option<HeaderValue>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     check_generation(chain, slot, true)?;
     let BlockQueryV4 { randao_reveal, graffiti, include_payload, builder_boost_factor } = query;
     let request =
         BlockRequest { node: chain.node(), slot, randao_reveal, graffiti, builder_boost_factor, winner };
     let mut proposal = validation::produce(chain, request).await?;
     if !include_payload {
-        proposal = contents::blind(&proposal).map_err(|why| Refusal::bad_request(why.to_string()))?;
+        proposal = contents::blind(&proposal).map_err(|why| ErrorReply::bad_request(why.to_string()))?;
     }
     let (fork, is_included) = (proposal.fork(), !proposal.blinded());
     let value = Value::of(&proposal, chain);
@@ -181,13 +182,13 @@ async fn produce_apart(
 }
 
 /// Blocks of Gloas have a request of their own.
-fn check_generation(chain: &Shared, slot: Slot, is_apart: bool) -> Result<(), Refusal> {
+fn check_generation(chain: &Shared, slot: Slot, is_apart: bool) -> Result<(), ErrorReply> {
     let fork = chain.state().fork_of(slot);
     if (fork >= Fork::Gloas) == is_apart {
         return Ok(());
     }
     let right = if is_apart { "v3" } else { "v4" };
-    Err(Refusal::bad_request(format!(
+    Err(ErrorReply::bad_request(format!(
         "slot {slot} is of {fork}, whose blocks {right} of this request produces"
     )))
 }
@@ -196,7 +197,7 @@ pub(super) async fn publish(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let preset = chain.state().spec().preset;
     let is_bare = version(&headers)? >= Fork::Gloas;
     let block = read(preset, is_bare, &headers, &body)?;
@@ -210,16 +211,16 @@ pub(super) async fn publish_blinded(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let preset = chain.state().spec().preset;
     if version(&headers)? >= Fork::Gloas {
-        return Err(Refusal::bad_request("since gloas no block is blinded"));
+        return Err(ErrorReply::bad_request("since gloas no block is blinded"));
     }
     validation::blinded_block(&chain, read(preset, true, &headers, &body)?).await?;
     Ok(StatusCode::OK)
 }
 
-fn to_json(proposal: &Proposal, value: &Value) -> Result<Response, Refusal> {
+fn to_json(proposal: &Proposal, value: &Value) -> Result<Response, ErrorReply> {
     let contents = raw(proposal)?;
     let answer = Produced {
         version: proposal.fork().name(),
@@ -232,8 +233,8 @@ fn to_json(proposal: &Proposal, value: &Value) -> Result<Response, Refusal> {
     Ok(axum::Json(answer).into_response())
 }
 
-fn raw(proposal: &Proposal) -> Result<Box<RawValue>, Refusal> {
-    let invalid = |why: String| Refusal::bad_request(why);
+fn raw(proposal: &Proposal) -> Result<Box<RawValue>, ErrorReply> {
+    let invalid = |why: String| ErrorReply::bad_request(why);
     let contents = String::from_utf8(proposal.to_json()).map_err(|why| invalid(why.to_string()))?;
     RawValue::from_string(contents).map_err(|why| invalid(why.to_string()))
 }
@@ -261,12 +262,17 @@ struct ProducedApart<'a> {
     data: &'a RawValue,
 }
 
-fn read(preset: Preset, blinded: bool, headers: &HeaderMap, body: &Bytes) -> Result<SignedProposal, Refusal> {
+fn read(
+    preset: Preset,
+    blinded: bool,
+    headers: &HeaderMap,
+    body: &Bytes,
+) -> Result<SignedProposal, ErrorReply> {
     let fork = version(headers)?;
     let signed = if is_ssz(headers) {
         SignedProposal::from_ssz(preset, fork, blinded, body)
     } else {
         SignedProposal::from_json(preset, fork, blinded, body)
     };
-    signed.map_err(|why| Refusal::bad_request(format!("invalid block: {why}")))
+    signed.map_err(|why| ErrorReply::bad_request(format!("invalid block: {why}")))
 }

@@ -3,12 +3,12 @@
 use axum::extract::Path;
 use axum::http::StatusCode;
 
-use super::reply::Refusal;
+use super::reply::ErrorReply;
 use crate::builders::Builder;
 
-pub(super) async fn status(Path(name): Path<String>) -> Result<StatusCode, Refusal> {
+pub(super) async fn status(Path(name): Path<String>) -> Result<StatusCode, ErrorReply> {
     match Builder::relay_named(&name) {
         Some(_) => Ok(StatusCode::OK),
-        None => Err(Refusal::not_found("the rehearsal does not play this relay")),
+        None => Err(ErrorReply::not_found("the rehearsal does not play this relay")),
     }
 }

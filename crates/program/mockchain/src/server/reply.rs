@@ -45,8 +45,8 @@ pub(super) fn ssz(bytes: Vec<u8>) -> Response {
 }
 
 /// Reads a JSON body and ignores its content type.
-pub(super) fn read_json<T: DeserializeOwned>(body: &Bytes) -> Result<T, Refusal> {
-    serde_json::from_slice(body).map_err(|why| Refusal::bad_request(format!("invalid body: {why}")))
+pub(super) fn read_json<T: DeserializeOwned>(body: &Bytes) -> Result<T, ErrorReply> {
+    serde_json::from_slice(body).map_err(|why| ErrorReply::bad_request(format!("invalid body: {why}")))
 }
 
 /// Whether a body is SSZ.
@@ -78,42 +78,42 @@ fn weight(part: &str, kind: &str) -> Option<f32> {
 
 /// An error answer: `{"code": …, "message": …}`, with a message for each refused item of a list.
 #[derive(Debug)]
-pub(super) struct Refusal {
+pub(super) struct ErrorReply {
     status: StatusCode,
     message: String,
     failures: Vec<(usize, String)>,
 }
 
-impl Refusal {
-    pub(super) fn bad_request(message: impl Into<String>) -> Refusal {
-        Refusal { status: StatusCode::BAD_REQUEST, message: message.into(), failures: Vec::new() }
+impl ErrorReply {
+    pub(super) fn bad_request(message: impl Into<String>) -> ErrorReply {
+        ErrorReply { status: StatusCode::BAD_REQUEST, message: message.into(), failures: Vec::new() }
     }
 
-    pub(super) fn not_found(message: impl Into<String>) -> Refusal {
-        Refusal { status: StatusCode::NOT_FOUND, message: message.into(), failures: Vec::new() }
+    pub(super) fn not_found(message: impl Into<String>) -> ErrorReply {
+        ErrorReply { status: StatusCode::NOT_FOUND, message: message.into(), failures: Vec::new() }
     }
 
-    pub(super) fn not_implemented(message: impl Into<String>) -> Refusal {
-        Refusal { status: StatusCode::NOT_IMPLEMENTED, message: message.into(), failures: Vec::new() }
+    pub(super) fn not_implemented(message: impl Into<String>) -> ErrorReply {
+        ErrorReply { status: StatusCode::NOT_IMPLEMENTED, message: message.into(), failures: Vec::new() }
     }
 
-    pub(super) fn unavailable(message: impl Into<String>) -> Refusal {
-        Refusal { status: StatusCode::SERVICE_UNAVAILABLE, message: message.into(), failures: Vec::new() }
+    pub(super) fn unavailable(message: impl Into<String>) -> ErrorReply {
+        ErrorReply { status: StatusCode::SERVICE_UNAVAILABLE, message: message.into(), failures: Vec::new() }
     }
 
-    pub(super) fn of_items(failures: Vec<(usize, String)>) -> Refusal {
+    pub(super) fn of_items(failures: Vec<(usize, String)>) -> ErrorReply {
         let message = "some items were refused".to_owned();
-        Refusal { status: StatusCode::BAD_REQUEST, message, failures }
+        ErrorReply { status: StatusCode::BAD_REQUEST, message, failures }
     }
 }
 
-impl From<Rejection> for Refusal {
-    fn from(rejection: Rejection) -> Refusal {
-        Refusal::bad_request(rejection.to_string())
+impl From<Rejection> for ErrorReply {
+    fn from(rejection: Rejection) -> ErrorReply {
+        ErrorReply::bad_request(rejection.to_string())
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ErrorReply {
     fn into_response(self) -> Response {
         let mut body = json!({ "code": self.status.as_u16(), "message": self.message });
         if !self.failures.is_empty() {

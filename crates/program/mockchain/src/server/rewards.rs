@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Api;
 use super::blocks::find;
-use super::reply::{Refusal, read_json, state_data};
+use super::reply::{ErrorReply, read_json, state_data};
 use super::validators::find_validator;
 use crate::constants::GWEI_PER_ETH;
 use crate::state::{ChainState, Participation, proposer_rewards};
@@ -19,12 +19,12 @@ pub(super) async fn attestations(
     State(chain): Api,
     Path(epoch): Path<Epoch>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     // The answer may be long, and is written without the lock on the state.
     let (wanted, all) = {
         let state = chain.state();
         let unpaid =
-            || Refusal::not_found(format!("the rewards of epoch {epoch} are not paid yet, or not kept"));
+            || ErrorReply::not_found(format!("the rewards of epoch {epoch} are not paid yet, or not kept"));
         (wanted(&state, &body)?, state.participation(epoch).ok_or_else(unpaid)?.to_vec())
     };
     let entry = |key: &str, value: u64, participation: Participation| {
@@ -40,7 +40,7 @@ pub(super) async fn attestations(
     Ok(state_data(json!({ "ideal_rewards": ideal, "total_rewards": total })))
 }
 
-pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn block(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let block = find(&chain, &state, &id)?;
     let [attestations, sync] = proposer_rewards(block);
@@ -58,7 +58,7 @@ pub(super) async fn sync_committee(
     State(chain): Api,
     Path(id): Path<String>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let wanted = wanted(&state, &body)?;
     let rewards = state.sync_rewards(find(&chain, &state, &id)?).into_iter().filter(|(one, _)| wanted(*one));
@@ -67,11 +67,11 @@ pub(super) async fn sync_committee(
 }
 
 /// Which validators a request asks for: all, if it names none.
-fn wanted(state: &ChainState, body: &Bytes) -> Result<impl Fn(ValidatorIndex) -> bool + use<>, Refusal> {
+fn wanted(state: &ChainState, body: &Bytes) -> Result<impl Fn(ValidatorIndex) -> bool + use<>, ErrorReply> {
     let ids: Vec<String> = if body.is_empty() { Vec::new() } else { read_json(body)? };
     let find = |id: &String| {
         let known = find_validator(state, id)?.filter(|index| state.stake(*index).is_some());
-        known.ok_or_else(|| Refusal::bad_request(format!("no validator {id}")))
+        known.ok_or_else(|| ErrorReply::bad_request(format!("no validator {id}")))
     };
     let named = ids.iter().map(find).collect::<Result<BTreeSet<_>, _>>()?;
     Ok(move |validator| named.is_empty() || named.contains(&validator))

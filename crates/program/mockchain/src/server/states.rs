@@ -8,20 +8,20 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::blocks::find;
-use super::reply::{Refusal, read_json, state_data};
+use super::reply::{ErrorReply, read_json, state_data};
 use super::{Api, Served};
 use crate::builders::Builder;
 use crate::schedule::SyncCommittee;
 use crate::state::ChainState;
 use crate::tree::{Block, Tree};
 
-pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn root(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let block = find_state(&chain, &state, &id)?;
     Ok(state_data(json!({ "root": block.header.state_root })))
 }
 
-pub(super) async fn fork(State(chain): Api, Path(id): Path<String>) -> Result<Response, Refusal> {
+pub(super) async fn fork(State(chain): Api, Path(id): Path<String>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let epoch = state.spec().epoch_of(find_state(&chain, &state, &id)?.header.slot);
     Ok(state_data(state.spec().fork_versions(DomainType::BeaconAttester, epoch)))
@@ -30,7 +30,7 @@ pub(super) async fn fork(State(chain): Api, Path(id): Path<String>) -> Result<Re
 pub(super) async fn finality_checkpoints(
     State(chain): Api,
     Path(id): Path<String>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let finality = find_state(&chain, &state, &id)?.finality;
     Ok(state_data(json!({
@@ -53,11 +53,11 @@ pub(super) async fn builders(
     State(chain): Api,
     Path(id): Path<String>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let filter = if body.is_empty() { BuilderFilter::default() } else { read_json(&body)? };
     let state = chain.state();
     if state.fork_of(find_state(&chain, &state, &id)?.header.slot) < Fork::Gloas {
-        return Err(Refusal::bad_request("a state before Gloas has no builders"));
+        return Err(ErrorReply::bad_request("a state before Gloas has no builders"));
     }
     let passes = |list: &[String], value: &str| {
         list.is_empty() || list.iter().any(|item| item.eq_ignore_ascii_case(value))
@@ -87,7 +87,7 @@ pub(super) async fn committees(
     State(chain): Api,
     Path(id): Path<String>,
     Query(query): Query<CommitteesQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     find_state(&chain, &state, &id)?;
     let now_ns = chain.now_ns();
@@ -109,7 +109,7 @@ pub(super) async fn sync_committees(
     State(chain): Api,
     Path(id): Path<String>,
     Query(query): Query<CommitteesQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     find_state(&chain, &state, &id)?;
     let now_ns = chain.now_ns();
@@ -121,9 +121,13 @@ pub(super) async fn sync_committees(
 }
 
 /// The block of a state, found by a block identifier or a state root.
-pub(super) fn find_state<'a>(chain: &Served, state: &'a ChainState, id: &str) -> Result<&'a Block, Refusal> {
+pub(super) fn find_state<'a>(
+    chain: &Served,
+    state: &'a ChainState,
+    id: &str,
+) -> Result<&'a Block, ErrorReply> {
     match find(chain, state, id) {
-        Err(refusal) => by_state_root(state.tree(), id).ok_or(refusal),
+        Err(error) => by_state_root(state.tree(), id).ok_or(error),
         found => found,
     }
 }

@@ -9,14 +9,14 @@ use serde::Deserialize;
 
 use super::Api;
 use super::body::{Reader, read_list, read_list_of_preset, validate_each};
-use super::reply::{Refusal, data, ssz, wants_ssz};
+use super::reply::{ErrorReply, data, ssz, wants_ssz};
 use crate::state::Contribution;
 
 pub(super) async fn publish(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let messages: Vec<SyncCommitteeMessage> = read_list(&headers, &body)?;
     validate_each(&chain, messages).await
 }
@@ -33,12 +33,12 @@ pub(super) async fn contribution(
     State(chain): Api,
     headers: HeaderMap,
     Query(query): Query<ContributionQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let ContributionQuery { slot, subcommittee_index, beacon_block_root } = query;
     let contribution =
         chain.state().contribution(&chain.node(), slot, subcommittee_index, beacon_block_root)?;
     let contribution = contribution.ok_or_else(|| {
-        Refusal::not_found(format!(
+        ErrorReply::not_found(format!(
             "no message of subcommittee {subcommittee_index} in slot {slot} for that block"
         ))
     })?;
@@ -49,7 +49,7 @@ pub(super) async fn publish_contributions(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let preset = chain.state().spec().preset;
     let reader = Reader {
         from_json: SignedContributionAndProof::from_json,

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Api;
-use super::reply::{Refusal, read_json, state_data};
+use super::reply::{ErrorReply, read_json, state_data};
 use super::states::find_state;
 use crate::state::ChainState;
 
@@ -17,7 +17,7 @@ pub(super) async fn validators(
     State(chain): Api,
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let query = query.unwrap_or_default();
     let values = |wanted: &str| -> Vec<String> {
         let pairs = url::form_urlencoded::parse(query.as_bytes()).filter(|(name, _)| name == wanted);
@@ -40,7 +40,7 @@ pub(super) async fn validators_by_body(
     State(chain): Api,
     Path(id): Path<String>,
     body: Bytes,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let filter: ValidatorsBody = read_json(&body)?;
     let state = chain.state();
     find_state(&chain, &state, &id)?;
@@ -50,16 +50,21 @@ pub(super) async fn validators_by_body(
 pub(super) async fn validator(
     State(chain): Api,
     Path((id, validator)): Path<(String, String)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let state = chain.state();
     find_state(&chain, &state, &id)?;
     let epoch = state.epoch_at(chain.now_ns());
     let found = find_validator(&state, &validator)?.and_then(|index| describe(&state, epoch, index));
-    found.map(state_data).ok_or_else(|| Refusal::not_found(format!("no validator {validator}")))
+    found.map(state_data).ok_or_else(|| ErrorReply::not_found(format!("no validator {validator}")))
 }
 
 /// Unknown validators are left out. Without a filter, the answer has all.
-fn list(state: &ChainState, now_ns: i64, ids: &[String], statuses: &[String]) -> Result<Response, Refusal> {
+fn list(
+    state: &ChainState,
+    now_ns: i64,
+    ids: &[String],
+    statuses: &[String],
+) -> Result<Response, ErrorReply> {
     let epoch = state.epoch_at(now_ns);
     let indices: Vec<ValidatorIndex> = match ids {
         [] => (0..state.validator_count()).map(ValidatorIndex).collect(),
@@ -82,12 +87,12 @@ fn covers(filter: &str, status: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('_'))
 }
 
-pub(super) fn find_validator(state: &ChainState, id: &str) -> Result<Option<ValidatorIndex>, Refusal> {
+pub(super) fn find_validator(state: &ChainState, id: &str) -> Result<Option<ValidatorIndex>, ErrorReply> {
     if id.starts_with("0x") {
-        let pubkey = id.parse().map_err(|why| Refusal::bad_request(format!("validator {id}: {why}")))?;
+        let pubkey = id.parse().map_err(|why| ErrorReply::bad_request(format!("validator {id}: {why}")))?;
         return Ok(state.index(&pubkey));
     }
-    id.parse().map(Some).map_err(|_| Refusal::bad_request(format!("{id} names no validator")))
+    id.parse().map(Some).map_err(|_| ErrorReply::bad_request(format!("{id} names no validator")))
 }
 
 fn describe(state: &ChainState, epoch: Epoch, index: ValidatorIndex) -> Option<Value> {

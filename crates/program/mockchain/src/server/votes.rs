@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::Api;
 use super::body::{Reader, check_version, read_list, read_list_of_preset, validate_each};
-use super::reply::{Refusal, consensus_version, data, json_body, ssz, wants_ssz};
+use super::reply::{ErrorReply, consensus_version, data, json_body, ssz, wants_ssz};
 use crate::state::ReceivedAggregate;
 
 #[derive(Deserialize)]
@@ -24,7 +24,7 @@ pub(super) async fn attestation_data(
     State(chain): Api,
     headers: HeaderMap,
     Query(query): Query<AttestationQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let (state, now_ns) = (chain.state(), chain.now_ns());
     let vote = state.attestation_data(now_ns, query.slot, state.head_at(&chain.node(), now_ns))?;
     if wants_ssz(&headers) { Ok(ssz(vote.to_ssz())) } else { Ok(data(vote)) }
@@ -34,11 +34,11 @@ pub(super) async fn publish(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let attestations: Vec<SingleAttestation> = read_list(&headers, &body)?;
     check_version(&chain, &headers, attestations.iter().map(|attestation| attestation.data.slot))?;
     if attestations.len() as u64 > chain.state().validator_count() {
-        return Err(Refusal::bad_request("more attestations than there are validators"));
+        return Err(ErrorReply::bad_request("more attestations than there are validators"));
     }
     validate_each(&chain, attestations).await
 }
@@ -55,12 +55,12 @@ pub(super) async fn aggregate(
     State(chain): Api,
     headers: HeaderMap,
     Query(query): Query<AggregateQuery>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ErrorReply> {
     let AggregateQuery { attestation_data_root, slot, committee_index } = query;
     let fork = chain.state().fork_of(slot);
     let aggregate = chain.state().aggregate(&chain.node(), slot, attestation_data_root, committee_index);
     let aggregate = aggregate.ok_or_else(|| {
-        Refusal::not_found(format!(
+        ErrorReply::not_found(format!(
             "no attestation of committee {committee_index} in slot {slot} for that data"
         ))
     })?;
@@ -76,7 +76,7 @@ pub(super) async fn publish_aggregates(
     State(chain): Api,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ErrorReply> {
     let reader = Reader {
         from_json: SignedAggregateAndProof::from_json,
         from_ssz: SignedAggregateAndProof::from_ssz,

@@ -68,7 +68,7 @@ impl ChainClient {
         }
         let outcome = match &error {
             None => Outcome::Published,
-            Some(error) if error.is_refusal() => Outcome::Refused,
+            Some(error) if error.is_rejection() => Outcome::Refused,
             Some(_) => Outcome::Waiting,
         };
         self.note_exit(key, exit, outcome, &error.map(|error| error.to_string()).unwrap_or_default());

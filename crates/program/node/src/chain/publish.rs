@@ -39,8 +39,8 @@ impl ChainClient {
             return report(assignments, accepted).await;
         }
 
-        for earlier_refusals in 0.. {
-            let refusals = match self.submit_with_retries(duty, &assignments, &what, until).await {
+        for earlier_rejections in 0.. {
+            let rejections = match self.submit_with_retries(duty, &assignments, &what, until).await {
                 Ok(()) => Vec::new(),
                 Err(beacon::Error::Rejected { failures, .. }) => failures,
                 Err(error) => {
@@ -48,21 +48,21 @@ impl ChainClient {
                     return report(assignments, false).await;
                 }
             };
-            let accepted = self.note_accepted(duty, &assignments, &what, &refusals);
+            let accepted = self.note_accepted(duty, &assignments, &what, &rejections);
             report(accepted, true).await;
-            if refusals.is_empty() {
+            if rejections.is_empty() {
                 return;
             }
 
             let now = Instant::now();
             let again_at =
-                now + REJECTION_BACKOFF.after(earlier_refusals, until.saturating_duration_since(now));
-            let may_change = |refusal: &&IndexedFailure| !refusal.is_final() && again_at < until;
+                now + REJECTION_BACKOFF.after(earlier_rejections, until.saturating_duration_since(now));
+            let may_change = |rejection: &&IndexedFailure| !rejection.is_final() && again_at < until;
             let indices: Vec<usize> =
-                refusals.iter().filter(may_change).map(|refusal| refusal.index).collect();
+                rejections.iter().filter(may_change).map(|rejection| rejection.index).collect();
             let rest = if indices.is_empty() { None } else { part_of(&what, &indices) };
             let repeated = if rest.is_some() { indices.len() } else { 0 };
-            log_refusals(duty, &refusals, repeated, earlier_refusals > 0);
+            log_rejections(duty, &rejections, repeated, earlier_rejections > 0);
             let Some(rest) = rest else { return };
             what = rest;
             assignments = at_indices(&assignments, &indices);
@@ -134,9 +134,9 @@ impl ChainClient {
         duty: Duty,
         assignments: &[Assignment],
         what: &Publication,
-        refusals: &[IndexedFailure],
+        rejections: &[IndexedFailure],
     ) -> Vec<Assignment> {
-        let refused: Vec<u64> = refusals.iter().map(|refusal| refusal.index as u64).collect();
+        let refused: Vec<u64> = rejections.iter().map(|rejection| rejection.index as u64).collect();
         let is_accepted = |(index, _): &(u64, &Assignment)| !refused.contains(index);
         let accepted: Vec<Assignment> =
             (0..).zip(assignments).filter(is_accepted).map(|(_, assignment)| *assignment).collect();
@@ -245,9 +245,9 @@ fn at_indices<T: Clone>(items: &[T], indices: &[usize]) -> Vec<T> {
 }
 
 /// Logs refused signatures, of which so many are offered again. Only their first refusal and their last one are worth a line.
-fn log_refusals(duty: Duty, refusals: &[IndexedFailure], repeated: usize, was_repeated: bool) {
-    let refused = refusals.len();
-    let error = refusals.first().map_or("", |refusal| refusal.message.as_str());
+fn log_rejections(duty: Duty, rejections: &[IndexedFailure], repeated: usize, was_repeated: bool) {
+    let refused = rejections.len();
+    let error = rejections.first().map_or("", |rejection| rejection.message.as_str());
     if repeated < refused {
         tracing::error!(topic = "bcast", %duty, refused, error, "Beacon node rejected signatures");
     } else if !was_repeated {

@@ -225,11 +225,11 @@ async fn a_refused_item_does_not_affect_the_others() {
 async fn an_item_is_offered_again_if_its_refusal_can_end() {
     let (_, mut unknown) = refused(0);
     unknown["failures"][0]["message"] = json!("UnknownHeadBlock");
-    for (refusal, expected) in [((400, unknown), vec![KEYS[1], KEYS[0]]), (refused(0), vec![KEYS[1]])] {
+    for (rejection, expected) in [((400, unknown), vec![KEYS[1], KEYS[0]]), (refused(0), vec![KEYS[1]])] {
         let what = Publication::Attestations(vec![SingleAttestation::default(); 2]);
         let (inputs, mut told) = mpsc::channel(8);
         let until = Instant::now() + Duration::from_secs(60);
-        let chain = chain(vec![refusal, (200, json!({}))]).await;
+        let chain = chain(vec![rejection, (200, json!({}))]).await;
         chain.publish(DUTY, KEYS.map(Assignment::from).to_vec(), what, until, inputs).await;
         let mut published = Vec::new();
         while let Some(Input::Published { assignments, accepted: true, .. }) = told.recv().await {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use reconfiguration::{Board, Body, End, Ends, Evidence, Refusal};
+use reconfiguration::{Board, Body, End, Ends, Evidence, Rejection};
 use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
@@ -36,13 +36,13 @@ impl KnownEnds {
     }
 
     /// Verifies another node's proofs that locks were replaced, and adds them to this node's proofs. New proofs are written to disk.
-    pub(super) fn add_evidence(&self, evidence: &Evidence) -> Result<(), Refusal> {
+    pub(super) fn add_evidence(&self, evidence: &Evidence) -> Result<(), Rejection> {
         let mut outcome = Ok(());
         // The closure returns whether the proofs have changed, and so need to be written.
         self.update(|proofs| match proofs.take_evidence(evidence) {
             Ok(is_new) => is_new,
-            Err(refusal) => {
-                outcome = Err(refusal);
+            Err(rejection) => {
+                outcome = Err(rejection);
                 false
             }
         });

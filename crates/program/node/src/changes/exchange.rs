@@ -8,7 +8,7 @@ use net::joining::{self, QuestionLimits};
 use qbft::PeerIndex;
 use reconfiguration::builders::{BuilderReport, PeerReports};
 use reconfiguration::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUESTION_BYTES};
-use reconfiguration::{Board, Question, Refusal, Statement};
+use reconfiguration::{Board, Question, Rejection, Statement};
 use store::changes::StoredBoard;
 use store::clock::unix_now;
 use tokio::sync::mpsc;
@@ -135,7 +135,7 @@ impl Exchange {
                     tracing::debug!(topic = "change", peer = %from, %why, "Rejected a peer's message about a suggested cluster change");
                     // An honest peer never sends a forged or impossible statement. After one such statement, skip the peer's remaining
                     // statements.
-                    if matches!(why, Refusal::Forged | Refusal::Impossible(_)) {
+                    if matches!(why, Rejection::Forged | Rejection::Impossible(_)) {
                         break;
                     }
                 }

@@ -79,7 +79,7 @@ async fn number_at(
     }
     Ok(match answer {
         Ok(text) => quantity(&text).ok_or_else(|| format!("the response to {method} is not a number")),
-        Err(refusal) => Err(refusal.message),
+        Err(rejection) => Err(rejection.message),
     })
 }
 

@@ -10,7 +10,7 @@ use super::sync_positions::NetParticipation;
 use crate::chain::pace::{Effort, Pace, Withheld};
 
 /// After so many refusals about blocks, a try ends. A beacon node may lack the states of the oldest few.
-const REFUSALS: usize = 4;
+const REJECTIONS: usize = 4;
 
 /// Why a beacon node has not told something.
 #[derive(Debug, thiserror::Error)]
@@ -64,7 +64,7 @@ impl RewardsQuery<'_> {
             let proposers = payments.proposers.take();
             *payments = Payments { epoch, anchor, blocks, proposers, ..Payments::default() };
         }
-        let mut refusals = Vec::new();
+        let mut rejections = Vec::new();
         // Some beacon nodes never tell the proposers of a past epoch. That leaves a gap, but must not keep the rewards from being asked.
         let mut of_proposers = Vec::new();
         if payments.lacks_proposers(self.spec) {
@@ -73,7 +73,7 @@ impl RewardsQuery<'_> {
             proposers.retain(|slot, _| self.spec.epoch_of(*slot) == epoch);
             payments.proposers = if proposers.is_empty() { None } else { Some(proposers) };
         }
-        let committee = told(self.sync_committee(epoch, committee).await, &mut refusals);
+        let committee = told(self.sync_committee(epoch, committee).await, &mut rejections);
         if let Some(all) = committee
             && payments.sync_members.is_none()
         {
@@ -89,18 +89,18 @@ impl RewardsQuery<'_> {
         let members = payments.sync_members.as_deref().unwrap_or_default();
         for (slot, block) in &mut payments.blocks {
             let is_wanted = validators.contains_key(&block.proposer) || samples.contains(slot);
-            if is_wanted && block.reward.is_none() && refusals.len() < REFUSALS {
+            if is_wanted && block.reward.is_none() && rejections.len() < REJECTIONS {
                 block.reward = told(
                     self.ask(Effort::State(epoch), source.block_reward(block.root)).await,
-                    &mut refusals,
+                    &mut rejections,
                 );
             }
         }
         // One state is enough for these, and that of the newest block is kept longest.
         for block in payments.blocks.values_mut().rev() {
-            if !members.is_empty() && block.sync_rewards.is_none() && refusals.len() < REFUSALS {
+            if !members.is_empty() && block.sync_rewards.is_none() && rejections.len() < REJECTIONS {
                 let rewards = self.sync_rewards((epoch, block), members, committee, &mut position_gwei).await;
-                block.sync_rewards = told(rewards, &mut refusals);
+                block.sync_rewards = told(rewards, &mut rejections);
             }
         }
         if payments.attestations.is_none() {
@@ -112,9 +112,9 @@ impl RewardsQuery<'_> {
             if rewards.is_ok() && self.anchor(epoch).await? != anchor {
                 return Err(Untold::Reorganised);
             }
-            payments.attestations = told(rewards, &mut refusals);
+            payments.attestations = told(rewards, &mut rejections);
         }
-        Ok(refusals.into_iter().chain(of_proposers).next())
+        Ok(rejections.into_iter().chain(of_proposers).next())
     }
 
     /// What a block pays the members. `position_gwei` is what a seat is worth in its epoch, once a sample has shown that.
@@ -189,6 +189,6 @@ impl RewardsQuery<'_> {
     }
 }
 
-fn told<T>(answer: Result<T, Untold>, refusals: &mut Vec<Untold>) -> Option<T> {
-    answer.map_err(|error| refusals.push(error)).ok()
+fn told<T>(answer: Result<T, Untold>, rejections: &mut Vec<Untold>) -> Option<T> {
+    answer.map_err(|error| rejections.push(error)).ok()
 }

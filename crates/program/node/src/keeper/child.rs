@@ -42,7 +42,7 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 const LINE_BYTES: u64 = 1 << 16;
 
 /// The maximum number of refused paths that the keeper logs.
-const MOST_REFUSALS: usize = 32;
+const MAX_LOGGED_DENIALS: usize = 32;
 
 /// What the keeper needs to start a confined node as its child process.
 pub struct Program {
@@ -157,12 +157,12 @@ fn is_inherited(name: &str) -> bool {
     })
 }
 
-/// Runs the file broker for the node. Logs each refused path once, up to `MOST_REFUSALS` paths.
+/// Runs the file broker for the node. Logs each refused path once, up to `MAX_LOGGED_DENIALS` paths.
 fn serve_files(socket: &OwnedFd, files: &CurrentFiles) {
     let logged_paths = parking_lot::Mutex::new(BTreeSet::new());
-    let log_refusal = |path: &Path| {
+    let log_rejection = |path: &Path| {
         let mut logged_paths = logged_paths.lock();
-        if logged_paths.len() >= MOST_REFUSALS {
+        if logged_paths.len() >= MAX_LOGGED_DENIALS {
             return;
         }
         let is_new = logged_paths.insert(path.to_owned());
@@ -175,7 +175,7 @@ fn serve_files(socket: &OwnedFd, files: &CurrentFiles) {
             );
         }
     };
-    sandbox::serve(socket, |path| files.right(path), log_refusal);
+    sandbox::serve(socket, |path| files.right(path), log_rejection);
 }
 
 /// Copies the node's log line by line, and escapes control characters. Returns when the log ends or cannot be read.

@@ -198,10 +198,10 @@ mod tests {
         assert!(conflict.contains("conflicts with") && conflict.contains("--confine=false"), "{conflict}");
 
         note_confinement(&config.data).expect("written");
-        let refusal = without_the_means(&config).expect_err("it has run confined");
+        let rejection = without_the_means(&config).expect_err("it has run confined");
         assert!(
-            ["it cannot", "--confine=false", "approv"].iter().all(|part| refusal.contains(part)),
-            "{refusal}"
+            ["it cannot", "--confine=false", "approv"].iter().all(|part| rejection.contains(part)),
+            "{rejection}"
         );
         assert_eq!(
             without_the_means(&Config { confines: false, ..config.clone() }),

@@ -106,7 +106,7 @@ fn next_cluster() -> NewCluster {
     next
 }
 
-fn refusal<T>(result: Result<T, Error>) -> String {
+fn rejection<T>(result: Result<T, Error>) -> String {
     result.err().expect("it is refused").to_string()
 }
 
@@ -167,7 +167,7 @@ async fn a_restored_node_has_the_shares_the_history_and_the_promise_of_the_old_o
     let marks: Vec<_> = node.keys().iter().filter_map(|key| ledger.watermark(key)).collect();
     assert_eq!(marks, [SIGNED, Watermark::default(), Watermark::default()]);
     assert_eq!(ledger.handover(), Some(HANDOVER));
-    assert!(refusal(restore(&backup, &new)).contains("not empty"));
+    assert!(rejection(restore(&backup, &new)).contains("not empty"));
 }
 
 #[tokio::test]
@@ -177,7 +177,7 @@ async fn before_the_first_start_the_declared_history_takes_the_place_of_the_ledg
     restore(&node.backup().await, &new).expect("restored");
     assert_eq!(node.open(&DataDirectory::at(&new)).validators().count(), 3);
     fs::remove_file(node.sources.data.lock().with_file_name(names::SIGNING_HISTORY)).expect("it was there");
-    assert!(refusal(collect(&node.sources).await).contains("no slashing protection database"));
+    assert!(rejection(collect(&node.sources).await).contains("no slashing protection database"));
 }
 
 #[tokio::test]
@@ -199,7 +199,7 @@ async fn what_the_backup_lacks_is_told() {
     fs::remove_file(&keystore).expect("it was there");
     assert_eq!(gaps(&node.sources).await, (1, false));
     fs::write(&keystore, "{").expect("written");
-    assert!(refusal(collect(&node.sources).await).contains("keystore-insecure-1.json"));
+    assert!(rejection(collect(&node.sources).await).contains("keystore-insecure-1.json"));
     node.sources.keystores = None;
     assert_eq!(gaps(&node.sources).await, (3, false));
 }
@@ -211,7 +211,9 @@ async fn a_keystore_that_its_password_does_not_open_is_refused() {
         let password = node.place.path().join(format!("node/validator_keys/{name}.txt"));
         fs::remove_file(&password).expect("it was there");
         fs::write(&password, "another").expect("written");
-        assert!(refusal(collect(&node.sources).await).contains(&format!("{name}.json cannot be decrypted")));
+        assert!(
+            rejection(collect(&node.sources).await).contains(&format!("{name}.json cannot be decrypted"))
+        );
     }
 }
 
@@ -220,7 +222,7 @@ async fn no_backup_is_made_until_a_ceremony_has_made_its_lock() {
     let node = Node::new(None);
     let lock_rotation = LockRotation::of(&node.sources.data);
     lock_rotation.begin(reconfiguration::Id(Root([1; 32])), &node.cluster.lock).expect("written");
-    assert!(refusal(collect(&node.sources).await).contains("is applying suggestion"));
+    assert!(rejection(collect(&node.sources).await).contains("is applying suggestion"));
 }
 
 #[tokio::test]
@@ -250,12 +252,12 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
     }
 
     backup.files.remove(".phalanx.next/node/validator_keys/keystore-1.json").expect("it is there");
-    assert!(refusal(restore(&backup, &node.place.path().join("other"))).contains("is corrupt"));
+    assert!(rejection(restore(&backup, &node.place.path().join("other"))).contains("is corrupt"));
     fs::remove_file(lock_rotation.output().join("validator_keys/keystore-insecure-1.json"))
         .expect("it was there");
-    assert!(refusal(collect(&node.sources).await).contains("is missing 1 new keystore"));
+    assert!(rejection(collect(&node.sources).await).contains("is missing 1 new keystore"));
     fs::write(lock_rotation.directory().join("switching"), "").expect("written");
-    assert!(refusal(collect(&node.sources).await).contains("is switching"));
+    assert!(rejection(collect(&node.sources).await).contains("is switching"));
 }
 
 #[tokio::test]
@@ -269,10 +271,10 @@ async fn no_damage_and_no_other_passphrase_passes() {
         changed[at] ^= 4;
         assert!(open(changed).is_err() && open(whole[..at].to_vec()).is_err(), "{at}");
     }
-    assert!(refusal(open([whole, b"\n"].concat())).contains("the passphrase is correct"));
+    assert!(rejection(open([whole, b"\n"].concat())).contains("the passphrase is correct"));
     let header = String::from_utf8_lossy(&whole[..100]).into_owned();
     let at = header.find(" 2\n").expect("the work factor");
-    assert!(refusal(open([&whole[..at], b" 40", &whole[at + 2..]].concat())).contains("work factor 40"));
+    assert!(rejection(open([&whole[..at], b" 40", &whole[at + 2..]].concat())).contains("work factor 40"));
 }
 
 /// An archive with a manifest of this format, and these entries, whose names no library has checked.
@@ -314,15 +316,15 @@ fn only_the_files_of_a_node_come_out_of_an_archive() {
         &[("phalanx.toml", Regular), ("./phalanx.toml", Regular)],
     ] {
         assert!(
-            refusal(unpack(&archive(1, entries))).contains("unexpected or duplicate entry"),
+            rejection(unpack(&archive(1, entries))).contains("unexpected or duplicate entry"),
             "{entries:?}"
         );
     }
     assert!(
-        refusal(unpack(&archive(super::content::FORMAT + 1, &[("new.json", Regular)])))
+        rejection(unpack(&archive(super::content::FORMAT + 1, &[("new.json", Regular)])))
             .contains("newer release")
     );
-    assert!(refusal(unpack(&archive(1, &vec![("exits/", Directory); 100_000]))).contains("100000 entries"));
+    assert!(rejection(unpack(&archive(1, &vec![("exits/", Directory); 100_000]))).contains("100000 entries"));
 }
 
 #[tokio::test]

@@ -159,8 +159,8 @@ mod tests {
         let written = handover.files(Vec::new()).expect("the result is stored");
         assert_eq!(written[0].bytes[..], fees::to_json(vec![due, pending])[..]);
         assert!(handover.warnings()[0].contains("when the command started"));
-        let refusal = FeeHandover::begin(Some(&lock), Some(&files)).err().expect("it is damaged");
-        assert!(refusal.to_string().contains("Copy the file from another operator"), "{refusal}");
+        let rejection = FeeHandover::begin(Some(&lock), Some(&files)).err().expect("it is damaged");
+        assert!(rejection.to_string().contains("Copy the file from another operator"), "{rejection}");
     }
 
     #[test]

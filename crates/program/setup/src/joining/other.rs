@@ -56,7 +56,8 @@ struct Saved {
     is_accepted: bool,
     /// A refusal of which the first operator's node does not know yet.
     #[serde(default)]
-    refusal: Option<Refusal>,
+    #[serde(rename = "refusal")]
+    rejection: Option<Rejection>,
 }
 
 impl Saved {
@@ -66,14 +67,14 @@ impl Saved {
             params: None,
             members: None,
             is_accepted: false,
-            refusal: None,
+            rejection: None,
         }
     }
 }
 
 /// Why this node ends the set-up for all.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Refusal {
+struct Rejection {
     why: String,
     /// Whether the first operator's node has contradicted the invitation, or itself. Otherwise this operator has said no.
     differs: bool,
@@ -153,7 +154,7 @@ impl Other {
 
     /// Whether others count on this node: it has taken its place, and has not refused.
     pub fn is_member(&self) -> bool {
-        self.saved.params.is_some() && self.saved.refusal.is_none()
+        self.saved.params.is_some() && self.saved.rejection.is_none()
     }
 
     /// Forgets the invitation. The node's key stays.
@@ -324,15 +325,15 @@ fn require_no_objection(params: &ClusterParams, operator: &dyn Operator) -> Resu
 
 impl Joining<'_> {
     async fn run(&mut self, operator: &mut dyn Operator, stop: CancellationToken) -> Result<(), Error> {
-        let refusal = match self.other.saved.refusal.clone() {
-            Some(refusal) => refusal,
+        let rejection = match self.other.saved.rejection.clone() {
+            Some(rejection) => rejection,
             None => match self.ask_until_confirmed(operator, &stop).await {
                 Ok(()) => return Ok(()),
                 Err(End::Failed(error)) => return Err(error),
                 Err(End::Declined) => {
-                    Refusal { why: "you declined the cluster configuration".to_owned(), differs: false }
+                    Rejection { why: "you declined the cluster configuration".to_owned(), differs: false }
                 }
-                Err(End::Differs(how)) => Refusal {
+                Err(End::Differs(how)) => Rejection {
                     why: format!(
                         "{how}. Ask the first operator to send a new invitation through a different channel"
                     ),
@@ -340,17 +341,21 @@ impl Joining<'_> {
                 },
             },
         };
-        self.other.saved.refusal = Some(refusal.clone());
+        self.other.saved.rejection = Some(rejection.clone());
         self.other.save()?;
-        operator.tell(Progress::Ended(refusal.why.clone()));
-        let request =
-            Request { member: self.me.clone(), knows_params: true, declines: true, differs: refusal.differs };
+        operator.tell(Progress::Ended(rejection.why.clone()));
+        let request = Request {
+            member: self.me.clone(),
+            knows_params: true,
+            declines: true,
+            differs: rejection.differs,
+        };
         match stop.run_until_cancelled(tokio::time::timeout(FAREWELL, self.deliver(request))).await {
-            Some(Ok(())) => Err(self.other.end(&refusal.why)),
+            Some(Ok(())) => Err(self.other.end(&rejection.why)),
             _ => Err(failed(
                 Explanation::new(format!(
                     "{}. No keys were generated. The first operator's node could not be notified, so the others may still be waiting",
-                    refusal.why
+                    rejection.why
                 ))
                 .help("run the same command again when that node is online"),
             )),

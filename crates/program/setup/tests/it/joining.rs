@@ -274,8 +274,8 @@ async fn after_confirming_an_invitation_can_only_bring_new_addresses() {
     two.has_joined().await;
     Running::other(invited(&place, "one", &invitations[0]), Some(true)).end().await.expect("it confirms");
     let mut one = Other::load(&place.path().join("one")).expect("readable").expect("saved");
-    let refusal = one.replace_invitation(invitations[1].clone()).expect_err("another seat");
-    assert!(refusal.to_string().contains("you already confirmed"), "{refusal}");
+    let rejection = one.replace_invitation(invitations[1].clone()).expect_err("another seat");
+    assert!(rejection.to_string().contains("you already confirmed"), "{rejection}");
     let moved = connection().listen[0].to_string();
     invitations[0].addresses = vec![moved.clone()];
     one.replace_invitation(invitations[0].clone()).expect("the same seat");

@@ -493,8 +493,8 @@ fn no_transaction_puts_other_money_into_a_lido_validator() {
         scene.credentials(0, withdrawal_credentials(vault, is_compounding));
         for stake_goes_to in [None, Some(vault)] {
             let request = Request { action: Action::TopUp(ETH), validators: vec![at(0)], stake_goes_to };
-            let refusal = request.check(&scene.lock, &scene.facts).expect_err("it is refused");
-            assert!(refusal.contains("Lido vault"), "{refusal}");
+            let rejection = request.check(&scene.lock, &scene.facts).expect_err("it is refused");
+            assert!(rejection.contains("Lido vault"), "{rejection}");
         }
     }
 

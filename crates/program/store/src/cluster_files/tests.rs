@@ -73,10 +73,10 @@ async fn a_wrong_registration_stops_the_node_and_is_never_sent() {
     let registrations = Membership::load(&config).expect("all else is right").registrations(&ending);
     assert_eq!(registrations.verified().await, None);
     ending.cancelled().await;
-    let refusal = registrations.require_valid().expect_err("one is wrong").to_string();
+    let rejection = registrations.require_valid().expect_err("one is wrong").to_string();
     let problem = RegistrationProblem::Signature;
     let expected = cluster::Error::Registration { validator: 2, problem }.to_string();
-    assert!(refusal.contains(&expected), "{refusal}");
+    assert!(rejection.contains(&expected), "{rejection}");
     assert!(
         Membership::load(&config).expect("all else is right").marker_to_write.is_some(),
         "there is no marker"

@@ -96,8 +96,8 @@ async fn serve_one(
     let request = match codec::read(&mut stream).await {
         Ok(request) => request,
         Err(error) => {
-            let refusal = Reply::Refused(format!("{}: {error}", codec::UNREADABLE));
-            let _ = codec::write(&mut stream, &refusal).await;
+            let rejection = Reply::Refused(format!("{}: {error}", codec::UNREADABLE));
+            let _ = codec::write(&mut stream, &rejection).await;
             return;
         }
     };
@@ -106,7 +106,7 @@ async fn serve_one(
         Question::Read(page_request) => {
             let reply = match ledger.page(page_request).await {
                 Ok(page) => PageReply::Page { lock_hash, page },
-                Err(refusal) => PageReply::Refused(refusal.to_string()),
+                Err(rejection) => PageReply::Refused(rejection.to_string()),
             };
             let _ = codec::write(&mut stream, &reply).await;
         }
@@ -139,7 +139,7 @@ async fn execute_command(
 ) -> Reply {
     let conflict = if is_from_this_node { None } else { refuse_during_own_ceremony(lock_rotation, command) };
     let reply = match conflict {
-        Some(refusal) => refusal,
+        Some(rejection) => rejection,
         None => ledger.execute(command, clock).await,
     };
     log(command, &reply);

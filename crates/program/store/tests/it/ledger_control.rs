@@ -82,7 +82,7 @@ fn request(what: Signable, slot: Slot, kind: Kind) -> Request {
 /// The code of the refusal, or `granted`.
 async fn verdict(ledger: &Custody, request: Request) -> &'static str {
     let permit = ledger.permit(request).await.expect("the disk works");
-    permit.refused().first().map_or("granted", |(_, refusal)| refusal.code())
+    permit.refused().first().map_or("granted", |(_, rejection)| rejection.code())
 }
 
 #[tokio::test]

@@ -77,8 +77,8 @@ fn a_ledger_beside_the_lock_is_named_if_the_setting_names_none() {
     let data =
         store::DataDirectory::new(place.path().join("cluster-lock.json"), place.path().join("mistyped"));
     fs::write(place.path().join(store::names::LEDGER), "").expect("written");
-    let refusal = ledger_setup::require(&data).expect_err("no ledger").to_string();
-    assert!(refusal.ends_with("remove the --slashing-ledger-file setting"), "{refusal}");
+    let rejection = ledger_setup::require(&data).expect_err("no ledger").to_string();
+    assert!(rejection.ends_with("remove the --slashing-ledger-file setting"), "{rejection}");
 }
 
 #[test]

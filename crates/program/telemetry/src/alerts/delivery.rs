@@ -21,7 +21,7 @@ const BETWEEN_REQUESTS: Duration = Duration::from_secs(5);
 /// The longest pause after a failure.
 const MAX_BACKOFF: Duration = Duration::from_secs(120);
 /// How often a message is sent again after a refusal that may pass. A proxy may refuse while the service behind it restarts.
-const RETRIES_AFTER_REFUSAL: u32 = 5;
+const RETRIES_AFTER_REJECTION: u32 = 5;
 /// The longest pause that a receiver can demand. The limit of ntfy.sh is for a day.
 const LONGEST_DEMANDED_S: f64 = 86_400.0;
 /// The most that is read of an answer.
@@ -35,14 +35,14 @@ pub(super) struct Failure {
     /// The least pause before the next attempt. `None` if the same request would fail again.
     retry_after: Option<Duration>,
     /// Whether the address or its credentials may be wrong, so that only a few attempts are worth making.
-    is_refusal: bool,
+    is_rejection: bool,
 }
 
 impl Failure {
-    /// The least pause before the next attempt, if there is to be one. `refusals` counts those of this message.
-    fn retry(&self, refusals: &mut u32) -> Option<Duration> {
-        *refusals += u32::from(self.is_refusal);
-        if *refusals <= RETRIES_AFTER_REFUSAL { self.retry_after } else { None }
+    /// The least pause before the next attempt, if there is to be one. `rejections` counts those of this message.
+    fn retry(&self, rejections: &mut u32) -> Option<Duration> {
+        *rejections += u32::from(self.is_rejection);
+        if *rejections <= RETRIES_AFTER_REJECTION { self.retry_after } else { None }
     }
 }
 
@@ -82,7 +82,7 @@ impl Outbox {
     pub(super) async fn deliver(self: Arc<Self>, to: Receiver, sender: String, delivered: Arc<AtomicU64>) {
         let mut backoff = Backoff::new(BETWEEN_REQUESTS, MAX_BACKOFF);
         let mut latest = 0;
-        let mut refusals = 0;
+        let mut rejections = 0;
         loop {
             let waiting = self.waiting.lock().take();
             let Some((message, number)) = waiting else {
@@ -91,11 +91,11 @@ impl Outbox {
             };
             let mut delay = BETWEEN_REQUESTS;
             if std::mem::replace(&mut latest, number) != number {
-                refusals = 0;
+                rejections = 0;
             }
             let sent = send(&to, &message, &sender).await;
             *self.failed_at.lock() = if sent.is_err() { Some(tokio::time::Instant::now()) } else { None };
-            match sent.map_err(|failure| (failure.retry(&mut refusals), failure.why)) {
+            match sent.map_err(|failure| (failure.retry(&mut rejections), failure.why)) {
                 Ok(()) => {
                     backoff.reset();
                     delivered.fetch_max(number, Ordering::Relaxed);
@@ -118,7 +118,7 @@ impl Outbox {
 
 /// One attempt. It takes ten seconds at most, and follows no redirect.
 pub(super) async fn send(to: &Receiver, message: &Message, sender: &str) -> Result<(), Failure> {
-    let passing = |why| Failure { why, retry_after: Some(Duration::ZERO), is_refusal: false };
+    let passing = |why| Failure { why, retry_after: Some(Duration::ZERO), is_rejection: false };
     let Request { url, content_type, body } = to.request(message, sender);
     let answer = web::post_with(&url, |request| request.header(CONTENT_TYPE, content_type).body(body));
     let answer = answer.await.map_err(|why| passing(without_subdomain(why, &url)))?;
@@ -147,14 +147,16 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
     let demanded = header.or(body["retry_after"].as_f64()).or(body["parameters"]["retry_after"].as_f64());
     let demanded =
         demanded.and_then(|seconds| Duration::try_from_secs_f64(seconds.min(LONGEST_DEMANDED_S)).ok());
-    let is_refusal = matches!(status.as_u16(), 401 | 403 | 404);
+    let is_rejection = matches!(status.as_u16(), 401 | 403 | 404);
     let retry_after = match status.as_u16() {
         408 | 429 | 500.. => Some(demanded.unwrap_or_default()),
         // Discord restricts senders that repeat such requests.
-        _ if is_refusal && service != Service::Discord => Some(demanded.unwrap_or_default().max(MAX_BACKOFF)),
+        _ if is_rejection && service != Service::Discord => {
+            Some(demanded.unwrap_or_default().max(MAX_BACKOFF))
+        }
         _ => None,
     };
-    Failure { why: format!("HTTP {status}: {remedy}"), retry_after, is_refusal }
+    Failure { why: format!("HTTP {status}: {remedy}"), retry_after, is_rejection }
 }
 
 /// The remedy for a cause that the answer names, where the status alone would lead to wrong advice.
@@ -249,8 +251,8 @@ mod tests {
     #[test]
     fn a_refused_message_is_sent_five_times_more_but_never_to_discord() {
         let delays = |service, status| {
-            let (failure, mut refusals) = (failure(service, status, None, &Value::Null), 0);
-            std::iter::from_fn(|| failure.retry(&mut refusals)).take(99).collect::<Vec<_>>()
+            let (failure, mut rejections) = (failure(service, status, None, &Value::Null), 0);
+            std::iter::from_fn(|| failure.retry(&mut rejections)).take(99).collect::<Vec<_>>()
         };
         for status in [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN, StatusCode::NOT_FOUND] {
             assert_eq!(delays(Service::Ntfy, status), [MAX_BACKOFF; 5]);

@@ -72,8 +72,14 @@ impl Node {
             history.noticed(&EngineEvent::Expected { duty, key: KEY }, PeerIndex(0), now, &self.spec);
             if let Fate::Missed(reason) = fate {
                 let (participants, absent) = (Vec::new(), Vec::new());
-                let report =
-                    DutyReport { duty, key: KEY, missed: Some(reason), refusal: None, participants, absent };
+                let report = DutyReport {
+                    duty,
+                    key: KEY,
+                    missed: Some(reason),
+                    rejection: None,
+                    participants,
+                    absent,
+                };
                 history.noticed(&EngineEvent::Over(report), PeerIndex(0), now, &self.spec);
             } else {
                 history.happened(

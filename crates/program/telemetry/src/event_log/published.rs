@@ -158,7 +158,7 @@ mod tests {
                 duty,
                 key: KEY,
                 missed,
-                refusal: None,
+                rejection: None,
                 participants,
                 absent: Vec::new(),
             }));

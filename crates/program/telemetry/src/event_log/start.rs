@@ -93,7 +93,7 @@ mod tests {
                     duty,
                     key,
                     missed: Some(reason),
-                    refusal: None,
+                    rejection: None,
                     participants: vec![],
                     absent,
                 })

@@ -20,7 +20,7 @@ use eth::{
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
-use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Refusal, Request, Signable};
+use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Rejection, Request, Signable};
 use validator_client::{Attesters, Client, Head, Parts, Permits};
 
 use crate::node::{FakeNode, TestClock, spec};
@@ -50,7 +50,7 @@ impl TestLedger {
 }
 
 impl Permits for TestLedger {
-    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Refusal>> {
+    fn permit(&self, request: Request) -> BoxFuture<'_, Result<SigningPermit, Rejection>> {
         let permit = self.0.lock().permit(request).map(|permit| self.1.permit_whole_keys(&permit));
         Box::pin(std::future::ready(permit))
     }

@@ -76,8 +76,8 @@ impl SyncClient {
             return std::future::pending().await;
         }
         match self.send_reports().await {
-            Ok(refusal) => {
-                self.note_peer_error(&refusal);
+            Ok(rejection) => {
+                self.note_peer_error(&rejection);
                 REFUSED_DELAY
             }
             Err(SendError::Open(OpenError::Unsupported)) => {

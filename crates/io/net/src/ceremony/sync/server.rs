@@ -63,23 +63,23 @@ impl SyncServer {
             let report = report?;
             self.rates.wait(from, 0).await;
             let abort_reason = self.status.borrow().abort_reason.clone();
-            let refusal = self.refusal(from, &report, &mut verified);
-            if !self.note(from, session, &report, refusal.as_deref()) {
+            let rejection = self.rejection(from, &report, &mut verified);
+            if !self.note(from, session, &report, rejection.as_deref()) {
                 return Ok(());
             }
-            last_answer = match (&abort_reason, &refusal) {
+            last_answer = match (&abort_reason, &rejection) {
                 (Some(_), _) => LastAnswer::Abort,
                 (None, None) if report.shutdown => LastAnswer::Goodbye,
                 _ => LastAnswer::Nothing,
             };
-            let error = printable(&abort_reason.or(refusal).unwrap_or_default(), ERROR);
+            let error = printable(&abort_reason.or(rejection).unwrap_or_default(), ERROR);
             let sync_timestamp = Some(report.timestamp.unwrap_or_default());
             write(stream, &SyncAnswer { sync_timestamp, error }).await?;
         }
     }
 
     /// Stores a report. Returns false if the peer already has a newer session.
-    fn note(&self, from: PeerIndex, session: u64, report: &SyncReport, refusal: Option<&str>) -> bool {
+    fn note(&self, from: PeerIndex, session: u64, report: &SyncReport, rejection: Option<&str>) -> bool {
         let mut is_latest = true;
         self.peers.change(from, |peer: &mut PeerState| {
             is_latest = peer.reports <= Some(session);
@@ -87,10 +87,10 @@ impl SyncServer {
                 return;
             }
             peer.name = Some((printable(&report.nickname, NICKNAME), printable(&report.version, NICKNAME)));
-            peer.is_admitted = refusal.is_none();
+            peer.is_admitted = rejection.is_none();
             peer.has_left &= report.shutdown;
             peer.reports = if peer.is_admitted { Some(session) } else { None };
-            match refusal {
+            match rejection {
                 None => peer.step = u64::try_from(report.step).unwrap_or(0),
                 Some(why) => peer.refuse(why),
             }
@@ -99,7 +99,7 @@ impl SyncServer {
     }
 
     /// Why a report does not belong to this ceremony, if so. `verified` caches the peer's verified signature.
-    fn refusal(
+    fn rejection(
         &self,
         from: PeerIndex,
         report: &SyncReport,

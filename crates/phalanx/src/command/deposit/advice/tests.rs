@@ -104,9 +104,9 @@ fn no_payment_is_advised_on_mainnet_for_a_lock_that_burns_the_stake() {
         cluster::Addresses::Shared(cluster::ValidatorAddresses { fee_recipient, withdrawal });
     lock.definition.fork_version = eth::Version([0; 4]);
     let advice = Advice { unpaid: vec![lock.validators[0].group_key], ..Advice::default() };
-    let refusal =
+    let rejection =
         advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect_err("it is refused");
-    assert!(crate::errors::in_full(&refusal).contains("the stake would be lost"), "{refusal:#}");
+    assert!(crate::errors::in_full(&rejection).contains("the stake would be lost"), "{rejection:#}");
 }
 
 #[test]

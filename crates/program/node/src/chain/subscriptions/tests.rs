@@ -20,7 +20,7 @@ fn member(validator: u64) -> SyncDuty {
     SyncDuty { validator_index: ValidatorIndex(validator), ..SyncDuty::default() }
 }
 
-fn refusal(code: u16) -> Result<(), Problem> {
+fn rejection(code: u16) -> Result<(), Problem> {
     Err(Problem::Status { code, message: String::new(), failures: Vec::new(), retry_after: None })
 }
 
@@ -79,7 +79,7 @@ fn all_is_sent_again_once_after_an_endpoint_has_returned_from_failing() {
 
 #[test]
 fn what_was_not_accepted_is_sent_again_once_a_slot() {
-    for failure in [refusal(400), refusal(503), Err(Problem::TimedOut(std::time::Duration::ZERO))] {
+    for failure in [rejection(400), rejection(503), Err(Problem::TimedOut(std::time::Duration::ZERO))] {
         let mut endpoint = Endpoint::new();
         assert_eq!(endpoint.answers(failure), [vec![1, 2], vec![3]]);
         assert_eq!(endpoint.answers(Ok(())), NONE, "not before the next slot");
@@ -92,7 +92,7 @@ fn what_was_not_accepted_is_sent_again_once_a_slot() {
 fn all_is_sent_again_at_once_when_an_event_stream_opens() {
     let mut endpoint = Endpoint::subscribed();
     endpoint.wanted.subscriptions.insert(attester(&duty(2, DUTY_SLOT), true));
-    assert_eq!(endpoint.answers(refusal(503)), [vec![2]]);
+    assert_eq!(endpoint.answers(rejection(503)), [vec![2]]);
     endpoint.wanted.connected(0);
     assert_eq!(endpoint.answers(Ok(())), [vec![1, 2], vec![2], vec![3]]);
 }
@@ -135,7 +135,7 @@ fn exited_members_are_sent_apart_and_their_refusal_is_final() {
     endpoint.wanted.set_sync_members(Epoch(8), [3, 4].map(member).into_iter());
     endpoint.wanted.exited.insert(ValidatorIndex(4));
     endpoint.wanted.connected(0);
-    assert_eq!(endpoint.answers(refusal(400)), [vec![1, 2], vec![3], vec![4]]);
+    assert_eq!(endpoint.answers(rejection(400)), [vec![1, 2], vec![3], vec![4]]);
     assert_eq!(endpoint.in_slot(10), [vec![1, 2], vec![3]]);
 }
 

@@ -6,7 +6,7 @@ use reconfiguration::parcel::{Generation, Parcel};
 use store::names;
 use store::recovery::RecoveryKeys;
 
-use super::{Node, refusal};
+use super::{Node, rejection};
 use crate::backup::parcel::{Content, Recovering};
 
 #[tokio::test]
@@ -53,7 +53,7 @@ async fn a_foreign_old_or_damaged_parcel_is_refused_with_its_cause() {
         (&good, &Lock { lock_hash: Root::ZERO, ..next.clone() }, "a different cluster lock"),
         (&good, &unsigned, "lock is corrupt"),
     ] {
-        assert!(refusal(recovering.open(parcel, lock)).contains(cause), "{cause}");
+        assert!(rejection(recovering.open(parcel, lock)).contains(cause), "{cause}");
     }
     let json = good.to_json();
     assert_eq!(Parcel::parse(&json).as_ref(), Some(&good));

@@ -397,7 +397,7 @@ impl Admission {
             match board.take(statement.clone(), unix_now()) {
                 Ok(true) => saved.statements.push(statement),
                 Ok(false) => {}
-                Err(reconfiguration::Refusal::Time) => {
+                Err(reconfiguration::Rejection::Time) => {
                     return Err(failed(
                         Explanation::new("the suggestion is dated in the future")
                             .help("check this machine's clock"),

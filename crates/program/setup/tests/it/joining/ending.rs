@@ -123,8 +123,8 @@ async fn a_journal_is_never_given_up_for_another_invitation() {
     let mut newer = one.invitation().clone();
     newer.params_hash = Root([9; 32]);
     std::fs::write(&journal, "it may hold keys").expect("written");
-    let refusal = one.replace_invitation(newer.clone()).expect_err("it has a journal");
-    assert!(refusal.to_string().contains("may hold your key shares"), "{refusal}");
+    let rejection = one.replace_invitation(newer.clone()).expect_err("it has a journal");
+    assert!(rejection.to_string().contains("may hold your key shares"), "{rejection}");
     std::fs::remove_file(journal).expect("it is still there");
     one.replace_invitation(newer).expect("nothing is lost");
     assert!(!saved(&place, "one").has_confirmed());

@@ -1,7 +1,7 @@
 //! What the codes of the slashing ledger mean to an operator.
 
-/// Every code of [`slashing::Refusal`], in its order, with what happened and what to do.
-pub const REFUSALS: [(&str, &str); 18] = [
+/// Every code of [`slashing::Rejection`], in its order, with what happened and what to do.
+pub const REJECTIONS: [(&str, &str); 18] = [
     (
         "unknown_validator",
         "The validator is not in this node's slashing protection database. Check that the database belongs to this cluster lock.",
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn every_code_of_the_ledger_is_explained() {
-        assert_eq!(REFUSALS.map(|(code, _)| code), slashing::Refusal::CODES);
-        assert!(REFUSALS.iter().all(|(_, text)| text.len() > 60 && text.ends_with('.')));
+        assert_eq!(REJECTIONS.map(|(code, _)| code), slashing::Rejection::CODES);
+        assert!(REJECTIONS.iter().all(|(_, text)| text.len() > 60 && text.ends_with('.')));
     }
 }

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 
 /// Why the ledger does not permit an item, or a whole request.
 ///
-/// [`StoreFailed`](Refusal::StoreFailed) and [`LedgerClosed`](Refusal::LedgerClosed) refuse the whole request. The other variants refuse
+/// [`StoreFailed`](Rejection::StoreFailed) and [`LedgerClosed`](Rejection::LedgerClosed) refuse the whole request. The other variants refuse
 /// one item, and appear in [`Permit::refused`](crate::Permit::refused).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum Rejection {
     /// The validator was never registered with this ledger.
     #[error(
         "the validator is not in this node's slashing DB: check that the database belongs to this cluster lock"
@@ -130,8 +130,8 @@ pub enum Refusal {
     LedgerClosed,
 }
 
-impl Refusal {
-    /// Every code that [`code`](Refusal::code) can return: for documentation, metrics and their tests.
+impl Rejection {
+    /// Every code that [`code`](Rejection::code) can return: for documentation, metrics and their tests.
     pub const CODES: [&'static str; 18] = [
         "unknown_validator",
         "duty_mismatch",
@@ -159,24 +159,24 @@ impl Refusal {
     /// `turn_over` for expired key shares, and `keys_watched` for the doppelganger check.
     pub fn code(&self) -> &'static str {
         match self {
-            Refusal::UnknownValidator => "unknown_validator",
-            Refusal::DutyMismatch => "duty_mismatch",
-            Refusal::NumberOutOfRange { .. } => "number_out_of_range",
-            Refusal::BeyondPresent { .. } => "beyond_present",
-            Refusal::SourceAfterTarget { .. } => "source_after_target",
-            Refusal::DoubleVote { .. } => "double_vote",
-            Refusal::Surrounding { .. } => "surrounding",
-            Refusal::Surrounded { .. } => "surrounded",
-            Refusal::SourceBelowFloor { .. } => "source_below_watermark",
-            Refusal::TargetBelowFloor { .. } => "target_below_watermark",
-            Refusal::ConflictingBlock { .. } => "conflicting_block",
-            Refusal::SlotBelowFloor { .. } => "slot_below_watermark",
-            Refusal::SharesExpired { .. } => "turn_over",
-            Refusal::DoppelgangerCheck => "keys_watched",
-            Refusal::SignedElsewhere => "signed_elsewhere",
-            Refusal::ValidatorSlashed => "validator_slashed",
-            Refusal::StoreFailed { .. } => "store_failed",
-            Refusal::LedgerClosed => "ledger_closed",
+            Rejection::UnknownValidator => "unknown_validator",
+            Rejection::DutyMismatch => "duty_mismatch",
+            Rejection::NumberOutOfRange { .. } => "number_out_of_range",
+            Rejection::BeyondPresent { .. } => "beyond_present",
+            Rejection::SourceAfterTarget { .. } => "source_after_target",
+            Rejection::DoubleVote { .. } => "double_vote",
+            Rejection::Surrounding { .. } => "surrounding",
+            Rejection::Surrounded { .. } => "surrounded",
+            Rejection::SourceBelowFloor { .. } => "source_below_watermark",
+            Rejection::TargetBelowFloor { .. } => "target_below_watermark",
+            Rejection::ConflictingBlock { .. } => "conflicting_block",
+            Rejection::SlotBelowFloor { .. } => "slot_below_watermark",
+            Rejection::SharesExpired { .. } => "turn_over",
+            Rejection::DoppelgangerCheck => "keys_watched",
+            Rejection::SignedElsewhere => "signed_elsewhere",
+            Rejection::ValidatorSlashed => "validator_slashed",
+            Rejection::StoreFailed { .. } => "store_failed",
+            Rejection::LedgerClosed => "ledger_closed",
         }
     }
 
@@ -184,10 +184,10 @@ impl Refusal {
     pub fn is_slashable(&self) -> bool {
         matches!(
             self,
-            Refusal::DoubleVote { .. }
-                | Refusal::Surrounding { .. }
-                | Refusal::Surrounded { .. }
-                | Refusal::ConflictingBlock { .. }
+            Rejection::DoubleVote { .. }
+                | Rejection::Surrounding { .. }
+                | Rejection::Surrounded { .. }
+                | Rejection::ConflictingBlock { .. }
         )
     }
 }

@@ -7,7 +7,7 @@ use crate::limits::{LIFETIME_S, PER_AUTHOR};
 /// Why a board refuses to sign or accept a statement. Each message is written to follow a prefix such as "cannot approve: ".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.explain())]
-pub enum Refusal {
+pub enum Rejection {
     /// The statement lacks the signature of its claimed author, or belongs to another cluster lock.
     Forged,
     /// The change cannot be made.
@@ -30,33 +30,33 @@ pub enum Refusal {
     TooLate,
 }
 
-impl Explain for Refusal {
+impl Explain for Rejection {
     fn explain(&self) -> Explanation {
         match self {
-            Refusal::Forged => Explanation::new("it is not signed by an operator in this cluster lock"),
-            Refusal::Impossible(why) => Explanation::new(why),
-            Refusal::Time => Explanation::new(format!(
+            Rejection::Forged => Explanation::new("it is not signed by an operator in this cluster lock"),
+            Rejection::Impossible(why) => Explanation::new(why),
+            Rejection::Time => Explanation::new(format!(
                 "it is dated in the future, has expired, or would stay open for more than {} days",
                 LIFETIME_S / 86_400
             )),
-            Refusal::TooMany => Explanation::new(format!(
+            Rejection::TooMany => Explanation::new(format!(
                 "its author has reached the limit of {PER_AUTHOR} unexpired suggestions"
             ))
             .help("Ask another operator to suggest it"),
-            Refusal::Unknown => Explanation::new("suggestion not found on this node"),
-            Refusal::NotAsked => Explanation::new(
+            Rejection::Unknown => Explanation::new("suggestion not found on this node"),
+            Rejection::NotAsked => Explanation::new(
                 "this operator is not involved in that change, so their approval is not needed",
             ),
-            Refusal::Misplaced => Explanation::new("it does not match the suggestion"),
-            Refusal::Closed => {
+            Rejection::Misplaced => Explanation::new("it does not match the suggestion"),
+            Rejection::Closed => {
                 Explanation::new("the suggestion is closed, or this operator has already declined it")
                     .help("Suggest the change again")
             }
-            Refusal::Conflict(id) => Explanation::new(format!(
+            Rejection::Conflict(id) => Explanation::new(format!(
                 "it conflicts with suggestion {id}, which this operator has already approved"
             ))
             .help(format!("Wait until that suggestion is complete, or run `phalanx decline {id}`")),
-            Refusal::TooLate => {
+            Rejection::TooLate => {
                 Explanation::new("this node has already done its part of the change, which cannot be undone")
             }
         }
