@@ -166,7 +166,7 @@ fn whom_to_ask(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
         let name = facts.operator(peer.0.into());
         match lock {
             PeerLock::OtherShares => format!("{name}, WHOSE NODE HAS DIFFERENT KEY SHARES,"),
-            PeerLock::Other | PeerLock::FormerShares => {
+            PeerLock::Other | PeerLock::OldShares => {
                 format!("{name}, whose node has a different cluster lock,")
             }
             // A peer with this node's lock withholds its confirmation only if its key shares have a last epoch.

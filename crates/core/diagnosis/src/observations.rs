@@ -183,7 +183,7 @@ pub struct Observations {
     /// The state of the validator client's proposer config.
     pub proposer_config: crate::facts::ProposerConfigState,
     /// What becomes of this node's former key shares. The text is only shown.
-    pub former_shares: Option<String>,
+    pub old_shares: Option<String>,
     /// Who keeps the parcel of this node, or how far a restored one is with it. The text is only shown.
     pub recovery: Option<String>,
     /// The suggested changes of the cluster, the oldest first.

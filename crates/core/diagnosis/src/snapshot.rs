@@ -93,7 +93,7 @@ impl NodeStatus {
             validators: None,
             changes: facts.changes,
             backup_due: facts.backup_need.map(|need| backup_advice(need).sentences()),
-            former_shares: observed.former_shares.clone(),
+            old_shares: observed.old_shares.clone(),
             recovery: observed.recovery.clone(),
             promise_broken_by: facts.broken_trust.map(|broken| broken.builder),
             peers,

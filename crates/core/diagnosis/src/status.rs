@@ -49,7 +49,8 @@ pub struct NodeStatus {
     pub backup_due: Option<String>,
     /// What becomes of the key shares from before a change.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub former_shares: Option<String>,
+    #[serde(rename = "former_shares")]
+    pub old_shares: Option<String>,
     /// Who keeps the parcel of this node, or how far a restored one is with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,

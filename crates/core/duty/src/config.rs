@@ -60,37 +60,37 @@ pub struct ValidatorConfig {
     /// Where its fees go.
     pub fee_recipient: Address,
     /// Where they went before, each with the last epoch in which a block may still pay it.
-    pub former_recipients: Vec<(Address, Epoch)>,
+    pub previous_recipients: Vec<(Address, Epoch)>,
 }
 
 /// Full epochs in which a former fee recipient stays valid. Nodes and beacon nodes switch at different moments, and builders receive the
 /// recipient up to an epoch ahead.
-const FORMER_RECIPIENT_EPOCHS: u64 = 2;
+const PREVIOUS_RECIPIENT_EPOCHS: u64 = 2;
 
 impl ValidatorConfig {
     /// A validator whose fee recipient has not changed.
     pub fn paying(fee_recipient: Address) -> ValidatorConfig {
-        ValidatorConfig { fee_recipient, former_recipients: Vec::new() }
+        ValidatorConfig { fee_recipient, previous_recipients: Vec::new() }
     }
 
     /// Changes the fee recipient in that epoch.
     pub fn change_to(&mut self, fee_recipient: Address, epoch: Epoch) {
-        let former = std::mem::replace(&mut self.fee_recipient, fee_recipient);
-        self.former_recipients.push((former, Epoch(epoch.0.saturating_add(FORMER_RECIPIENT_EPOCHS))));
-        self.former_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
+        let previous = std::mem::replace(&mut self.fee_recipient, fee_recipient);
+        self.previous_recipients.push((previous, Epoch(epoch.0.saturating_add(PREVIOUS_RECIPIENT_EPOCHS))));
+        self.previous_recipients.retain(|(address, last)| *address != fee_recipient && *last >= epoch);
     }
 
     /// Lets blocks pay this address until the end of that epoch, because published proposer preferences name it.
     pub fn honour(&mut self, published: Address, epoch: Epoch) {
         if !self.recipients_in(epoch).contains(&published) {
-            self.former_recipients.push((published, epoch));
+            self.previous_recipients.push((published, epoch));
         }
     }
 
     /// The addresses that a block of the epoch may pay.
     pub fn recipients_in(&self, epoch: Epoch) -> Vec<Address> {
-        let former = self.former_recipients.iter().filter(|(_, last)| *last >= epoch);
-        former.map(|(address, _)| *address).chain([self.fee_recipient]).collect()
+        let previous = self.previous_recipients.iter().filter(|(_, last)| *last >= epoch);
+        previous.map(|(address, _)| *address).chain([self.fee_recipient]).collect()
     }
 }
 

@@ -401,12 +401,12 @@ impl Gathered {
     }
 
     fn set_complete(&mut self, complete: &Complete) {
-        let former = self
+        let previous = self
             .complete
             .replace(Box::new(complete.clone()))
-            .map(|former| Arc::new((former.root, former.signed)));
+            .map(|previous| Arc::new((previous.root, previous.signed)));
         for stored in &mut self.partials {
-            let message = stored.message.take().or_else(|| former.clone());
+            let message = stored.message.take().or_else(|| previous.clone());
             stored.message = message
                 .filter(|message| !are_alike((message.0, &message.1), (complete.root, &complete.signed)));
         }

@@ -197,8 +197,8 @@ impl Schedule {
             sync_members: duties.sync_members.into_iter().map(member).collect(),
             payload_committee,
         };
-        if let Some(former) = self.epochs.remove(&duties.epoch) {
-            resolved.complete_with(former);
+        if let Some(previous) = self.epochs.remove(&duties.epoch) {
+            resolved.complete_with(previous);
         }
         self.epochs.insert(duties.epoch, resolved);
         self.quiet_until = None;
@@ -274,7 +274,7 @@ impl Schedule {
     fn ask_again_for_payload_committee(&mut self, window: &Window, head_slot: Slot) {
         let epoch = window.spec().epoch_of(head_slot);
         let Some(resolved) = self.epochs.get(&epoch) else { return };
-        let is_later = self.head.is_none_or(|former| former.slot < head_slot);
+        let is_later = self.head.is_none_or(|previous| previous.slot < head_slot);
         if is_later && resolved.unknown.contains(&DutyKind::PayloadAttestation) {
             self.asked.remove(&epoch);
         }

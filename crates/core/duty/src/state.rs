@@ -148,12 +148,12 @@ impl DutyState {
 
     /// Gives the duty to this seat in place of the one that was expected and has not done it; false when there is no such seat.
     pub(crate) fn reassign(&mut self, assignment: Assignment) -> bool {
-        let Some(former) = self.expected.first_entry() else { return false };
-        let is_done = *former.get();
+        let Some(previous) = self.expected.first_entry() else { return false };
+        let is_done = *previous.get();
         if is_done {
             return false;
         }
-        former.remove();
+        previous.remove();
         self.expect(assignment)
     }
 

@@ -306,11 +306,11 @@ impl Ends {
 
     /// Whether `announced` matches the key shares of an earlier cluster lock. A match does not prove that the shares were replaced: adding
     /// validators makes a new lock, but keeps the existing shares.
-    pub fn are_former_shares(&self, announced: SharesTag) -> bool {
+    pub fn are_old_shares(&self, announced: SharesTag) -> bool {
         // The first lock is the present one.
-        let former_locks = &self.locks[1..];
+        let previous_locks = &self.locks[1..];
         // A peer identifies its key shares by their hash, but announces only the first bytes of that hash.
-        former_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
+        previous_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
     /// Signs a report that the present lock was replaced by the change in `end`.

@@ -112,7 +112,7 @@ impl Lifecycle {
         self.note_replacement(facts, &mut step);
         self.maintain_parcels(facts, &mut step);
         self.forget_secret_when_restored(facts, &mut step);
-        self.delete_former_shares_when_safe(facts, &mut step);
+        self.delete_old_shares_when_safe(facts, &mut step);
         match (&facts.disk.next, step.findings.shares.clone()) {
             (_, SharesState::Removed(last)) => self.leave_after(last, facts, &mut step),
             (Some(next), _) => self.follow_next_lock(next, facts, &mut step),
@@ -180,8 +180,8 @@ impl Lifecycle {
         if let Some(peer_shares) = differing_shares(operator, facts.disk) {
             // `facts.ends` lists this node's earlier locks. A match with the key shares of one of those locks is enough. No proof of a
             // replacement is needed.
-            if facts.ends.are_former_shares(peer_shares) {
-                return PeerLock::FormerShares;
+            if facts.ends.are_old_shares(peer_shares) {
+                return PeerLock::OldShares;
             }
             return PeerLock::OtherShares;
         }
@@ -208,7 +208,7 @@ impl Lifecycle {
                 PeerLock::Same => {
                     self.differing.remove(&peer);
                 }
-                PeerLock::Other | PeerLock::FormerShares | PeerLock::OtherShares => {
+                PeerLock::Other | PeerLock::OldShares | PeerLock::OtherShares => {
                     self.differing.entry(peer).or_insert(current_slot);
                 }
             }

@@ -30,26 +30,26 @@
 #![forbid(unsafe_code)]
 
 mod error;
-mod former;
 mod handover;
 mod history;
 mod interchange;
 mod ledger;
 mod permit;
 mod present;
+mod previous;
 mod record;
 mod rejection;
 mod request;
 mod store;
 
 pub use error::{Error, StoreError};
-pub use former::FormerSignatures;
 pub use handover::{Handover, HandoverChange};
 pub use history::{RETAINED_BLOCKS, RETAINED_VOTES};
 pub use interchange::{Interchange, Metadata, SignedAttestation, SignedBlock, ValidatorHistory};
 pub use ledger::{Conflict, Imported, Inherited, Ledger, Strategy};
 pub use permit::Permit;
 pub use present::Present;
+pub use previous::PreviousSignatures;
 pub use record::{AttestationEpochs, Behind, Floor, Record, Watermark};
 pub use rejection::Rejection;
 pub use request::{DutyId, Item, Kind, Request, Signable};

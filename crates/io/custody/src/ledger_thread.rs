@@ -13,7 +13,7 @@ use std::time::{Instant, SystemTime};
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use slashing::{
-    AttestationEpochs, Behind, Error, FormerSignatures, Handover, Inherited, Ledger, Permit, Present,
+    AttestationEpochs, Behind, Error, Handover, Inherited, Ledger, Permit, Present, PreviousSignatures,
     Rejection, Request, Store, Watermark,
 };
 use tokio::sync::{mpsc, oneshot};
@@ -334,7 +334,7 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
 fn cap_at_one_epoch_ahead(mark: Watermark, present: Present) -> Watermark {
     let one_epoch_ahead = Slot(present.slot.0.saturating_add(present.slots_per_epoch));
     // The highest target epoch and block slot that an honest node can have signed by `one_epoch_ahead`.
-    let limits = FormerSignatures::by(one_epoch_ahead, present.slots_per_epoch);
+    let limits = PreviousSignatures::by(one_epoch_ahead, present.slots_per_epoch);
     let cap_epochs = |epochs: AttestationEpochs| AttestationEpochs {
         source: epochs.source.min(limits.last_target()),
         target: epochs.target.min(limits.last_target()),

@@ -64,7 +64,7 @@ pub struct RemoteSigner {
 struct Listed {
     shares: BTreeSet<GroupKey>,
     /// Those of the list before. A signer that reloads its keys lists none for a moment, so only two lists in a row take a share away.
-    former_shares: BTreeSet<GroupKey>,
+    previous_shares: BTreeSet<GroupKey>,
     whole_keys: BTreeSet<GroupKey>,
 }
 
@@ -159,7 +159,7 @@ impl RemoteSigner {
         let whole_key = whole_keys.first().copied();
 
         let mut listed = self.listed.write();
-        *listed = Listed { shares: found.clone(), former_shares: &listed.shares - &whole_keys, whole_keys };
+        *listed = Listed { shares: found.clone(), previous_shares: &listed.shares - &whole_keys, whole_keys };
         match whole_key {
             Some(key) => Err(SignerError::WholeKey { signer: self.connection.signer.clone(), key }),
             None => Ok(RemoteKeys { found, missing }),
@@ -221,7 +221,7 @@ impl Signer for RemoteSigner {
 
     fn validators(&self) -> BTreeSet<GroupKey> {
         let listed = self.listed.read();
-        &listed.shares | &listed.former_shares
+        &listed.shares | &listed.previous_shares
     }
 
     fn is_remote(&self) -> bool {

@@ -1,6 +1,6 @@
 //! `phalanx keys`: changes how keystores are protected, and deletes the keystores of former key shares.
 
-mod former;
+mod old_shares;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -20,7 +20,7 @@ pub(crate) fn run(keys: Keys, settings: &Settings) -> anyhow::Result<ExitCode> {
     match &keys {
         Keys::Encrypt(encrypt) => protect(&encrypt.place, Some(encrypt), settings),
         Keys::PasswordFiles(place) => protect(place, None, settings),
-        Keys::DropFormer(arguments) => former::drop(arguments),
+        Keys::DropFormer(arguments) => old_shares::drop(arguments),
     }
 }
 
@@ -57,7 +57,7 @@ fn protect(
             // Convert the keystores of former locks first. If the command is interrupted, the current keystores still have the old
             // passphrase. So the operator can run the same command again.
             if settings.is_own_keystores(from) {
-                convert_former_keystores(place, old.as_ref(), new.as_ref())?;
+                convert_old_keystores(place, old.as_ref(), new.as_ref())?;
             }
             let count = convert(from, old.as_ref(), new.as_ref())?;
             if settings.is_own_keystores(from) {
@@ -82,12 +82,12 @@ fn convert_separately_hint(directory: &Path) -> String {
 
 /// Re-encrypts the keystores of the node's former cluster locks. Call this before converting the current keystores. A failure here then
 /// leaves the current keystores unchanged.
-fn convert_former_keystores(
+fn convert_old_keystores(
     place: &KeysPlace,
     old: Option<&Passphrase>,
     new: Option<&Passphrase>,
 ) -> anyhow::Result<()> {
-    for directory in former::directories(&place.node)? {
+    for directory in old_shares::directories(&place.node)? {
         convert(&directory, old, new).with_context(|| convert_separately_hint(&directory))?;
         eprintln!("Converted the old keystores in {}.", directory.display());
     }

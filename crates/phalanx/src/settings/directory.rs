@@ -21,7 +21,7 @@ struct Directory {
     /// The `data-dir` that was given. It may be another one than the lock's.
     named: Option<PathBuf>,
     /// Where earlier releases looked for every file that was not named.
-    former: Option<PathBuf>,
+    legacy: Option<PathBuf>,
     /// Whether the lock or the key was named.
     has_named_files: bool,
     /// Whether the operator has gone into it or pointed at it.
@@ -36,7 +36,7 @@ impl Directory {
     }
 
     fn other_places(&self) -> impl Iterator<Item = &PathBuf> {
-        self.named.iter().chain(&self.former)
+        self.named.iter().chain(&self.legacy)
     }
 
     /// Whether it has a cluster that `phalanx up` has not made.
@@ -94,14 +94,14 @@ impl Settings {
             is_same(named.value.as_ref(), &path) && (named.origin == Origin::Flag || is_only_way)
         };
         let is_chosen = is_same(&path, Path::new(".")) || self.get("data-dir").is_some_and(is_pointed_at);
-        let former = if named.is_none() || names_lock { Some(PathBuf::from(DEFAULT)) } else { None };
+        let legacy = if named.is_none() || names_lock { Some(PathBuf::from(DEFAULT)) } else { None };
         let has_named_files = names_lock || self.get("private-key-file").is_some();
         if named.as_ref() != Some(&path) {
             self.remove("data-dir");
         }
         self.set_default("data-dir", &path);
         self.set_default("lock-file", &path.join(names::LOCK));
-        Ok(Directory { path, named, former, has_named_files, is_chosen })
+        Ok(Directory { path, named, legacy, has_named_files, is_chosen })
     }
 
     /// Reads `phalanx.toml` in the node's directory. In the current directory it is a configuration file like any other.

@@ -300,13 +300,13 @@ fn a_file_that_is_older_than_what_the_node_pays_does_not_give_the_fee_recipient(
 
 #[test]
 fn a_return_to_a_former_fee_recipient_with_another_gas_limit_needs_a_yes_whatever_the_file_says() {
-    const FORMER: &str = "0x3333333333333333333333333333333333333333";
+    const PREVIOUS: &str = "0x3333333333333333333333333333333333333333";
     let scene = Scene::new();
     scene.change(&["--all", "--fee-recipient", NEW]);
     let (key, _) = keys(&scene.node(0), 0);
-    let paid = serde_json::json!([{ "pubkey": key, "fee_recipient": NEW, "former": [[FORMER, "1"]] }]);
+    let paid = serde_json::json!([{ "pubkey": key, "fee_recipient": NEW, "former": [[PREVIOUS, "1"]] }]);
     fs::write(scene.node(0).join("former-fee-recipients.json"), paid.to_string()).expect("written");
-    for (address, as_of) in [(ADDRESS, None), (FORMER, None), (ADDRESS, Some(u64::MAX))] {
+    for (address, as_of) in [(ADDRESS, None), (PREVIOUS, None), (ADDRESS, Some(u64::MAX))] {
         (0..2).for_each(|node| fs::remove_file(scene.file(node)).expect("removed"));
         // Earlier releases write this file for a change of the gas limit alone.
         scene

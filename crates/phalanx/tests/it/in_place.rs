@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     /// The directory of the node's only former lock.
-    fn former(&self, node: usize) -> PathBuf {
+    fn previous_lock_directory(&self, node: usize) -> PathBuf {
         let mut all =
             std::fs::read_dir(self.directory(node).join("former-locks")).expect("it is there").flatten();
         all.next().expect("one lock").path()
@@ -165,7 +165,7 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     leaving.wait_for("you are leaving the cluster");
     assert_eq!(leaving.ended(), Some(0));
     assert_eq!(keystores(&cluster.directory(1)), [""; 0]);
-    let kept = cluster.former(1);
+    let kept = cluster.previous_lock_directory(1);
     assert_eq!(keystores(&kept).len(), 2);
     cluster.at(1, &["keys", "drop-former"]).refused(&["--yes"]);
     let said = cluster.at(1, &["keys", "drop-former", "--yes"]).well().stdout;
@@ -184,7 +184,7 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     assert_eq!(cluster.lock(2)["cluster_definition"]["operators"].as_array().map(Vec::len), Some(3));
     assert!(keystores(&cluster.directory(2)).iter().all(|share| !old_shares.contains(share)));
     cluster.at(2, &["keys", "drop-former", "--yes"]).refused(&["Run `phalanx backup` first"]);
-    let lock = cluster.former(2).join("../../cluster-lock.json");
+    let lock = cluster.previous_lock_directory(2).join("../../cluster-lock.json");
     let hash =
         serde_json::from_slice::<Value>(&std::fs::read(&lock).expect("read")).expect("JSON")["lock_hash"]
             .take();
@@ -201,7 +201,7 @@ fn fees_an_operator_less_and_an_exit_are_carried_out_by_nodes_that_are_killed_me
     let flag = format!("--validator-keys-dir={}", elsewhere.display());
     cluster.at(2, &["keys", "drop-former", "--yes", &flag]).refused(&["Run `phalanx backup` again"]);
     std::fs::rename(&elsewhere, &usual).expect("moved");
-    assert_eq!(keystores(&cluster.former(2)), old_shares);
+    assert_eq!(keystores(&cluster.previous_lock_directory(2)), old_shares);
     assert!(cluster.at(3, &["fee-recipient", "list"]).well().stdout.contains(OTHER_ADDRESS));
     let switched_in = cluster.verdict()["epoch"].as_u64();
     let has_attested =
@@ -306,12 +306,12 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
         let mut own = files.filter(|file| file.file_name().to_string_lossy().starts_with("operator3-"));
         own.next().and_then(|file| std::fs::read(file.path()).ok())
     };
-    let former = parcel(0).expect("a peer keeps it");
+    let previous = parcel(0).expect("a peer keeps it");
     std::fs::remove_file(cluster.place.path().join("3.backup")).expect("it was there");
     cluster.with_backup_and(3, &["backup", "--only-this"]);
     cluster.lose_disk_and_restore(3);
     let _moved = cluster.start(3);
-    wait_until(|| (0..3).all(|node| parcel(node).is_some_and(|parcel| parcel != former)));
+    wait_until(|| (0..3).all(|node| parcel(node).is_some_and(|parcel| parcel != previous)));
 }
 
 #[test]

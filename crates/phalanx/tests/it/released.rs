@@ -70,7 +70,8 @@ fn recordings_of_every_release_are_replayed() {
 fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
     let place = copy_of("8878174");
     let path = |name: &str| place.path().join(name);
-    let (history, former) = (json(&path("exported-history.json")), json(&path("former-fee-recipients.json")));
+    let (history, previous) =
+        (json(&path("exported-history.json")), json(&path("former-fee-recipients.json")));
     // The chain is about to begin, so that nothing in the directory is out of date.
     let genesis = Genesis {
         genesis_time: SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs() + 1,
@@ -94,7 +95,7 @@ fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
     let ledger = fs::read(path("slashing-ledger.sqlite")).expect("it is there");
     assert_eq!(ledger[60..64], [0, 0, 0, 1], "the schema version is still the one that the release opens");
     assert_eq!(run(["fee-recipient", "list", &lock]).well().stdout.matches(&"22".repeat(20)).count(), 2);
-    assert_eq!(json(&path("former-fee-recipients.json")), former);
+    assert_eq!(json(&path("former-fee-recipients.json")), previous);
     let witness = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples/8878174/witness.json");
     assert_eq!(json(&path("witness.json"))["peers"], json(&witness)["peers"]);
 

@@ -124,7 +124,7 @@ struct Run {
     /// Last, so that it is removed after the nodes have stopped.
     files: Files,
     /// Files of replaced clusters. The first directory contains those of later clusters.
-    former: Vec<Files>,
+    previous: Vec<Files>,
 }
 
 impl Run {
@@ -187,7 +187,7 @@ impl Run {
             replacement: None,
             _relay: relay,
             files,
-            former: Vec::new(),
+            previous: Vec::new(),
         })
     }
 
@@ -215,7 +215,7 @@ impl Run {
             format!("a program connected to {address} and bypassed the simulated network links, so this run's timings and byte counts are \
                  invalid")
         }));
-        if options.replace.is_some() && self.former.is_empty() && finished.is_some() {
+        if options.replace.is_some() && self.previous.is_empty() && finished.is_some() {
             problems.push(
                 "no operator was replaced: the new key shares were not active by the last slot".to_owned(),
             );
@@ -380,7 +380,7 @@ impl Run {
                 // The old nodes have no more duties.
                 std::mem::replace(&mut self.signing, next.signing).stop().await;
                 std::mem::replace(&mut self.nodes, next.nodes).kill_all().await;
-                self.former.push(std::mem::replace(&mut self.files, next.files));
+                self.previous.push(std::mem::replace(&mut self.files, next.files));
                 progress(Progress::TakenOver);
             }
             Some(held @ Replacement::Ceremony(_)) => {

@@ -456,8 +456,8 @@ fn harmless(text: &str) -> String {
 
 /// The name in a row that has an operator's name and position after its first column. Another one may have a former operator's number.
 fn name(row: &Row<'_>) -> rusqlite::Result<String> {
-    let former = if optional(row, 2)?.is_none() { "former " } else { "" };
-    Ok(format!("{former}{}", text(row, 1)?))
+    let previous = if optional(row, 2)?.is_none() { "former " } else { "" };
+    Ok(format!("{previous}{}", text(row, 1)?))
 }
 
 /// The sums in a row that has them after two other columns.

@@ -36,7 +36,7 @@ use reconfiguration::lifecycle::KEPT_EPOCHS;
 use store::chain_file::{self, ChainFile};
 use store::clock::EpochClock;
 use store::ledger_control::ControlServer;
-use store::lock_rotation::{self, FormerShares};
+use store::lock_rotation::{self, OldShares};
 use store::permissions::SecretFiles;
 use store::{backups, cluster_files, ledger_setup, names, recovery};
 use tokio::sync::watch;
@@ -184,7 +184,7 @@ impl Keeper {
                 block_in_place(|| self.seal(&recipients)).map(Answer::Parcel)
             }
             // Delete the key shares of former cluster locks.
-            Request::DeleteFormer => done(block_in_place(|| self.delete_former())),
+            Request::DeleteOldShares => done(block_in_place(|| self.delete_old_shares())),
             Request::Leave => done(block_in_place(|| {
                 let lock = self.lock()?;
                 let member = self.member()?;
@@ -413,20 +413,20 @@ impl Keeper {
     ///
     /// Before the node asks for the deletion, it also waits until its peers report their own backups. This function does not check those
     /// reports, because the keeper cannot verify them.
-    fn delete_former(&self) -> Result<(), Error> {
+    fn delete_old_shares(&self) -> Result<(), Error> {
         let data = &self.config.data;
         let lock_hash = self.member()?.lock_hash;
         let (_, clock) = self.opened()?;
         let now = clock.current_epoch();
-        let former_shares = FormerShares::all(data, lock_hash)?;
-        let is_old = |shares: &FormerShares| {
+        let old_shares = OldShares::all(data, lock_hash)?;
+        let is_old = |shares: &OldShares| {
             shares.last_epoch.is_some_and(|last| last.0.saturating_add(KEPT_EPOCHS) < now.0)
         };
-        let may_delete = backups::has_shares(data, lock_hash) && former_shares.iter().all(is_old);
+        let may_delete = backups::has_shares(data, lock_hash) && old_shares.iter().all(is_old);
         if !may_delete {
             return Err(refused(TOO_RECENT_OR_NO_BACKUP));
         }
-        Ok(former_shares.iter().try_for_each(FormerShares::delete)?)
+        Ok(old_shares.iter().try_for_each(OldShares::delete)?)
     }
 
     fn secret_files(&self) -> &SecretFiles {

@@ -62,8 +62,8 @@ impl Status {
 
     /// Replaces the result of a test for Gloas, and logs the gaps that are new.
     pub(crate) fn note_gloas_gaps(&self, test: GloasTest, gaps: &[Gap]) {
-        let former = self.update(|state| state.gloas.replace(test, gaps));
-        log_new_gaps(gaps, &former);
+        let previous = self.update(|state| state.gloas.replace(test, gaps));
+        log_new_gaps(gaps, &previous);
     }
 
     /// Takes the gaps that a real duty has shown.
@@ -112,8 +112,8 @@ fn chain_validator(validator: &Validator) -> ChainValidator {
     }
 }
 
-fn log_new_gaps(gaps: &[Gap], former: &[Gap]) {
-    for gap in gaps.iter().filter(|gap| !former.contains(gap)) {
+fn log_new_gaps(gaps: &[Gap], previous: &[Gap]) {
+    for gap in gaps.iter().filter(|gap| !previous.contains(gap)) {
         let component = gap.component().name();
         let why = gap.text();
         match gap.grade() {

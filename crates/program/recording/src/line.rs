@@ -68,7 +68,7 @@ impl Line {
             Input::FeeRecipients(changed) => {
                 let changed = changed
                     .iter()
-                    .map(|(key, one)| (key.0, one.fee_recipient, one.former_recipients.clone()));
+                    .map(|(key, one)| (key.0, one.fee_recipient, one.previous_recipients.clone()));
                 Line::FeeRecipients(changed.collect())
             }
             Input::SyncStatus { source, status } => match *status {
@@ -223,8 +223,8 @@ impl Line {
             }
             Line::Slashed(slashed) => Input::Slashed(slashed),
             Line::FeeRecipients(changed) => {
-                let validator = |(key, fee_recipient, former_recipients)| {
-                    (GroupKey(key), ValidatorConfig { fee_recipient, former_recipients })
+                let validator = |(key, fee_recipient, previous_recipients)| {
+                    (GroupKey(key), ValidatorConfig { fee_recipient, previous_recipients })
                 };
                 Input::FeeRecipients(changed.into_iter().map(validator).collect())
             }

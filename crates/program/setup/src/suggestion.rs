@@ -133,18 +133,18 @@ fn short_key(lock: &Lock, position: u32) -> String {
 /// Each builder of the `new` list with what happens to it, and then those that are removed.
 pub fn builders(present: &BuilderList, new: &BuilderList) -> Vec<String> {
     let mut lines: Vec<String> = new.builders.iter().map(|builder| describe(builder, present)).collect();
-    for former in &present.builders {
-        if new.builders.iter().all(|builder| builder.data != former.data) {
-            lines.push(format!("{} is removed", former.name()));
+    for previous in &present.builders {
+        if new.builders.iter().all(|builder| builder.data != previous.data) {
+            lines.push(format!("{} is removed", previous.name()));
         }
     }
     lines
 }
 
 fn describe(builder: &Builder, present: &BuilderList) -> String {
-    let change = match present.builders.iter().find(|former| former.data == builder.data) {
+    let change = match present.builders.iter().find(|previous| previous.data == builder.data) {
         None => "is new",
-        Some(former) if former == builder => "is unchanged",
+        Some(previous) if previous == builder => "is unchanged",
         Some(_) => "changes",
     };
     let mut text = format!("{} {change}:\n  address  {}", builder.name(), builder.url);

@@ -334,7 +334,7 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
     }
     let overwrite = || {
         let file = fs::OpenOptions::new().write(true).open(path)?;
-        let former = fs::read(path)?;
+        let previous = fs::read(path)?;
         // Truncate only after the write, so that the file is never empty and keeps its disk blocks. If the write fails, the former content
         // can then be put back even on a full disk.
         let put = |bytes: &[u8]| {
@@ -344,7 +344,7 @@ pub(crate) fn overwrite_instead(path: &Path, bytes: &[u8], cause: io::Error) -> 
         };
         let result = put(bytes);
         if result.is_err() {
-            let _ = put(&former);
+            let _ = put(&previous);
         }
         result
     };

@@ -57,7 +57,7 @@ pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
 /// Returns the ceremonies that the node has given up, each with the directory that keeps its files.
 pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
     // A directory or an entry that cannot be read is skipped.
-    let listing = fs::read_dir(data.path(names::FORMER_LOCKS)).ok();
+    let listing = fs::read_dir(data.path(names::PREVIOUS_LOCKS)).ok();
     let entries = listing.into_iter().flat_map(|entries| entries.filter_map(Result::ok));
     // The archive has directories for former locks and for abandoned ceremonies. Only ceremonies have a file with a suggestion ID, so skip
     // directories without that file.
@@ -101,13 +101,13 @@ pub fn note_void_for_older_releases(data: &DataDirectory, ends: &Ends) -> Result
         let existing = abandoned(data).find(|(ceremony, _)| ceremony == id).map(|(_, path)| path);
         // After a restore, the directory of the abandoned ceremony is missing. In that case, create a new directory for the marker file.
         let ceremony_directory =
-            existing.unwrap_or_else(|| data.path(names::FORMER_LOCKS).join(format!("abandoned-{id}-void")));
+            existing.unwrap_or_else(|| data.path(names::PREVIOUS_LOCKS).join(format!("abandoned-{id}-void")));
         if ceremony_directory.join(VOID).exists() {
             continue;
         }
         fs::create_dir_all(&ceremony_directory)
             .map_err(|cause| Error::Write { path: ceremony_directory.clone(), cause })?;
-        directory::give_to_owner_of_parent(&data.path(names::FORMER_LOCKS));
+        directory::give_to_owner_of_parent(&data.path(names::PREVIOUS_LOCKS));
         directory::give_to_owner_of_parent(&ceremony_directory);
         directory::replace_file(
             &ceremony_directory.join(names::SUGGESTION),

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | this one | the registrations that the operators have signed since the cluster was made |
 //! | `registrations` | the registrations in the cluster lock, and the newer ones that are in effect |
-//! | [`former`] | how long a former fee recipient is still accepted |
+//! | [`previous`] | how long a former fee recipient is still accepted |
 //! | `proposer_preferences` | the proposer preferences that were published (Gloas) |
 //!
 //! This module has no tasks and makes no requests. The code that follows changes of the fees in a running node is in `node::fees`.
@@ -14,7 +14,7 @@
 //!
 //! The file of these newer registrations has Charon's format and name, and both programs read and write it.
 
-pub mod former;
+pub mod previous;
 mod proposer_preferences;
 mod registrations;
 
@@ -183,9 +183,9 @@ pub struct LastPaid {
 /// if its recipient was changed after the cluster's creation.
 pub fn last_paid(data: &DataDirectory) -> LastPaid {
     // Despite its name, the file of former fee recipients also lists the most recent ones.
-    let path = former::path(data);
+    let path = previous::path(data);
     let written_at = std::fs::metadata(&path).and_then(|file| file.modified()).ok();
-    LastPaid { validators: former::read(&path), noted: written_at }
+    LastPaid { validators: previous::read(&path), noted: written_at }
 }
 
 /// Returns the newest registration of each validator. If two have the same timestamp, the first wins.

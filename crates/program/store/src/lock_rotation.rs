@@ -11,8 +11,8 @@
 //!     switching                  the switch has begun, and has to be finished before the node runs
 //! ```
 
-mod former;
 mod keystore_index;
+mod old_shares;
 mod switch;
 
 use std::collections::BTreeSet;
@@ -28,8 +28,8 @@ use eth::{Epoch, PublicKeyBytes, Root};
 use reconfiguration::Id;
 use serde::{Deserialize, Serialize};
 
-pub use self::former::FormerShares;
 use self::keystore_index::KeystoreIndex;
+pub use self::old_shares::OldShares;
 use crate::cluster_files::MembershipConfig;
 use crate::directory::{NodeFiles, replace_file, sync_directory, write_node};
 use crate::exits::ExitStore;
@@ -37,7 +37,7 @@ use crate::names::SUGGESTION;
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
 /// The name of the file with a copy of the lock that is being replaced.
-pub const FORMER_LOCK: &str = "former-lock.json";
+pub const PREVIOUS_LOCK: &str = "former-lock.json";
 /// The directory with the ceremony's result.
 pub const OUTPUT: &str = "node";
 const RECOVERED: &str = "recovered";
@@ -191,7 +191,7 @@ impl LockRotation {
     /// The files cannot be written.
     pub fn begin(&self, id: Id, lock: &Lock) -> Result<(), Error> {
         make_directory(&self.directory)?;
-        replace_file(&self.directory.join(FORMER_LOCK), &lock.to_json(), 0o644)?;
+        replace_file(&self.directory.join(PREVIOUS_LOCK), &lock.to_json(), 0o644)?;
         replace_file(&self.directory.join(SUGGESTION), id.0.to_string().as_bytes(), 0o644)
     }
 
@@ -264,7 +264,7 @@ impl LockRotation {
     /// # Errors
     /// The directory cannot be moved.
     pub fn abandon(&self, id: Id) -> Result<PathBuf, Error> {
-        let archive = self.directory.with_file_name(names::FORMER_LOCKS);
+        let archive = self.directory.with_file_name(names::PREVIOUS_LOCKS);
         make_directory(&archive)?;
         let mut numbered_paths = (1_u32..).map(|number| archive.join(format!("abandoned-{id}-{number}")));
         let first_free_path = numbered_paths.find(|path| !path.exists());
@@ -292,7 +292,7 @@ impl LockRotation {
             if archived.next_lock()?.is_none() {
                 continue;
             }
-            let replaced = cluster_files::load_lock(&archived.directory.join(FORMER_LOCK))?;
+            let replaced = cluster_files::load_lock(&archived.directory.join(PREVIOUS_LOCK))?;
             if replaced.lock_hash == present.lock_hash {
                 rename_if_there(&archived.directory, &self.directory)?;
                 sync_parent(&self.directory)?;
@@ -344,7 +344,7 @@ impl LockRotation {
 /// The marker file `left-cluster` cannot be written, or the keystores cannot be moved.
 pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(), Error> {
     replace_file(&paths.data.path(names::LEFT), lock.lock_hash.to_string().as_bytes(), 0o644)?;
-    former::discard_key_cache(&paths.data);
+    old_shares::discard_key_cache(&paths.data);
     if !paths.keystores.exists() {
         return Ok(());
     }
@@ -352,7 +352,7 @@ pub fn leave(paths: &NodePaths, lock: &Lock, node: &NodePublicKey) -> Result<(),
     let archive_directory = archive(&paths.data, lock)?;
     // Pass no last epoch, so that the archive is never deleted automatically.
     let last_epoch = None;
-    former::archive_keystores(
+    old_shares::archive_keystores(
         &KeystoreIndex::read(&paths.keystores)?,
         &shares,
         &archive_directory,
@@ -417,15 +417,15 @@ impl UnusedSharesMarker {
 }
 
 /// Returns the directory in which the former lock with this hash is archived.
-pub fn former_directory(data: &DataDirectory, lock_hash: Root) -> PathBuf {
-    data.path(names::FORMER_LOCKS).join(Id(lock_hash).to_string())
+pub fn archive_directory(data: &DataDirectory, lock_hash: Root) -> PathBuf {
+    data.path(names::PREVIOUS_LOCKS).join(Id(lock_hash).to_string())
 }
 
 /// Copies a former lock into a new archive directory, and returns the directory's path.
-fn archive(data: &DataDirectory, former: &Lock) -> Result<PathBuf, Error> {
-    let archive = former_directory(data, former.lock_hash);
+fn archive(data: &DataDirectory, previous: &Lock) -> Result<PathBuf, Error> {
+    let archive = archive_directory(data, previous.lock_hash);
     make_directory(&archive)?;
-    replace_file(&archive.join(names::LOCK), &former.to_json(), 0o444)?;
+    replace_file(&archive.join(names::LOCK), &previous.to_json(), 0o444)?;
     Ok(archive)
 }
 

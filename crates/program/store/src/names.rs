@@ -78,7 +78,7 @@ table! {
     pub LEARNED_ADDRESSES = "learned-addresses.json":
         place: Ledger, shape: File, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The directory with the former cluster locks and their ledgers. It also keeps their keystores for a time.
-    pub FORMER_LOCKS = "former-locks":
+    pub PREVIOUS_LOCKS = "former-locks":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
     /// Proof that one of this node's cluster locks was replaced. The proof consists of reports signed by the operators.
     pub ENDS = "lock-ends.json":
@@ -160,7 +160,7 @@ table! {
     pub(crate) SELECTIONS = "selections":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Replaced, access: Write;
     /// For each former fee recipient, the end of its grace period. Until then, the node still accepts blocks that pay that recipient.
-    pub FORMER_FEE_RECIPIENTS = "former-fee-recipients.json":
+    pub PREVIOUS_FEE_RECIPIENTS = "former-fee-recipients.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 1), switch: Stays, access: Write,
         damaged: "the node may reject blocks shortly after a fee recipient change";
     /// The builders on which the operators have agreed (Gloas).

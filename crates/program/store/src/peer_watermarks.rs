@@ -71,13 +71,13 @@ impl WatermarkFile {
 
     /// Renumbers the peers in the file of peer watermarks, because the next lock may list the operators in different positions. The
     /// watermarks of operators that have left are dropped. Does nothing unless the file belongs to the former lock.
-    pub(crate) fn carry_over(data: &DataDirectory, former: &cluster::Lock, next: &cluster::Lock) {
-        let file = WatermarkFile::of(data, former.lock_hash);
+    pub(crate) fn carry_over(data: &DataDirectory, previous: &cluster::Lock, next: &cluster::Lock) {
+        let file = WatermarkFile::of(data, previous.lock_hash);
         let Ok(content) = file.read() else { return };
-        if content.lock_hash != former.lock_hash {
+        if content.lock_hash != previous.lock_hash {
             return;
         }
-        let operators = former.operators().unwrap_or_default();
+        let operators = previous.operators().unwrap_or_default();
         let new_position = |peer: PeerIndex| {
             let operator = operators.get(usize::from(peer.0))?;
             let share = next.share_index(&operator.public_key).ok()?;

@@ -5,7 +5,7 @@ use model::{
     EPOCH, StartMessage as Message, StartMistake, StartProperty, StartScope, explore_start,
     may_sign_after_start,
 };
-use slashing::{FormerSignatures, Signable};
+use slashing::{PreviousSignatures, Signable};
 
 fn scope(has_faults: bool, wrong_clock: i8) -> StartScope {
     StartScope { has_faults, wrong_clock, mistake: None }
@@ -50,7 +50,7 @@ fn each_wrong_rule_is_found() {
 #[test]
 fn the_core_signs_after_a_start_what_the_model_does() {
     for began in 0..8 {
-        let former = FormerSignatures::by(Slot(began.into()), EPOCH.into());
+        let previous = PreviousSignatures::by(Slot(began.into()), EPOCH.into());
         let votes =
             (0..7).flat_map(|target| (0..=target).map(move |source| Message::Vote { source, target }));
         for message in votes.chain((0..12).map(|slot| Message::Block { slot })) {
@@ -60,7 +60,7 @@ fn the_core_signs_after_a_start_what_the_model_does() {
                 }
                 Message::Block { slot } => Signable::Block { slot: Slot(slot.into()) },
             };
-            assert_eq!(former.allow(what), may_sign_after_start(began, message), "{began}: {message:?}");
+            assert_eq!(previous.allow(what), may_sign_after_start(began, message), "{began}: {message:?}");
         }
     }
 }

@@ -25,7 +25,7 @@ pub(super) enum Lie {
     /// Sends statements again.
     Replays,
     /// Sends what honest operators signed for a former lock, also under the hash of this one.
-    FormerLock,
+    PreviousLock,
     /// Declines, or says that it has failed.
     Retracts,
     /// Releases signatures that are right for some nodes, and wrong for others.
@@ -38,7 +38,7 @@ impl Lie {
     pub(super) fn draw(random: &mut Random) -> Lie {
         use Lie::*;
         let often =
-            [ApprovesAll, ApprovesAll, ApprovesAll, Forges, Replays, FormerLock, Signs, ReportsChange];
+            [ApprovesAll, ApprovesAll, ApprovesAll, Forges, Replays, PreviousLock, Signs, ReportsChange];
         let seldom = [TwoFaced, Suggests, Suggests, Retracts, Retracts, Floods];
         if random.one_in(5) { seldom[random.below(seldom.len())] } else { often[random.below(often.len())] }
     }
@@ -101,13 +101,14 @@ impl Liar<'_> {
                 forged
             }
             Lie::Replays => self.any_overheard(12),
-            Lie::FormerLock => {
+            Lie::PreviousLock => {
                 let other = self.random.below(nodes.into());
                 let key = &self.cluster.nodes[other].key;
-                let former = Statement::sign(Root([9; 32]), PeerIndex(other as u8), Body::Approval(id), key);
-                let mut relabelled = former.clone();
+                let previous =
+                    Statement::sign(Root([9; 32]), PeerIndex(other as u8), Body::Approval(id), key);
+                let mut relabelled = previous.clone();
                 relabelled.lock = self.cluster.lock.lock_hash;
-                vec![former, relabelled]
+                vec![previous, relabelled]
             }
             Lie::Retracts => {
                 let body = if self.random.one_in(2) { Body::Decline(id) } else { Body::Failure(id) };

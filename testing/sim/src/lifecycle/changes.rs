@@ -123,7 +123,7 @@ impl World {
             }
             disk.next = Some(NextDirectory {
                 lock: next,
-                former: disk.lock,
+                previous: disk.lock,
                 has_journal: true,
                 ..NextDirectory::default()
             });
@@ -174,7 +174,7 @@ impl World {
         match disk.journal {
             Some(Journal { lock: Some(lock) }) => {
                 disk.journal = None;
-                disk.next = Some(NextDirectory { lock, former: disk.lock, ..NextDirectory::default() });
+                disk.next = Some(NextDirectory { lock, previous: disk.lock, ..NextDirectory::default() });
                 let operator = disk.operator;
                 self.note(format!("operator {operator} copies lock {lock}"));
             }
@@ -230,7 +230,7 @@ impl World {
             }
         }
         if disk.next.is_none() && disk.journal.is_none() {
-            disk.next = disk.archived_next.take_if(|archived| archived.former == disk.lock);
+            disk.next = disk.archived_next.take_if(|archived| archived.previous == disk.lock);
         }
         disk.store_ends(&ends);
         *process = None;

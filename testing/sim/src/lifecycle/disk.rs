@@ -24,7 +24,7 @@ pub(super) type Exits = BTreeMap<Epoch, usize>;
 pub(super) struct NextDirectory {
     pub(super) lock: usize,
     /// The lock that it replaces. During the switch that may no longer be the disk's lock.
-    pub(super) former: usize,
+    pub(super) previous: usize,
     pub(super) is_recovered: bool,
     pub(super) is_switching: bool,
     pub(super) has_journal: bool,
@@ -59,7 +59,7 @@ pub(super) struct Disk {
     /// A next lock with added validators that a switch has archived, because the key shares seemed to be replaced.
     pub(super) archived_next: Option<NextDirectory>,
     /// The former locks whose shares the node keeps, with their last epoch.
-    pub(super) former: BTreeMap<usize, Epoch>,
+    pub(super) old_shares: BTreeMap<usize, Epoch>,
     /// By operator and lock. Their content has the numbers of the backups that open them, in place of an encryption.
     pub(super) parcels: BTreeMap<(usize, usize), Parcel>,
     /// A recipient is the number of a backup.
@@ -116,7 +116,7 @@ impl Disk {
             ends: Vec::new(),
             next: None,
             archived_next: None,
-            former: BTreeMap::new(),
+            old_shares: BTreeMap::new(),
             parcels: BTreeMap::new(),
             recovery_keys: RecoveryKeys::default(),
             secret: None,
@@ -170,7 +170,7 @@ impl Disk {
                 ..next
             }),
             archived_next: None,
-            former: BTreeMap::new(),
+            old_shares: BTreeMap::new(),
             parcels: BTreeMap::new(),
             secret: Some(number),
             is_restored: true,

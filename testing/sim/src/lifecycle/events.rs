@@ -80,8 +80,8 @@ impl World {
             let is_second = dropped.operator == kept.operator;
             // The operator keeps what only that disk has.
             if is_second {
-                let shares = dropped.former.keys().copied().chain(dropped.held_locks());
-                kept.former.extend(shares.filter(|lock| *lock < kept.lock).map(|lock| (lock, now)));
+                let shares = dropped.old_shares.keys().copied().chain(dropped.held_locks());
+                kept.old_shares.extend(shares.filter(|lock| *lock < kept.lock).map(|lock| (lock, now)));
                 std::mem::take(&mut dropped.parcels)
                     .into_iter()
                     .for_each(|(name, parcel)| _ = kept.parcels.entry(name).or_insert(parcel));

@@ -137,7 +137,7 @@ impl World {
             let (operator, lock) = (disk.operator, offered.lock.0[0].into());
             disk.next = Some(NextDirectory {
                 lock,
-                former: disk.lock,
+                previous: disk.lock,
                 is_recovered: true,
                 ..NextDirectory::default()
             });

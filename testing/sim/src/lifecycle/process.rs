@@ -125,7 +125,7 @@ impl World {
             is_ceremony_over: disk.next.iter().all(|next| !next.has_journal),
             confirmed_at: disk.confirmed.filter(|(lock, _)| *lock == disk.lock).map(|(_, time)| time),
             has_backup: disk.backed_up.contains(&disk.lock),
-            former: disk.former.values().copied().map(Some).collect(),
+            old_shares: disk.old_shares.values().copied().map(Some).collect(),
             recovery_keys: disk.recovery_keys.clone(),
             has_secret: disk.secret.is_some(),
             // The lives stop and start their nodes at any moment anyway.
@@ -220,7 +220,7 @@ impl World {
                 disk.parcels.retain(|_, parcel| parcel.label().is_kept(&all, present, next));
             }
             Action::Keys(KeyAction::ForgetSecret) => disk.secret = None,
-            Action::Keys(KeyAction::DeleteFormer) => self.destroy_former(at),
+            Action::Keys(KeyAction::DeleteOldShares) => self.destroy_old_shares(at),
             Action::Keys(KeyAction::CarryExits(exits)) => {
                 let epochs: BTreeSet<Epoch> = exits.iter().map(|(_, exit)| exit.epoch).collect();
                 let next = disk.next.as_mut().expect("exits are carried to a next lock");
@@ -244,10 +244,10 @@ impl World {
     }
 
     /// The operator follows its node's advice, and destroys its earlier backups too.
-    pub(super) fn destroy_former(&mut self, at: usize) {
+    pub(super) fn destroy_old_shares(&mut self, at: usize) {
         let disk = &mut self.machines[at].disk;
         let (operator, lock) = (disk.operator, disk.lock);
-        disk.former.clear();
+        disk.old_shares.clear();
         for backup in &mut self.backups {
             backup.take_if(|backup| backup.operator == operator && backup.own_locks().all(|own| own < lock));
         }

@@ -60,8 +60,8 @@ impl World {
         let disk = &mut self.machines[at].disk;
         let moved_away = std::mem::replace(disk, restored);
         disk.parcels = moved_away.parcels;
-        disk.former = moved_away.former;
-        disk.former.insert(lock, self.epoch);
+        disk.old_shares = moved_away.old_shares;
+        disk.old_shares.insert(lock, self.epoch);
         self.trace_restore(at, backup);
         self.start(at);
         let parcels: Vec<_> = self

@@ -122,7 +122,7 @@ impl World {
             last_epoch: self.handover(disk),
             have_shares_ended: self.stored_ends(disk).last_epoch().is_some(),
             carries_exits: switch::carries_exits(
-                self.locks[next.former].own.threshold,
+                self.locks[next.previous].own.threshold,
                 self.locks[next.lock].own.threshold,
             ),
         };
@@ -167,7 +167,9 @@ impl World {
                 disk.are_keys_watched = true;
             }
             Operation::BringKeystores => disk.keystores_of = next.lock,
-            Operation::ArchiveKeystores => disk.former.extend(last_epoch.map(|last| (next.former, last))),
+            Operation::ArchiveKeystores => {
+                disk.old_shares.extend(last_epoch.map(|last| (next.previous, last)))
+            }
             Operation::ArchiveLedger => disk.ledger_of = None,
             Operation::ReplaceSignatures if !next.are_exits_moved => {
                 next.are_exits_moved = true;
@@ -213,7 +215,7 @@ impl World {
             self.trace(at, "recover", &[]);
         }
         if self.flaw == Some(Flaw::DeletesEarly) {
-            self.destroy_former(at);
+            self.destroy_old_shares(at);
         }
     }
 }

@@ -304,12 +304,12 @@ impl World {
 
     /// What the disk's next lock says of the last epoch of the present shares.
     pub(super) fn handover(&self, disk: &Disk) -> Option<Epoch> {
-        let next = disk.next.as_ref().filter(|next| self.shares(next.lock) != self.shares(next.former))?;
+        let next = disk.next.as_ref().filter(|next| self.shares(next.lock) != self.shares(next.previous))?;
         self.generation(next.lock).last_old_epoch
     }
 
     pub(super) fn stored_ends(&self, disk: &Disk) -> Ends {
-        let lock = disk.next.as_ref().map_or(disk.lock, |next| next.former);
+        let lock = disk.next.as_ref().map_or(disk.lock, |next| next.previous);
         Ends::open(self.locks[lock].own.summary.clone(), KEYS[disk.operator].0.clone(), &disk.ends)
     }
 
@@ -337,7 +337,7 @@ impl World {
     /// A lock with more validators has all shares of the lock before it.
     pub(super) fn has_shares(&self, disk: &Disk, lock: usize) -> bool {
         disk.held_locks()
-            .chain(disk.former.keys().copied())
+            .chain(disk.old_shares.keys().copied())
             .any(|held| held >= lock && self.shares(held) == self.shares(lock))
     }
 

@@ -185,7 +185,7 @@ impl Endpoint {
             && self.head().is_some_and(|head| head.root != root);
         self.failing_since = None;
         if let Some(took_ns) = since.map(|since| now.0.saturating_sub(since.0)) {
-            self.latency_ns = Some(self.latency_ns.map_or(took_ns, |former| former.midpoint(took_ns)));
+            self.latency_ns = Some(self.latency_ns.map_or(took_ns, |previous| previous.midpoint(took_ns)));
         }
         if self.announced(root).is_none() {
             self.set_tip(root, None);

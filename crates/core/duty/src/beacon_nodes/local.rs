@@ -56,7 +56,7 @@ pub(crate) enum OtherTarget {
     /// They would name it now.
     Present,
     /// They would have named it before they had the epoch's first block.
-    Former,
+    Previous,
 }
 
 /// A node's beacon nodes.
@@ -298,7 +298,7 @@ impl LocalBeaconNodes {
             return Some(OtherTarget::Present);
         }
         if is_elected(&|endpoint| endpoint.had_as_target(checkpoints.target, &self.window)) {
-            return Some(OtherTarget::Former);
+            return Some(OtherTarget::Previous);
         }
         None
     }

@@ -210,7 +210,7 @@ impl Engine {
         }
         let is_on_own_chain = match self.beacon.local.other_target(checkpoints, self.now) {
             Some(OtherTarget::Present) => true,
-            Some(OtherTarget::Former) => agreement.values.is_backed_by_quorum(&value.hash),
+            Some(OtherTarget::Previous) => agreement.values.is_backed_by_quorum(&value.hash),
             None => false,
         };
         is_on_own_chain

@@ -13,7 +13,7 @@
 //!
 //! A signature can be *lost*: missing from both the ledger and the claims. A lost signature is older than this process. If an honest peer
 //! has received all our messages since time T, a lost signature is also older than T. The node takes T or the start of this process,
-//! whichever is earlier. [`FormerSignatures`] converts that time to an epoch and a slot. The node signs only for later epochs and slots.
+//! whichever is earlier. [`PreviousSignatures`] converts that time to an epoch and a slot. The node signs only for later epochs and slots.
 
 mod claims;
 mod clearance;
@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cluster::GroupKey;
 use eth::{Epoch, Slot};
 use qbft::{PeerIndex, Time};
-use slashing::{Behind, FormerSignatures, Watermark};
+use slashing::{Behind, PreviousSignatures, Watermark};
 
 pub(crate) use self::clearance::{ChainTime, Clearance};
 use self::floor_write::FloorWrite;
@@ -74,7 +74,7 @@ pub(crate) struct Trust {
     /// for signing.
     is_disputed: bool,
     /// The highest epoch and slot of any signature that the ledger may have lost. `None` while these are unknown.
-    lost_bound: Option<FormerSignatures>,
+    lost_bound: Option<PreviousSignatures>,
     /// The floor that applies to every validator, independent of peers' claims.
     common_floor: Watermark,
     floor_write: FloorWrite,
@@ -534,13 +534,13 @@ fn exceeds_ledger(claim: &Watermarks, validator: &Behind) -> bool {
 }
 
 /// Returns the highest epoch and slot that any process of this node can have signed up to the local time `until`.
-fn highest_signable_by(until: Time, window: &Window) -> FormerSignatures {
+fn highest_signable_by(until: Time, window: &Window) -> PreviousSignatures {
     // The local clock can lag the peers' clocks by up to the tolerance, so add that much.
     let own_lag_ns = clocks::tolerance_ns(window);
     // An earlier process's clock might have been ahead. Allow a twelfth of a slot (1 s on mainnet).
     let signer_lead_ns = window.slot_ns() / 12;
     let latest_slot = window.slot_at(after(until, own_lag_ns + signer_lead_ns));
-    FormerSignatures::by(latest_slot, window.spec().slots_per_epoch.max(1))
+    PreviousSignatures::by(latest_slot, window.spec().slots_per_epoch.max(1))
 }
 
 /// Returns the earlier of two times, ignoring a time that is `None`.

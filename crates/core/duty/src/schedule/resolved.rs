@@ -59,37 +59,37 @@ impl Resolved {
     }
 
     /// Keeps the former duties of every kind that the new response lacks.
-    pub(super) fn complete_with(&mut self, former: Resolved) {
-        let is_former = |kind| self.unknown.contains(&kind) && !former.unknown.contains(&kind);
-        let attesters = is_former(DutyKind::Attester);
-        let proposers = is_former(DutyKind::Proposer);
-        let sync_members = is_former(DutyKind::SyncMessage);
-        let payload_committee = is_former(DutyKind::PayloadAttestation);
+    pub(super) fn complete_with(&mut self, previous: Resolved) {
+        let is_previous = |kind| self.unknown.contains(&kind) && !previous.unknown.contains(&kind);
+        let attesters = is_previous(DutyKind::Attester);
+        let proposers = is_previous(DutyKind::Proposer);
+        let sync_members = is_previous(DutyKind::SyncMessage);
+        let payload_committee = is_previous(DutyKind::PayloadAttestation);
         if attesters {
-            self.attester_dependent_root = former.attester_dependent_root;
-            self.is_outdated = former.is_outdated;
-            self.superseded_root = former.superseded_root;
-            self.attesters = former.attesters;
-            self.keys = former.keys;
+            self.attester_dependent_root = previous.attester_dependent_root;
+            self.is_outdated = previous.is_outdated;
+            self.superseded_root = previous.superseded_root;
+            self.attesters = previous.attesters;
+            self.keys = previous.keys;
         }
         if proposers {
-            self.proposer_dependent_root = former.proposer_dependent_root;
-            self.proposers = former.proposers;
+            self.proposer_dependent_root = previous.proposer_dependent_root;
+            self.proposers = previous.proposers;
         }
         if sync_members {
-            self.sync_members = former.sync_members;
+            self.sync_members = previous.sync_members;
         }
         if payload_committee {
-            self.payload_committee = former.payload_committee;
+            self.payload_committee = previous.payload_committee;
         }
         let root = self.attester_dependent_root;
-        let has_same_attesters = attesters || (!root.is_zero() && root == former.attester_dependent_root);
-        self.lagged = former.lagged;
+        let has_same_attesters = attesters || (!root.is_zero() && root == previous.attester_dependent_root);
+        self.lagged = previous.lagged;
         if !has_same_attesters {
-            self.lagged.extend(former.lagging_since.map(|since| (since, self.resolved_in)));
+            self.lagged.extend(previous.lagging_since.map(|since| (since, self.resolved_in)));
         }
-        self.lagging_since = if has_same_attesters || proposers { former.lagging_since } else { None };
-        self.unknown.retain(|kind| former.unknown.contains(kind));
+        self.lagging_since = if has_same_attesters || proposers { previous.lagging_since } else { None };
+        self.unknown.retain(|kind| previous.unknown.contains(kind));
     }
 
     /// Whether the duties by which the node went in this slot had come from a lagging beacon node.

@@ -278,8 +278,8 @@ fn only_the_latest_head_is_known_without_a_question() {
         let announced = Beacon { head, ..Beacon::default() };
         node.step(sim::world::head_event(node.chain.head(Slot(10), &announced)));
     }
-    let (latest, former) = (node.vote(10, 2), node.vote(10, 1));
-    assert_eq!(node.proposed(DUTY, 1, &former).checked_blocks(), [block_root(Slot(10), 1)]);
+    let (latest, previous) = (node.vote(10, 2), node.vote(10, 1));
+    assert_eq!(node.proposed(DUTY, 1, &previous).checked_blocks(), [block_root(Slot(10), 1)]);
     let proposed = node.proposed(DUTY, 2, &latest);
     assert_eq!((proposed.checked_blocks().len(), proposed.consulted().len()), (0, 1));
 }
@@ -402,12 +402,12 @@ fn a_block_pays_the_fee_recipient_of_its_own_validator() {
 #[test]
 fn a_running_node_takes_another_fee_recipient_and_the_former_one_until_its_last_epoch() {
     let (paid, other) = (sim::world::chain::FEE_RECIPIENT, eth::Address([9; 20]));
-    for (fee_recipient, former, is_signed) in
+    for (fee_recipient, previous, is_signed) in
         [(paid, (other, 1), true), (other, (paid, 1), true), (other, (paid, 0), false)]
     {
         let mut node = Node::before(12);
-        let former_recipients = vec![(former.0, eth::Epoch(former.1))];
-        let changed = duty::ValidatorConfig { fee_recipient, former_recipients };
+        let previous_recipients = vec![(previous.0, eth::Epoch(previous.1))];
+        let changed = duty::ValidatorConfig { fee_recipient, previous_recipients };
         node.step(Input::FeeRecipients([(key(3), changed)].into()));
         node.at(12, 0);
         let value = block(&node);

@@ -29,7 +29,7 @@ pub enum PeerLock {
     /// A different lock, which may have the same key shares and differ only in its validators.
     Other,
     /// The peer is behind. Its lock still has key shares that this node no longer uses.
-    FormerShares,
+    OldShares,
     /// The peer's lock has key shares that this node has never had. They may have replaced this node's shares.
     OtherShares,
 }

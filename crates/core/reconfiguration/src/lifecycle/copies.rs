@@ -80,14 +80,14 @@ impl Lifecycle {
     }
 
     /// Deletes the former key shares once the cluster no longer needs them as a fallback. As long as they exist, they can be stolen.
-    pub(super) fn delete_former_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
-        let former_last_epochs: &[Option<Epoch>] = &facts.disk.former;
+    pub(super) fn delete_old_shares_when_safe(&self, facts: &Facts<'_>, step: &mut Step) {
+        let previous_last_epochs: &[Option<Epoch>] = &facts.disk.old_shares;
         // Former key shares must be kept for a minimum time after their last epoch. If that epoch is unknown for any of them, delete
         // nothing.
-        if former_last_epochs.iter().any(Option::is_none) {
+        if previous_last_epochs.iter().any(Option::is_none) {
             return;
         }
-        let Some(&latest_last_epoch) = former_last_epochs.iter().flatten().max() else { return };
+        let Some(&latest_last_epoch) = previous_last_epochs.iter().flatten().max() else { return };
         let current_epoch = self.epoch(facts);
         // Describes one operator as a holder of the new key shares. `Retention::assess` decides from these descriptions.
         let to_holder = |(&peer, operator): (&PeerIndex, &Operator)| {
@@ -104,7 +104,7 @@ impl Lifecycle {
         let holders = facts.operators.iter().map(to_holder).collect();
         let retention = Retention::assess(&holders, latest_last_epoch, current_epoch);
         if retention == Retention::Delete {
-            step.actions.push(Action::Keys(KeyAction::DeleteFormer));
+            step.actions.push(Action::Keys(KeyAction::DeleteOldShares));
         }
         step.findings.retention = Some(retention);
     }

@@ -83,7 +83,7 @@ pub struct Disk {
     /// Whether the latest backup has all key shares of the present lock.
     pub has_backup: bool,
     /// For each set of former key shares, the last epoch in which it could sign, if that epoch is known.
-    pub former: Vec<Option<Epoch>>,
+    pub old_shares: Vec<Option<Epoch>>,
     /// The public keys of the node's backups.
     pub recovery_keys: RecoveryKeys,
     /// Whether the node was restored from a backup and has that backup's recovery secret.

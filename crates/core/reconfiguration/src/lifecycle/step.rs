@@ -62,7 +62,7 @@ pub enum KeyAction {
     /// Make a parcel (an encrypted backup of key shares). Fields: the lock's hash, and the recovery keys to encrypt to.
     Seal(Root, Vec<String>),
     /// Delete the former key shares.
-    DeleteFormer,
+    DeleteOldShares,
     /// Delete the restored backup's recovery secret. Otherwise anyone who steals the disk could decrypt the parcels of future key shares.
     ForgetSecret,
     /// Stop, and start with the next lock.

@@ -59,7 +59,7 @@ impl Node {
                 is_ceremony_over: true,
                 confirmed_at: None,
                 has_backup: true,
-                former: Vec::new(),
+                old_shares: Vec::new(),
                 recovery_keys: RecoveryKeys::default(),
                 has_secret: false,
                 needs_restart: false,
@@ -211,20 +211,20 @@ fn a_restored_node_with_one_silent_peer_counts_no_quiet_epoch() {
 fn each_lack_of_each_operator_keeps_the_former_shares() {
     let safe = || {
         let mut node = Node::new(Markers::default());
-        node.disk.former = vec![Some(Epoch(3)), Some(Epoch(9))];
+        node.disk.old_shares = vec![Some(Epoch(3)), Some(Epoch(9))];
         (0..4).for_each(|at| node.operator(at).attested_in = Some(Epoch(264)));
         node
     };
     assert_eq!(
         (safe().actions(265), safe().actions(266)),
-        (vec![], vec![Action::Keys(KeyAction::DeleteFormer)])
+        (vec![], vec![Action::Keys(KeyAction::DeleteOldShares)])
     );
     let lacks: [fn(&mut Node, u8); 5] = [
         |node, at| node.operator(at).attested_in = Some(Epoch(263)),
         |node, at| node.operator(at).is_unable = true,
         |node, at| if at == 0 { node.disk.has_backup = false } else { node.operator(at).has_backup = false },
         |node, at| node.operator(at.max(1)).is_connected = false,
-        |node, _| node.disk.former.push(None),
+        |node, _| node.disk.old_shares.push(None),
     ];
     for (number, (lack, at)) in lacks.iter().flat_map(|lack| (0..4).map(move |at| (lack, at))).enumerate() {
         let mut node = safe();

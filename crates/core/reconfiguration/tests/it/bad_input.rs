@@ -17,15 +17,15 @@ fn suggestion(content: Content) -> Body {
 fn a_statement_holds_only_for_its_lock_its_operator_and_its_content() {
     let mut scene = Scene::new();
     let good = scene.signed(1, suggestion(exit()));
-    let former = Statement::sign(Root([7; 32]), PeerIndex(1), suggestion(exit()), &scene.keys[1]);
+    let previous = Statement::sign(Root([7; 32]), PeerIndex(1), suggestion(exit()), &scene.keys[1]);
     let changed = |mut statement: Statement, change: &dyn Fn(&mut Statement)| {
         change(&mut statement);
         statement
     };
     let lock = scene.lock.lock_hash;
     for forged in [
-        former.clone(),
-        changed(former, &|statement| statement.lock = lock),
+        previous.clone(),
+        changed(previous, &|statement| statement.lock = lock),
         changed(good.clone(), &|statement| statement.operator = 2),
         changed(good.clone(), &|statement| statement.operator = 200),
         changed(good.clone(), &|statement| statement.body = suggestion(fees(5, &[0]))),

@@ -15,7 +15,7 @@ use crate::cluster::{TIMEOUT, config, connected, start};
 use crate::raw_peer::{RawPeer, frame};
 
 const NAME: &str = "/charon/priority/2.0.0";
-const FORMER_NAME: &str = "charon/priority/2.0.0";
+const LEGACY_NAME: &str = "charon/priority/2.0.0";
 
 fn content(value: &Value) -> &CommonPriorities {
     let Content::Priorities(common) = &value.content else { panic!("it is {value:?}") };
@@ -65,12 +65,12 @@ async fn an_older_charon_is_understood_and_asked_by_the_former_name() {
     node.wait_for_connected(1).await;
 
     let its_own = charon::encode_priorities(&signed_priorities(1, &[(VERSIONS, &["v1.10"])]));
-    let mut stream = peer.open(FORMER_NAME).await;
+    let mut stream = peer.open(LEGACY_NAME).await;
     stream.write_all(&frame(&its_own)).await.expect("the connection is open");
     stream.close().await.expect("the connection is open");
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).await.expect("it is answered");
-    let expected = [b"\x13/multistream/1.0.0\n\x16", FORMER_NAME.as_bytes(), b"\n"].concat();
+    let expected = [b"\x13/multistream/1.0.0\n\x16", LEGACY_NAME.as_bytes(), b"\n"].concat();
     assert_eq!(answer[..expected.len()], expected);
     let (length, message) = unsigned_varint::decode::usize(&answer[expected.len()..]).expect("a frame");
     assert_eq!(length, message.len());
@@ -82,7 +82,7 @@ async fn an_older_charon_is_understood_and_asked_by_the_former_name() {
     let host = node.host.clone();
     let exchange = tokio::spawn(async move { host.common_priorities(later, 2, TIMEOUT).await });
     peer.refuse(NAME).await;
-    let mut stream = peer.accept(FORMER_NAME).await;
+    let mut stream = peer.accept(LEGACY_NAME).await;
     let mut asked = Vec::new();
     stream.read_to_end(&mut asked).await.expect("the stream stays whole");
     assert!(!asked.is_empty());

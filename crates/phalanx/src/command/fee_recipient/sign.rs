@@ -89,8 +89,8 @@ fn change_from_flags(arguments: &FeeRecipientSign, fees: &Fees<'_>) -> anyhow::R
 fn confirm(review: &Review, has_yes_flag: bool) -> anyhow::Result<()> {
     terminal::say(&review.text)?;
     review.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-    let returns_to_former_recipient = review.is_return;
-    let needs_confirmation = returns_to_former_recipient || std::io::stdin().is_terminal();
+    let returns_to_previous_recipient = review.is_return;
+    let needs_confirmation = returns_to_previous_recipient || std::io::stdin().is_terminal();
     if has_yes_flag || !needs_confirmation {
         return Ok(());
     }

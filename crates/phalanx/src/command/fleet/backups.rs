@@ -175,8 +175,8 @@ pub(super) fn restore(
 
     let mut rows = Vec::new();
     for name in &chosen {
-        let former = backed_up.clusters.get(name).copied().flatten().and_then(Ports::numbered);
-        let restored = restore_node(&fleet, &fleet.member(name), (of_nodes.get(name), &passphrase), former);
+        let previous = backed_up.clusters.get(name).copied().flatten().and_then(Ports::numbered);
+        let restored = restore_node(&fleet, &fleet.member(name), (of_nodes.get(name), &passphrase), previous);
         rows.push((
             name.clone(),
             restored.unwrap_or_else(|error| Row::failed("Not restored", crate::errors::in_full(&error))),
@@ -284,7 +284,7 @@ fn restore_node(
     fleet: &Fleet,
     member: &Member,
     (file, passphrase): (Option<&PathBuf>, &Passphrase),
-    former: Option<Ports>,
+    previous: Option<Ports>,
 ) -> anyhow::Result<Row> {
     fleet::require_name(&member.name)?;
     let mut row = if member.directory.join(names::LOCK).exists() {
@@ -294,7 +294,7 @@ fn restore_node(
         let words = ["restore".into(), "--password-file=/dev/stdin".into(), file.into()];
         first_line(&fronts::run_at(member, &words, passphrase.expose())?)?
     };
-    fleet.admit_preferring(&member.name, former)?;
+    fleet.admit_preferring(&member.name, previous)?;
     if let Some(warning) = membership::shared_port(fleet, member)? {
         row.level = Level::Poor;
         row.causes.push(warning.into());

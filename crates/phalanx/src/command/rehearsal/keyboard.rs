@@ -21,8 +21,8 @@ pub(super) fn listen() -> anyhow::Result<()> {
     }
     for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP, libc::SIGQUIT] {
         // SAFETY: the handler only stores to an atomic.
-        let former = unsafe { libc::signal(signal, note as *const () as libc::sighandler_t) };
-        ensure!(former != libc::SIG_ERR, "cannot install signal handlers: {}", io::Error::last_os_error());
+        let previous = unsafe { libc::signal(signal, note as *const () as libc::sighandler_t) };
+        ensure!(previous != libc::SIG_ERR, "cannot install signal handlers: {}", io::Error::last_os_error());
     }
     Ok(())
 }

@@ -37,7 +37,7 @@ pub(super) fn paragraphs(status: &NodeStatus) -> Vec<String> {
         ("Missed duties", missed(&status.duties)),
         ("Recent duties", tallies(&status.duties)),
         ("Upcoming duties", status.next.lines.clone()),
-        ("Backup", status.recovery.iter().chain(&status.former_shares).cloned().collect()),
+        ("Backup", status.recovery.iter().chain(&status.old_shares).cloned().collect()),
         ("Beacon nodes", beacon_nodes.own.iter().map(|own| format!("{}: {}", own.name, own.line)).collect()),
         ("Client diversity", clients(beacon_nodes, &status.operators())),
         ("Protocol", status.protocol.clone().unwrap_or_default().lines),

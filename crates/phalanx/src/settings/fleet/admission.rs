@@ -33,7 +33,7 @@ impl Fleet {
     }
 
     /// The same for a cluster that has had these ports on another machine.
-    pub(crate) fn admit_preferring(&self, name: &str, former: Option<Ports>) -> anyhow::Result<Ports> {
+    pub(crate) fn admit_preferring(&self, name: &str, previous: Option<Ports>) -> anyhow::Result<Ports> {
         let _claim = self.claim()?;
         let mut all = self.ports()?;
         if let Some(known) = all.get(name) {
@@ -51,7 +51,7 @@ impl Fleet {
         // A stopped node holds no port, so only its settings tell that it needs one.
         let mut taken: BTreeSet<Ports> = all.values().copied().collect();
         taken.extend(others.iter().flat_map(Member::own_ports));
-        let preferred = newcomer.own_ports().into_iter().chain(former).find(|ports| !taken.contains(ports));
+        let preferred = newcomer.own_ports().into_iter().chain(previous).find(|ports| !taken.contains(ports));
         let first_free = || {
             (1..=MOST_CLUSTERS)
                 .filter_map(Ports::numbered)

@@ -50,7 +50,7 @@ fn kinds() -> Vec<Kind> {
             deleted: &[],
             carried_out: Some(&[
                 (Difference::Added, names::FEE_OVERRIDES),
-                (Difference::Added, names::FORMER_FEE_RECIPIENTS),
+                (Difference::Added, names::PREVIOUS_FEE_RECIPIENTS),
                 (Difference::Changed, names::PROPOSER_CONFIG),
             ]),
         },

@@ -76,9 +76,9 @@ fn keeps_the_last_change(scene: &Scene, operators: &[usize], what: &[&str]) {
         assert!(said.stdout.contains(&format!("fee recipient for 2 validators: {NEW}\n")), "{}", said.stdout);
         assert!(!said.stderr.contains("no response about"), "{}", said.stderr);
         assert_eq!([paying_new(&[], &result(*node)), paying_new(&named(*node), &result(*node))], [2, 2]);
-        let former = json(&result(*node).join("former-fee-recipients.json"));
+        let previous = json(&result(*node).join("former-fee-recipients.json"));
         assert_eq!(
-            (&former[0]["fee_recipient"], &former[0]["former"]),
+            (&previous[0]["fee_recipient"], &previous[0]["former"]),
             (&NEW.into(), &serde_json::json!([]))
         );
     }

@@ -74,15 +74,15 @@ fn two_disks_that_fail_in_the_handover_lose_no_shares_and_the_old_ones_wait_for_
             .arg(&passphrase),
     )
     .well();
-    custody::load_directory(&cluster.former(0).join("validator_keys"))
+    custody::load_directory(&cluster.previous_lock_directory(0).join("validator_keys"))
         .expect("the passphrase of a copy is not theirs");
     finish(cluster.command(0, &["keys", "encrypt", "--new-password-file"]).arg(&passphrase)).well();
-    let (former, passphrase) = (
-        cluster.former(0).join("validator_keys"),
+    let (previous, passphrase) = (
+        cluster.previous_lock_directory(0).join("validator_keys"),
         custody::Passphrase::read(&passphrase).expect("it is there"),
     );
-    assert!(custody::load_directory(&former).is_err());
-    assert_eq!(custody::load_directory_with(&former, Some(&passphrase)).expect("they open").len(), 2);
+    assert!(custody::load_directory(&previous).is_err());
+    assert_eq!(custody::load_directory_with(&previous, Some(&passphrase)).expect("they open").len(), 2);
 
     cluster.with_backup(1, "backup");
     cluster.status_with(1, "so the old key shares will be deleted in epoch");

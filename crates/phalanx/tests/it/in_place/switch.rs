@@ -67,8 +67,8 @@ fn a_switch_follows_the_check_of_the_next_lock_and_the_keymanagers_import_and_en
     // Two imports have to fit between the ceremony and the switch, and each takes many seconds on a busy machine.
     let ((manager, held), cluster) = (keymanager(), Cluster::with_slots_of(2_000));
     let snapshot = snapshot::take(&cluster);
-    let former_shares = super::keystores(&cluster.directory(0));
-    held.lock().expect("nothing panics").clone_from(&former_shares);
+    let old_shares = super::keystores(&cluster.directory(0));
+    held.lock().expect("nothing panics").clone_from(&old_shares);
     let token = cluster.place.path().join("token");
     fs::write(&token, "bearer-4711\n").expect("written");
     let flags = [
@@ -93,12 +93,12 @@ fn a_switch_follows_the_check_of_the_next_lock_and_the_keymanagers_import_and_en
     damaged["node_signatures"].as_array_mut().expect("a list").swap(0, 1);
     fs::remove_file(&next).and_then(|()| fs::write(&next, damaged.to_string())).expect("written");
     nodes[2].wait_for("this node has not switched to the new cluster lock");
-    let former = cluster.lock(2);
-    wait_until(|| cluster.lock(0) != former);
+    let previous = cluster.lock(2);
+    wait_until(|| cluster.lock(0) != previous);
     drop(nodes.remove(2));
     nodes.insert(2, cluster.start(2));
     nodes[2].wait_for("this node has not switched to the new cluster lock");
-    assert_eq!(cluster.lock(2), former);
+    assert_eq!(cluster.lock(2), previous);
     fs::write(&next, intact).expect("written");
 
     for node in &mut nodes {
@@ -106,7 +106,7 @@ fn a_switch_follows_the_check_of_the_next_lock_and_the_keymanagers_import_and_en
         node.wait_for("Node started");
     }
     assert!(marker("") == ahead && ahead != present);
-    let shares = [former_shares, super::keystores(&cluster.directory(0))].concat();
+    let shares = [old_shares, super::keystores(&cluster.directory(0))].concat();
     assert_eq!(*held.lock().expect("nothing panics"), shares);
     assert!(!nodes[0].output().contains("bearer-4711"), "{}", nodes[0].output());
 

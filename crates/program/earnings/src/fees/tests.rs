@@ -10,7 +10,7 @@ use crate::received::UnknownReason::{ExecutionNodeFailed, NoExecutionNode, NoOwn
 use crate::transaction::tests::{encoded, forwarded};
 
 const OURS: Address = Address([1; 20]);
-const FORMER: Address = Address([2; 20]);
+const PREVIOUS: Address = Address([2; 20]);
 const OTHER: Address = Address([3; 20]);
 const OWN: u64 = 40_000_000;
 const GAIN: i128 = OWN as i128;
@@ -49,7 +49,7 @@ fn unchecked() -> Fee {
 }
 
 fn outcome(named: Address, transactions: Vec<Vec<u8>>, execution: Option<&Execution>) -> Fee {
-    let fee = unchecked().of_payload(&payload(named, transactions), &[FORMER, OURS], execution);
+    let fee = unchecked().of_payload(&payload(named, transactions), &[PREVIOUS, OURS], execution);
     assert_eq!(fee.text().contains("eve"), fee.outcome != Unknown);
     assert_eq!(fee.reason.is_some(), fee.outcome == Unknown);
     fee
@@ -184,8 +184,8 @@ fn no_withdrawal_and_no_transfer_counts_as_a_priority_fee_however_many_there_are
 #[test]
 fn what_a_former_recipient_spends_does_not_hide_the_payment() {
     let mut execution = shown(None, Some(GAIN));
-    let former = AccountChange { address: FORMER, wei: -DEPOSIT, has_sent: true };
-    execution.accounts.as_mut().expect("they are shown").push(former);
+    let previous = AccountChange { address: PREVIOUS, wei: -DEPOSIT, has_sent: true };
+    execution.accounts.as_mut().expect("they are shown").push(previous);
     assert_eq!(outcome(OTHER, vec![sending(OURS, OWN)], Some(&execution)).paid_gwei, Some(OWN));
 }
 

@@ -89,7 +89,7 @@ impl ChainClient {
         let mut events = client.at(position).events(&topics);
         let mut blocks = BlockWatch::new(self.config.metrics.blocks.clone());
         let mut pacer = Pacer::new(Duration::from_millis(spec.slot_duration_ms), Instant::now());
-        let mut former: Option<Head> = None;
+        let mut previous: Option<Head> = None;
         let mut warned_at: Option<Instant> = None;
         let mut silence = Silence::default();
         let mut polled = Box::pin(self.polled_heads(position));
@@ -127,7 +127,7 @@ impl ChainClient {
                     parse_announcement(name, data).map(|event| {
                         silence.note_event(event.2.slot);
                         // A proxy may pass on old events long after the polls have shown newer heads.
-                        if !silence.is_silent || former.is_none_or(|head| head.slot <= event.2.slot) {
+                        if !silence.is_silent || previous.is_none_or(|head| head.slot <= event.2.slot) {
                             pacer.push(event);
                         }
                     })
@@ -151,10 +151,10 @@ impl ChainClient {
                 client.note_head(position, topic, data, &event);
                 let head = head(event);
                 // Many beacon nodes send two events for a head, one in the old format and one in the new.
-                if former == Some(head) {
+                if previous == Some(head) {
                     continue;
                 }
-                former = Some(head);
+                previous = Some(head);
                 blocks.note_head(&endpoint, head.root, now);
                 self.config.metrics.upstream.head(&endpoint, head.slot, self.delay_of(&head));
                 if inputs.send(Input::Head { source: id(position), head }).await.is_err() {

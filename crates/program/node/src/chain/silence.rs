@@ -23,11 +23,11 @@ impl Silence {
     /// Takes the head of a sync status, and returns whether `is_silent` has changed. A head is judged only when the next one is told,
     /// because its event may be under way.
     pub(super) fn note_polled_head(&mut self, head: Slot) -> bool {
-        let Some(former) = self.polled.replace(head) else { return false };
-        if head <= former {
+        let Some(previous) = self.polled.replace(head) else { return false };
+        if head <= previous {
             return false;
         }
-        let was_missed = self.announced < Some(former);
+        let was_missed = self.announced < Some(previous);
         self.contrary = if was_missed == self.is_silent { 0 } else { self.contrary + 1 };
         let has_changed = self.contrary == HEADS;
         if has_changed {

@@ -339,8 +339,8 @@ async fn a_new_schedule_survives_the_restart_although_its_beacon_node_is_not_hea
 
 #[tokio::test]
 async fn the_first_start_waits_for_the_first_main_beacon_node() {
-    let [.., former_network] = lies();
-    let scene = Scene::new(Some(truth()), Some(former_network), 2).await;
+    let [.., previous_network] = lies();
+    let scene = Scene::new(Some(truth()), Some(previous_network), 2).await;
     let late = async |state: State<Mock>, uri: Uri| {
         tokio::time::sleep(Duration::from_millis(200)).await;
         answer(state, uri).await

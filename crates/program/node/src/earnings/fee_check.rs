@@ -36,7 +36,7 @@ impl ChainClient {
         let mut known = self.state.changed_fees.lock();
         for (key, mut recipients) in changed.clone() {
             if let Some(earlier) = known.remove(&key) {
-                for (address, last) in earlier.former_recipients {
+                for (address, last) in earlier.previous_recipients {
                     recipients.honour(address, last);
                 }
             }

@@ -12,7 +12,7 @@ use eth::{Address, Epoch, SignedValidatorRegistration, Spec};
 use signer::KeyTable;
 use store::cluster_files::Membership;
 use store::directory;
-use store::fees::{self, CLOCK_TOLERANCE_S, Effective, PreferenceStore, Registrations, former};
+use store::fees::{self, CLOCK_TOLERANCE_S, Effective, PreferenceStore, Registrations, previous};
 
 use crate::Config;
 
@@ -40,8 +40,8 @@ pub(crate) struct FeeState {
     pub(super) ignores_a_change: bool,
     /// The verified registrations that could not be added to that file yet, by validator and timestamp.
     unstored: BTreeMap<(GroupKey, u64), SignedValidatorRegistration>,
-    former_file: PathBuf,
-    is_former_file_outdated: bool,
+    previous_recipients_file: PathBuf,
+    is_recipients_file_outdated: bool,
     preferences: PreferenceStore,
     /// The fee recipients that are valid only because published proposer preferences name them, each with the epoch of its
     /// proposal.
@@ -68,14 +68,14 @@ impl FeeState {
             next_due: None,
             ignores_a_change: false,
             unstored: BTreeMap::new(),
-            former_file: former::path(&config.data),
-            is_former_file_outdated: false,
+            previous_recipients_file: previous::path(&config.data),
+            is_recipients_file_outdated: false,
             preferences,
             honoured: Vec::new(),
         };
         let changed = state.read_new_registrations(store::clock::unix_now());
         // No signature covers the stored entries, so they count only beside a registration.
-        state.validators = former::read(&state.former_file);
+        state.validators = previous::read(&state.previous_recipients_file);
         state.validators.retain(|key, _| changed.contains_key(key));
         let written = state.read_at.map_or(UNIX_EPOCH, |(time, _)| time.min(SystemTime::now()));
         let written_s = written.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -120,15 +120,15 @@ impl FeeState {
 
     /// Whether a restart would forget something, because a write has failed.
     pub(super) fn is_ahead_of_files(&self) -> bool {
-        !self.unstored.is_empty() || self.is_former_file_outdated
+        !self.unstored.is_empty() || self.is_recipients_file_outdated
     }
 
     /// Repeats the writes that have failed. Then takes what the operator has added to the file and what has become due there, and
     /// returns it.
     pub(super) fn take_from_file(&mut self, now: Now) -> Vec<SignedValidatorRegistration> {
         self.store_registrations();
-        if self.is_former_file_outdated {
-            self.store_former_recipients();
+        if self.is_recipients_file_outdated {
+            self.store_previous_recipients();
         }
         let changed = self.read_new_registrations(now.unix_s);
         self.apply(&changed, now.epoch);
@@ -232,18 +232,18 @@ impl FeeState {
             validator.change_to(registration.message.fee_recipient, epoch);
         }
         self.registrations.change(changed);
-        self.store_former_recipients();
+        self.store_previous_recipients();
     }
 
-    fn store_former_recipients(&mut self) {
-        let json = former::to_json(&self.validators);
-        let written = directory::replace_file(&self.former_file, &json, 0o644);
+    fn store_previous_recipients(&mut self) {
+        let json = previous::to_json(&self.validators);
+        let written = directory::replace_file(&self.previous_recipients_file, &json, 0o644);
         if let Err(error) = &written
-            && !self.is_former_file_outdated
+            && !self.is_recipients_file_outdated
         {
             tracing::warn!(topic = "lock", %error, "Failed to save previous fee recipients, retrying");
         }
-        self.is_former_file_outdated = written.is_err();
+        self.is_recipients_file_outdated = written.is_err();
     }
 }
 
@@ -352,7 +352,7 @@ mod tests {
     fn a_change_that_cannot_be_stored_is_not_done_until_a_later_write_succeeds() {
         let scene = Scene::new();
         let mut state = scene.start();
-        let files = [scene.file(), former::path(&scene.config.data)];
+        let files = [scene.file(), previous::path(&scene.config.data)];
         for file in &files {
             fs::create_dir(file).expect("it is in the file's way");
         }
@@ -434,9 +434,9 @@ mod tests {
     fn the_node_of_a_changed_cluster_does_not_take_the_locks_recipient_again() {
         let scene = Scene::new();
         fees::add(&scene.file(), &[scene.paying(7)]).expect("written");
-        let file = former::path(&scene.config.data);
-        let former = former::handed_over(&file, &[scene.paying(7)]);
-        fs::write(file, former::to_json(&former)).expect("written");
+        let file = previous::path(&scene.config.data);
+        let previous = previous::handed_over(&file, &[scene.paying(7)]);
+        fs::write(file, previous::to_json(&previous)).expect("written");
         assert_eq!(recipients(&scene.start(), 0), [7]);
     }
 

@@ -81,7 +81,7 @@ struct Files {
     /// Directories whose files the node may write.
     writable_directories: Vec<PathBuf>,
     changes: PathBuf,
-    former_locks: PathBuf,
+    previous_locks: PathBuf,
 }
 
 impl Files {
@@ -144,7 +144,7 @@ impl Files {
             rights_by_path,
             writable_directories,
             changes: path_of(names::CHANGES),
-            former_locks: path_of(names::FORMER_LOCKS),
+            previous_locks: path_of(names::PREVIOUS_LOCKS),
         }
     }
 
@@ -179,7 +179,7 @@ impl Files {
         }
         // Only the public files of a former lock are readable. The former keystores and ledgers in the same directory are not.
         let is_public = [names::LOCK, names::SUGGESTION, names::LAST_EPOCH].contains(&name);
-        if grandparent == Some(&self.former_locks) && is_public {
+        if grandparent == Some(&self.previous_locks) && is_public {
             return Some(Right::Read);
         }
         None

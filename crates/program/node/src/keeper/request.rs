@@ -49,7 +49,8 @@ pub(crate) enum Request {
     /// Encrypt the current key shares as a parcel for these recovery keys.
     Seal(Vec<String>),
     /// Delete the former key shares.
-    DeleteFormer,
+    #[serde(rename = "DeleteFormer")]
+    DeleteOldShares,
     /// The cluster continues without this operator, so take the key shares out of use.
     Leave,
     /// Return the keeper's CPU time and log counters, for the metrics.

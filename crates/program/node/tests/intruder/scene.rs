@@ -58,8 +58,8 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
     write_cluster(&place.join("cluster"), cluster, options).expect("written");
     let furnish = |(position, node): (usize, &cluster::NewNode)| {
         let directory = place.join(format!("cluster/node{position}"));
-        let (data, former) = (DataDirectory::at(&directory), directory.join("former-locks/00000000"));
-        fs::create_dir_all(former.join(names::KEYSTORES)).expect("made");
+        let (data, previous) = (DataDirectory::at(&directory), directory.join("former-locks/00000000"));
+        fs::create_dir_all(previous.join(names::KEYSTORES)).expect("made");
         let others = [
             names::CONFIGURATION,
             names::LAST_START,
@@ -69,8 +69,11 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
         others
             .iter()
             .for_each(|name| fs::write(directory.join(name), format!("{MARK} {name}")).expect("written"));
-        fs::write(former.join(names::LAST_EPOCH), EpochClock::of(&chain().spec).current_epoch().to_string())
-            .expect("written");
+        fs::write(
+            previous.join(names::LAST_EPOCH),
+            EpochClock::of(&chain().spec).current_epoch().to_string(),
+        )
+        .expect("written");
         store::backups::note_backup(&data, cluster.lock.lock_hash, &[cluster.lock.lock_hash])
             .expect("written");
         let mut stored =

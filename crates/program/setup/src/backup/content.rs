@@ -16,7 +16,7 @@ const DROPPED: &str = ".dropped";
 
 /// The files of a change that waits for its switch, beside the ceremony's result. The journal is left out: the result replaces it.
 pub(super) const BESIDE_RESULT: [&str; 3] =
-    [names::SUGGESTION, lock_rotation::FORMER_LOCK, names::PEER_ADDRESSES];
+    [names::SUGGESTION, lock_rotation::PREVIOUS_LOCK, names::PEER_ADDRESSES];
 
 /// The files of that result which the switch needs, beside the keystores.
 pub(super) const IN_RESULT: [&str; 2] = [names::LOCK, names::SIGNING_HISTORY];

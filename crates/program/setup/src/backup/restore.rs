@@ -85,7 +85,7 @@ fn next_lock(backup: &Backup, lock: &Lock, node: &NodePublicKey) -> Option<Lock>
     let keystores =
         backup.files.keys().filter(|name| name.starts_with(&directory) && name.ends_with(".json"));
     let is_whole = beside(names::SUGGESTION).is_some()
-        && Lock::parse(beside(lock_rotation::FORMER_LOCK)?).ok()?.lock_hash == lock.lock_hash
+        && Lock::parse(beside(lock_rotation::PREVIOUS_LOCK)?).ok()?.lock_hash == lock.lock_hash
         && next.share_index(node).is_ok()
         && keystores.count() >= own_shares(&next, node).difference(&own_shares(lock, node)).count();
     if is_whole { Some(next) } else { None }

@@ -14,7 +14,7 @@ use eth::{Epoch, Root, Slot};
 use slashing::{AttestationEpochs, Handover, Ledger, Watermark};
 use store::directory::{self, NodeFiles};
 use store::exits::ExitStore;
-use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
+use store::lock_rotation::{LockRotation, NodePaths, OldShares};
 use store::{DataDirectory, backups, ledger_setup, names};
 use tempfile::TempDir;
 
@@ -245,8 +245,8 @@ async fn a_backup_of_the_handover_has_both_kinds_of_shares_and_its_switch_does_n
     LockRotation::of(&paths.data).switch(&paths, &next.nodes[2].key).expect("it switches");
     assert!(paths.data.node_state().waits_after_restore() && !new.join(names::FIRST_EPOCH).exists());
     assert!(backups::has_shares(&paths.data, next.lock.lock_hash));
-    let former = FormerShares::all(&paths.data, next.lock.lock_hash).expect("readable");
-    for (directory, cluster) in [(&paths.keystores, &next), (&former[0].keystores, &node.cluster)] {
+    let old_shares = OldShares::all(&paths.data, next.lock.lock_hash).expect("readable");
+    for (directory, cluster) in [(&paths.keystores, &next), (&old_shares[0].keystores, &node.cluster)] {
         let shares = custody::load_directory(directory).expect("they open");
         assert!(shares.iter().map(|loaded| &loaded.secret).eq(&cluster.nodes[2].shares));
     }

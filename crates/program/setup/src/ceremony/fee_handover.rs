@@ -12,7 +12,7 @@ use eth::SignedValidatorRegistration;
 use futures::future::join_all;
 use net::ceremony::Host;
 use parking_lot::Mutex;
-use store::fees::{self, former};
+use store::fees::{self, previous};
 use store::{DataDirectory, cluster_files, names};
 
 use crate::Error;
@@ -107,12 +107,12 @@ impl FeeHandover {
             return Ok(Vec::new());
         }
         let newest: Vec<_> = fees::newest(holding.iter().copied()).into_values().collect();
-        let former = former::handed_over(&former::path(&files.data), &newest);
+        let previous = previous::handed_over(&previous::path(&files.data), &newest);
         let file =
             |name: &str, json: Vec<u8>| Artefact { path: name.to_owned(), mode: 0o644, bytes: json.into() };
         Ok(vec![
             file(names::FEE_OVERRIDES, fees::to_json(holding)),
-            file(names::FORMER_FEE_RECIPIENTS, former::to_json(&former)),
+            file(names::PREVIOUS_FEE_RECIPIENTS, previous::to_json(&previous)),
         ])
     }
 }

@@ -162,10 +162,10 @@ pub fn returning_fees(
         let address = message.fee_recipient;
         let Some(known) = present.get(&key) else { return false };
 
-        let mut former = paid.validators.get(&key).into_iter().flat_map(|one| &one.former_recipients);
+        let mut previous = paid.validators.get(&key).into_iter().flat_map(|one| &one.previous_recipients);
         let was_paid = address == known.fee_recipient
             || in_lock.get(&key).is_some_and(|first| first.fee_recipient == address)
-            || former.any(|(former, _)| *former == address);
+            || previous.any(|(previous, _)| *previous == address);
         let current = paid_instead.get(&key).unwrap_or(&known.fee_recipient);
         message.gas_limit != known.gas_limit && address != *current && was_paid
     })?;

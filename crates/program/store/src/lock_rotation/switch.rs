@@ -11,9 +11,9 @@ use reconfiguration::switch::{Operation, Plan, carries_exits};
 use reconfiguration::{End, Ends, Id};
 
 use super::{
-    FORMER_LOCK, KeystoreIndex, LockRotation, NextLock, NodePaths, RECOVERED, SWITCHING, UnusedSharesMarker,
-    archive, failed, former, former_directory, make_directory, move_or_copy, own_shares, remove_directory,
-    rename_if_there, sync_parent,
+    KeystoreIndex, LockRotation, NextLock, NodePaths, PREVIOUS_LOCK, RECOVERED, SWITCHING,
+    UnusedSharesMarker, archive, archive_directory, failed, make_directory, move_or_copy, old_shares,
+    own_shares, remove_directory, rename_if_there, sync_parent,
 };
 use crate::directory::replace_file;
 use crate::exits::ExitStore;
@@ -25,7 +25,7 @@ use crate::{Error, backups, cluster_files, ends, ledger_setup, names, recovery};
 struct Switching<'a> {
     lock_rotation: &'a LockRotation,
     paths: &'a NodePaths,
-    former: Lock,
+    previous: Lock,
     next: Lock,
     /// The last epoch of the old key shares, or `None` if the next lock only adds validators.
     last_epoch: Option<Epoch>,
@@ -53,22 +53,22 @@ impl LockRotation {
         let Some(NextLock { lock: next, last_epoch }) = self.next_lock()? else { return Ok(()) };
         // `former` is the cluster lock that this switch replaces. An interrupted switch may already have overwritten its file, so read a
         // copy of that file.
-        let former = cluster_files::load_lock(&self.directory.join(FORMER_LOCK))?;
-        let replacement_proofs = ends::read(&paths.data, &former, key)?;
+        let previous = cluster_files::load_lock(&self.directory.join(PREVIOUS_LOCK))?;
+        let replacement_proofs = ends::read(&paths.data, &previous, key)?;
         let plan = Plan {
             has_begun: self.is_switching(),
             is_recovered: ledger_setup::exists(&self.directory.join(RECOVERED))?,
             last_epoch,
             have_shares_ended: replacement_proofs.last_epoch().is_some(),
-            carries_exits: carries_exits(former.definition.threshold, next.definition.threshold),
+            carries_exits: carries_exits(previous.definition.threshold, next.definition.threshold),
         };
         let mut switching = Switching {
             lock_rotation: self,
             paths,
-            old_shares: own_shares(&former, &key.public_key()),
+            old_shares: own_shares(&previous, &key.public_key()),
             new_shares: own_shares(&next, &key.public_key()),
-            archive: former_directory(&paths.data, former.lock_hash),
-            former,
+            archive: archive_directory(&paths.data, previous.lock_hash),
+            previous,
             next,
             last_epoch,
             replacement_proofs,
@@ -91,7 +91,7 @@ impl Switching<'_> {
             Operation::MarkSwitching => {
                 replace_file(&self.lock_rotation.directory.join(SWITCHING), &[], 0o644)
             }
-            Operation::ArchiveLock => archive(data, &self.former).map(drop),
+            Operation::ArchiveLock => archive(data, &self.previous).map(drop),
             Operation::MarkRestored => {
                 backups::mark_restored(data)?;
                 // The directory of keystores may be missing, if the backup had no keystores.
@@ -109,13 +109,13 @@ impl Switching<'_> {
             Operation::ArchiveKeystores => {
                 let ended = &self.old_shares - &self.new_shares;
                 if !ended.is_empty() {
-                    former::discard_key_cache(data);
+                    old_shares::discard_key_cache(data);
                 }
                 let index = match self.keystores.take() {
                     Some(index) => index,
                     None => KeystoreIndex::read(&self.paths.keystores)?,
                 };
-                former::archive_keystores(&index, &ended, &self.archive, self.last_epoch)
+                old_shares::archive_keystores(&index, &ended, &self.archive, self.last_epoch)
             }
             Operation::ArchiveLedger => self.archive_ledger(),
             Operation::ReplaceSignatures => self.replace_signatures(),
@@ -209,7 +209,7 @@ impl Switching<'_> {
     /// deletes obsolete files.
     fn carry_over_files(&self) -> Result<(), Error> {
         let data = &self.paths.data;
-        WatermarkFile::carry_over(data, &self.former, &self.next);
+        WatermarkFile::carry_over(data, &self.previous, &self.next);
         for row in names::TABLE {
             match row.switch {
                 // The next lock's directory may have a new version of this file.

@@ -101,12 +101,12 @@ impl Changing {
             self.new_shares.iter().map(|share| share.public_key().to_bytes()).collect()
         );
         assert_eq!(last_old_epoch(&self.file(names::SIGNING_HISTORY)).expect("it is declared"), Some(LAST));
-        let former = self.file(names::FORMER_LOCKS).join(Id(self.cluster.lock.lock_hash).to_string());
-        assert_eq!(fs::read_to_string(former.join(names::LEDGER)).expect("it is kept"), "old ledger");
+        let previous = self.file(names::PREVIOUS_LOCKS).join(Id(self.cluster.lock.lock_hash).to_string());
+        assert_eq!(fs::read_to_string(previous.join(names::LEDGER)).expect("it is kept"), "old ledger");
         assert!(!self.file(names::LEDGER).exists() && !self.lock_rotation().directory().exists());
-        let kept = custody::load_directory(&former.join(names::KEYSTORES)).expect("the old keystores open");
+        let kept = custody::load_directory(&previous.join(names::KEYSTORES)).expect("the old keystores open");
         assert!(kept.iter().map(|loaded| &loaded.secret).eq(&self.cluster.nodes[2].shares));
-        assert_eq!(fs::read_to_string(former.join("last-epoch")).expect("it is noted"), "12\n");
+        assert_eq!(fs::read_to_string(previous.join("last-epoch")).expect("it is noted"), "12\n");
         let known = ends::read(&self.data(), &self.next, &self.cluster.nodes[2].key).expect("readable");
         assert_eq!(known.reports(&[self.cluster.lock.lock_hash]).len(), 1);
         let begin = fs::read_to_string(self.file("shares-begin")).expect("it is noted");
@@ -141,7 +141,7 @@ fn a_switch_exchanges_shares_lock_and_ledger_and_moves_the_watermarks_with_their
 fn a_switch_that_is_interrupted_at_any_step_keeps_the_old_lock_and_goes_on() {
     // A file where a directory is needed, or the reverse, stops the switch at that step.
     let steps = [
-        (names::FORMER_LOCKS, false),
+        (names::PREVIOUS_LOCKS, false),
         ("validator_keys/keystore-1.txt", true),
         ("former-locks/ID/last-epoch", true),
         ("former-locks/ID/validator_keys/keystore-insecure-1.txt", true),
@@ -156,7 +156,7 @@ fn a_switch_that_is_interrupted_at_any_step_keeps_the_old_lock_and_goes_on() {
         if is_directory { fs::create_dir_all(blocker.join("x")) } else { fs::write(&blocker, "") }
             .expect("made");
         assert!(changing.switch().is_err() && changing.lock_rotation().is_switching(), "{name}");
-        let deletable = FormerShares::all(&changing.data(), changing.cluster.lock.lock_hash);
+        let deletable = OldShares::all(&changing.data(), changing.cluster.lock.lock_hash);
         assert_eq!(deletable.unwrap_or_default(), [], "{name}");
         assert_eq!(
             cluster_files::load_lock(&changing.file(names::LOCK)).expect("a lock"),
@@ -185,7 +185,7 @@ fn only_the_own_expired_keystores_are_put_away() {
     leave(&changing.paths(), &changing.next, &changing.cluster.nodes[2].key.public_key()).expect("it leaves");
     assert_eq!(changing.shares(), [foreign.public_key().to_bytes()].into());
     assert!(changing.data().node_state().has_left(changing.next.lock_hash));
-    let kept = || FormerShares::all(&changing.data(), changing.next.lock_hash).expect("readable");
+    let kept = || OldShares::all(&changing.data(), changing.next.lock_hash).expect("readable");
     assert_eq!(
         kept().iter().map(|shares| shares.last_epoch).collect::<BTreeSet<_>>(),
         [None, Some(LAST)].into()
@@ -244,8 +244,8 @@ fn neither_a_lone_password_nor_an_abandoned_journal_is_deleted() {
     let keystore = changing.lock_rotation().output().join("validator_keys/keystore-insecure-1.json");
     fs::rename(keystore, changing.file("validator_keys/keystore-7.json")).expect("moved");
     changing.switch().expect("it switches");
-    let former = changing.file(names::FORMER_LOCKS).join(Id(changing.cluster.lock.lock_hash).to_string());
-    fs::rename(former.join("keystore-insecure-1.txt"), changing.file("validator_keys/keystore-7.txt"))
+    let previous = changing.file(names::PREVIOUS_LOCKS).join(Id(changing.cluster.lock.lock_hash).to_string());
+    fs::rename(previous.join("keystore-insecure-1.txt"), changing.file("validator_keys/keystore-7.txt"))
         .expect("it is kept");
     changing.require_switched();
 

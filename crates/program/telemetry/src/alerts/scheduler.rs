@@ -136,8 +136,8 @@ impl AlertScheduler {
         if nodes.is_empty() || nodes == self.memory.nodes {
             return;
         }
-        let former = std::mem::replace(&mut self.memory.nodes, nodes.to_vec());
-        for position in (0..former.len()).filter(|at| nodes.get(*at) != former.get(*at)) {
+        let previous = std::mem::replace(&mut self.memory.nodes, nodes.to_vec());
+        for position in (0..previous.len()).filter(|at| nodes.get(*at) != previous.get(*at)) {
             for subject in [Subject::Peer(position), Subject::PeerSigning(position)] {
                 self.memory.problems.remove(&String::from(subject));
             }

@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use eth::Epoch;
-use slashing::{AttestationEpochs, Behind, FormerSignatures, Watermark};
+use slashing::{AttestationEpochs, Behind, PreviousSignatures, Watermark};
 
 use super::Trust;
 
@@ -16,19 +16,19 @@ impl Trust {
         claimed_votes.any(|vote| vote.source > confirmed_source)
     }
 
-    /// Returns the validator's *floor*, its lower bound for signing, according to the peers' claims. `former_bound` is the highest target
+    /// Returns the validator's *floor*, its lower bound for signing, according to the peers' claims. `previous_bound` is the highest target
     /// and slot that an earlier process of this node can have signed.
     ///
-    /// Any single peer can raise the target or the slot up to `former_bound`. A higher value needs f + 1 peers.
+    /// Any single peer can raise the target or the slot up to `previous_bound`. A higher value needs f + 1 peers.
     ///
     /// A false target epoch costs only one epoch of attestations. But a false source epoch would stop attestations until that epoch is
     /// final. So raising the source always needs f + 1 peers.
-    pub(super) fn claimed_floor(&self, key: &GroupKey, former_bound: FormerSignatures) -> Watermark {
+    pub(super) fn claimed_floor(&self, key: &GroupKey, previous_bound: PreviousSignatures) -> Watermark {
         let claims = || self.claims.values().filter_map(|claim| claim.get(key));
         let claimed_targets = claims().filter_map(|claim| claim.vote.map(|vote| vote.target)).collect();
         let claimed_slots = claims().filter_map(|claim| claim.block).collect();
-        let believed_target = self.highest_believed(claimed_targets, former_bound.last_target());
-        let believed_slot = self.highest_believed(claimed_slots, former_bound.last_slot());
+        let believed_target = self.highest_believed(claimed_targets, previous_bound.last_target());
+        let believed_slot = self.highest_believed(claimed_slots, previous_bound.last_slot());
         let vote =
             believed_target.map(|target| AttestationEpochs { source: self.agreed_source(key), target });
         Watermark { vote, block: believed_slot }

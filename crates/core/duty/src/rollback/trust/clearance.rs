@@ -1,7 +1,7 @@
 //! The limits that the rollback check puts on this node's signatures and on its peers' claims.
 
 use eth::{Epoch, Slot};
-use slashing::{AttestationEpochs, FormerSignatures, Signable, Watermark};
+use slashing::{AttestationEpochs, PreviousSignatures, Signable, Watermark};
 
 /// The chain's epoch and slot. The rollback check assumes that nothing later has been signed yet.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +28,7 @@ pub(crate) enum Clearance {
     Nothing,
     /// The ledger might have lost signatures up to the epoch and slot in the first field. The node may sign only for later epochs and
     /// slots. It must also wait until the ledger's stored floor (second field) covers the lost signatures.
-    Above(FormerSignatures, Watermark),
+    Above(PreviousSignatures, Watermark),
     /// The node may sign whatever the ledger permits.
     Everything,
 }
@@ -63,7 +63,7 @@ impl Clearance {
 
 /// Whether the stored floor is at or above every signature that the ledger may have lost. If `message` is an attestation, the target epochs
 /// are compared. If it is a block, the slots are compared.
-fn floor_covers_bound(stored_floor: Watermark, lost_bound: FormerSignatures, message: Signable) -> bool {
+fn floor_covers_bound(stored_floor: Watermark, lost_bound: PreviousSignatures, message: Signable) -> bool {
     match message {
         Signable::Attestation { .. } => {
             stored_floor.vote.is_some_and(|vote| vote.target >= lost_bound.last_target())

@@ -389,7 +389,7 @@ fn the_operator_is_told_from_when_on_the_node_signs() {
 
 #[test]
 fn a_vote_waits_for_the_chain_only_if_nothing_but_its_source_is_too_early() {
-    let missing = FormerSignatures::by(Slot(83), 8);
+    let missing = PreviousSignatures::by(Slot(83), 8);
     let vote = |(source, target)| Signable::Attestation { source: Epoch(source), target: Epoch(target) };
     let waits = |stored, votes: [(u64, u64); 4]| {
         votes.map(|one| Clearance::Above(missing, stored).awaits_later_source(vote(one)))

@@ -29,7 +29,7 @@ pub(super) struct Jobs {
     running: Vec<Action>,
     /// For each action that is still due, the latest attempt to carry it out.
     attempts: Vec<Attempt>,
-    pub(super) has_deleted_former: bool,
+    pub(super) has_deleted_old_shares: bool,
 }
 
 /// A finished job.
@@ -56,7 +56,7 @@ impl Jobs {
             tasks: JoinSet::new(),
             running: Vec::new(),
             attempts: Vec::new(),
-            has_deleted_former: false,
+            has_deleted_old_shares: false,
         }
     }
 
@@ -95,8 +95,8 @@ impl Jobs {
             }
             _ => WRITE_RETRY_DELAY,
         };
-        if action == Action::Keys(KeyAction::DeleteFormer) && result.is_ok() {
-            self.has_deleted_former = true;
+        if action == Action::Keys(KeyAction::DeleteOldShares) && result.is_ok() {
+            self.has_deleted_old_shares = true;
         }
         self.running.retain(|running| *running != action);
         self.attempts.retain(|attempt| attempt.action != action);
@@ -112,8 +112,8 @@ async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), 
             let (next_lock, _) = recovery.locks.next().ok_or("the node has no pending cluster lock")?;
             Ok(keys::carry_exits(&recovery.context, &next_lock, &exits).await?)
         }
-        Action::Keys(KeyAction::DeleteFormer) => {
-            Ok(recovery.context.keeper.tell(Request::DeleteFormer).await?)
+        Action::Keys(KeyAction::DeleteOldShares) => {
+            Ok(recovery.context.keeper.tell(Request::DeleteOldShares).await?)
         }
         Action::VerifyNext => run_on_own_thread(recovery, action).await,
         _ => tokio::task::spawn_blocking(move || run_blocking_job(&recovery, action)).await?,

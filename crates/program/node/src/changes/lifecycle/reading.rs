@@ -6,7 +6,7 @@ use std::sync::Arc;
 use duty::BrakeRecord;
 use reconfiguration::lifecycle::{Disk, Exit, StoredBrake};
 use store::exits::ExitStore;
-use store::lock_rotation::FormerShares;
+use store::lock_rotation::OldShares;
 use store::{backups, names, recovery};
 
 use crate::changes::recovery::RecoveryProtocol;
@@ -20,7 +20,7 @@ pub(super) struct Snapshot {
     /// A status text that says how far the node has come in fetching newer key shares from a parcel.
     pub(super) recovery: Option<String>,
     pub(super) next_failure: Option<String>,
-    pub(super) former_failure: Option<String>,
+    pub(super) old_shares_failure: Option<String>,
     pub(super) brake_failure: Option<String>,
     /// Whether the ledger failed to answer the query for the key shares' last epoch.
     has_ledger_query_failed: bool,
@@ -87,14 +87,14 @@ impl Snapshot {
         } else {
             BTreeSet::new()
         };
-        let former = FormerShares::all(data, lock_hash);
+        let old_shares = OldShares::all(data, lock_hash);
         let brake = store::brake::read(data);
         let needs_restart = needs_restart(protocol);
         Snapshot {
             backup_due: backups::due(data, lock_hash, next.as_ref().map(|next| next.lock.summary.hash)),
             recovery: protocol.catch_up.text(),
             next_failure: next_failure.map(|error| error.to_string()),
-            former_failure: former.as_ref().err().map(ToString::to_string),
+            old_shares_failure: old_shares.as_ref().err().map(ToString::to_string),
             brake_failure: brake.as_ref().err().map(ToString::to_string),
             has_ledger_query_failed: false,
             disk: Disk {
@@ -104,7 +104,7 @@ impl Snapshot {
                 is_ceremony_over: !lock_rotation.journal().exists(),
                 confirmed_at: backups::shares_confirmed_at(data, lock_hash),
                 has_backup: backups::has_shares(data, lock_hash),
-                former: former.iter().flatten().map(|shares| shares.last_epoch).collect(),
+                old_shares: old_shares.iter().flatten().map(|shares| shares.last_epoch).collect(),
                 recovery_keys: recovery::read_keys(data),
                 has_secret: data.path(names::RECOVERY_SECRET).exists(),
                 needs_restart,

@@ -84,7 +84,7 @@ impl Texts {
         self.show_waiting(&findings, next_lock_failure.map(|failure| failure.advice().text()));
         self.show_exit_failure(jobs);
         self.show_backups(snapshot, jobs);
-        self.show_former_shares(&findings, snapshot, jobs);
+        self.show_old_shares(&findings, snapshot, jobs);
         self.show_recovery(&findings, snapshot, jobs);
         self.show_brake_failure(snapshot, jobs);
     }
@@ -249,7 +249,7 @@ impl Texts {
         status.update(|state| state.backup_need = backup_reminder);
         status.update(|state| state.has_backup = disk.has_backup);
         let mut warnings = Vec::from_iter(backup_reminder.map(|need| backup_advice(need).sentences()));
-        if jobs.has_deleted_former {
+        if jobs.has_deleted_old_shares {
             warnings.push(DELETED.to_owned());
         }
         for text in warnings {
@@ -260,18 +260,19 @@ impl Texts {
     }
 
     /// Shows why the node keeps its former key shares, or that it has deleted them.
-    fn show_former_shares(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
+    fn show_old_shares(&self, findings: &Findings, snapshot: &Snapshot, jobs: &Jobs) {
         let context = &self.recovery.context;
-        let failure = jobs.failures().find(|(action, _)| **action == Action::Keys(KeyAction::DeleteFormer));
-        let error = failure.map(|(_, why)| why).or(snapshot.former_failure.as_deref());
+        let failure =
+            jobs.failures().find(|(action, _)| **action == Action::Keys(KeyAction::DeleteOldShares));
+        let error = failure.map(|(_, why)| why).or(snapshot.old_shares_failure.as_deref());
         let text = if let Some(error) = error {
             // The node has failed to read or to delete the former shares.
             Some(format!("Failed to manage the old key shares: {error}."))
-        } else if jobs.has_deleted_former {
+        } else if jobs.has_deleted_old_shares {
             Some(DELETED.to_owned())
         } else if let Some(retention) = &findings.retention {
             Some(retention_text(context, retention))
-        } else if snapshot.disk.former.is_empty() {
+        } else if snapshot.disk.old_shares.is_empty() {
             None
         } else {
             // Former shares exist, but their last epoch is unknown. So the node cannot tell when they are old enough to delete.
@@ -279,7 +280,7 @@ impl Texts {
                 "{KEPT}. The age of the old key shares is unknown, so they can only be deleted with `phalanx keys drop-former`."
             ))
         };
-        context.status.update(|state| state.former_shares = text);
+        context.status.update(|state| state.old_shares = text);
     }
 
     /// Shows how far a restored node has caught up. Also shows whether the peers store this node's latest *parcel*, which is an encrypted

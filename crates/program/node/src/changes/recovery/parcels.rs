@@ -124,7 +124,7 @@ impl Parcels {
         } else if is_next_lock {
             self.context.lock_rotation().output().join(names::LOCK)
         } else {
-            lock_rotation::former_directory(data, hash).join(names::LOCK)
+            lock_rotation::archive_directory(data, hash).join(names::LOCK)
         };
         let mut file = File::open(path).ok()?;
         file.seek(SeekFrom::Start(offset)).ok()?;

@@ -147,16 +147,18 @@ async fn the_keeper_deletes_former_shares_only_if_all_are_old_and_the_latest_bac
                 store::backups::note_backup(&data, *lock, with_shares).expect("written");
             }
             for (epochs, are_old) in ages {
-                let former = |number: usize| data.path(names::FORMER_LOCKS).join(format!("0000000{number}"));
+                let previous =
+                    |number: usize| data.path(names::PREVIOUS_LOCKS).join(format!("0000000{number}"));
                 for (number, epoch) in epochs.iter().enumerate() {
-                    fs::create_dir_all(former(number).join(names::KEYSTORES)).expect("made");
-                    fs::write(former(number).join(names::LAST_EPOCH), epoch).expect("written");
+                    fs::create_dir_all(previous(number).join(names::KEYSTORES)).expect("made");
+                    fs::write(previous(number).join(names::LAST_EPOCH), epoch).expect("written");
                 }
-                let is_done = node.keeper.tell(Request::DeleteFormer).await.is_ok();
-                let left = (0..epochs.len()).filter(|number| former(*number).join(names::KEYSTORES).exists());
+                let is_done = node.keeper.tell(Request::DeleteOldShares).await.is_ok();
+                let left =
+                    (0..epochs.len()).filter(|number| previous(*number).join(names::KEYSTORES).exists());
                 let expected = if *has_backup && are_old { (true, 0) } else { (false, epochs.len()) };
                 assert_eq!((is_done, left.count()), expected, "{note:?} {epochs:?}");
-                fs::remove_dir_all(data.path(names::FORMER_LOCKS)).expect("it was there");
+                fs::remove_dir_all(data.path(names::PREVIOUS_LOCKS)).expect("it was there");
             }
         }
         shutdown.cancel();

@@ -24,7 +24,7 @@ use store::changes::StoredBoard;
 use store::clock::{EpochClock, unix_now};
 use store::cluster_files::Membership;
 use store::exits::ExitStore;
-use store::fees::{PreferenceStore, Registrations, former};
+use store::fees::{PreferenceStore, Registrations, previous};
 use store::learned_addresses::LearnedAddresses;
 use store::parcels::ParcelStore;
 use store::peer_watermarks::WatermarkFile;
@@ -121,8 +121,8 @@ pub(super) fn read_fee_overrides(scene: &Scene) -> u8 {
     stored.last().map_or(0, |registration| registration.message.fee_recipient.0[0])
 }
 
-pub(super) fn read_former_fee_recipients(scene: &Scene) -> u8 {
-    let stored = former::read(&former::path(&scene.data));
+pub(super) fn read_previous_fee_recipients(scene: &Scene) -> u8 {
+    let stored = previous::read(&previous::path(&scene.data));
     stored.values().next().map_or(0, |validator| validator.fee_recipient.0[0])
 }
 

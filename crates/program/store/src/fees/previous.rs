@@ -18,20 +18,21 @@ const MAX_BYTES: usize = 64 << 20;
 struct Entry {
     pubkey: PublicKeyBytes,
     fee_recipient: Address,
-    former: Vec<(Address, Epoch)>,
+    #[serde(rename = "former")]
+    previous: Vec<(Address, Epoch)>,
 }
 
 /// Returns the path of the file of former fee recipients.
 pub fn path(data: &DataDirectory) -> PathBuf {
-    data.path(names::FORMER_FEE_RECIPIENTS)
+    data.path(names::PREVIOUS_FEE_RECIPIENTS)
 }
 
 /// Reads each validator's current and former fee recipients. A missing or damaged file gives an empty map.
 pub fn read(path: &Path) -> BTreeMap<GroupKey, ValidatorConfig> {
     let json = cluster_files::read("previous fee recipients", path, "", MAX_BYTES);
     let entries: Vec<Entry> = serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
-    let validator = |Entry { pubkey, fee_recipient, former }| {
-        (GroupKey(pubkey), ValidatorConfig { fee_recipient, former_recipients: former })
+    let validator = |Entry { pubkey, fee_recipient, previous }| {
+        (GroupKey(pubkey), ValidatorConfig { fee_recipient, previous_recipients: previous })
     };
     entries.into_iter().map(validator).collect()
 }
@@ -41,7 +42,7 @@ pub fn to_json(validators: &BTreeMap<GroupKey, ValidatorConfig>) -> Vec<u8> {
     let entry = |(key, config): (&GroupKey, &ValidatorConfig)| Entry {
         pubkey: key.0,
         fee_recipient: config.fee_recipient,
-        former: config.former_recipients.clone(),
+        previous: config.previous_recipients.clone(),
     };
     let entries: Vec<Entry> = validators.iter().map(entry).collect();
     serde_json::to_vec(&entries).expect("addresses are representable in JSON")

@@ -11,18 +11,18 @@ use crate::{AttestationEpochs, Signable, Watermark};
 /// Let S be the slot after the restart. Earlier blocks have a slot ≤ S. Earlier attestations have a target ≤ epoch(S) and a source <
 /// epoch(S).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FormerSignatures {
+pub struct PreviousSignatures {
     slot: Slot,
     slots_per_epoch: u64,
 }
 
-impl FormerSignatures {
+impl PreviousSignatures {
     /// Returns an upper bound on what a node can have signed by slot `present`. A cluster decides on a duty at most one slot ahead. So the
     /// bound for blocks is slot `present + 1`. The bound for attestation targets is the epoch of slot `present + 1`.
     ///
     /// `slots_per_epoch` must not be zero.
-    pub fn by(present: Slot, slots_per_epoch: u64) -> FormerSignatures {
-        FormerSignatures { slot: Slot(present.0.saturating_add(1)), slots_per_epoch }
+    pub fn by(present: Slot, slots_per_epoch: u64) -> PreviousSignatures {
+        PreviousSignatures { slot: Slot(present.0.saturating_add(1)), slots_per_epoch }
     }
 
     /// Returns the last slot for which an earlier process can have signed a block.
@@ -85,20 +85,20 @@ mod tests {
     #[test]
     fn a_node_signs_above_what_the_next_slot_allows() {
         // The next slot is the first of epoch 5.
-        let former = FormerSignatures::by(Slot(39), 8);
-        assert_eq!((former.last_slot(), former.last_target()), (Slot(40), Epoch(5)));
-        assert!(!former.allow(Signable::Block { slot: Slot(40) }));
-        assert!(former.allow(Signable::Block { slot: Slot(41) }));
-        assert!(!former.allow(vote(4, 5)), "it may have been signed");
-        assert!(!former.allow(vote(3, 6)), "it may surround a vote from 4 to 5");
-        assert!(former.allow(vote(4, 6)));
-        let first = FormerSignatures::by(Slot(0), 8);
+        let previous = PreviousSignatures::by(Slot(39), 8);
+        assert_eq!((previous.last_slot(), previous.last_target()), (Slot(40), Epoch(5)));
+        assert!(!previous.allow(Signable::Block { slot: Slot(40) }));
+        assert!(previous.allow(Signable::Block { slot: Slot(41) }));
+        assert!(!previous.allow(vote(4, 5)), "it may have been signed");
+        assert!(!previous.allow(vote(3, 6)), "it may surround a vote from 4 to 5");
+        assert!(previous.allow(vote(4, 6)));
+        let first = PreviousSignatures::by(Slot(0), 8);
         assert!(!first.allow(vote(0, 0)) && first.allow(vote(0, 1)));
     }
 
     #[test]
     fn floors_are_stored_when_they_cost_nothing() {
-        let former = FormerSignatures::by(Slot(41), 8);
+        let previous = PreviousSignatures::by(Slot(41), 8);
         let vote = Some(AttestationEpochs { source: Epoch(0), target: Epoch(5) });
         for (present, expected) in [
             (42, Watermark::default()),
@@ -106,7 +106,7 @@ mod tests {
             (47, Watermark { vote: None, block: Some(Slot(42)) }),
             (48, Watermark { vote, block: Some(Slot(42)) }),
         ] {
-            assert_eq!(former.floor_in(Slot(present)), expected, "slot {present}");
+            assert_eq!(previous.floor_in(Slot(present)), expected, "slot {present}");
         }
     }
 }

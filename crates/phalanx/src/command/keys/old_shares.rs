@@ -8,7 +8,7 @@ use anyhow::{bail, ensure};
 use cluster::Lock;
 use error_help::Explanation;
 use reconfiguration::lifecycle::{SharesFacts, SharesState};
-use store::lock_rotation::{FormerShares, LockRotation, NodePaths};
+use store::lock_rotation::{LockRotation, NodePaths, OldShares};
 use store::{backups, cluster_files, names};
 
 use crate::arguments::{KeysDropFormer, NodeFiles};
@@ -20,8 +20,8 @@ use crate::terminal;
 pub(super) fn directories(node: &NodeFiles) -> anyhow::Result<Vec<PathBuf>> {
     // Keystores can be converted without a node.
     let Ok(lock) = node.lock() else { return Ok(Vec::new()) };
-    let former = FormerShares::all(&node.data(), lock.lock_hash)?.into_iter().map(|shares| shares.keystores);
-    Ok(former.filter(|directory| custody::has_keystores(directory)).collect())
+    let old_shares = OldShares::all(&node.data(), lock.lock_hash)?.into_iter().map(|shares| shares.keystores);
+    Ok(old_shares.filter(|directory| custody::has_keystores(directory)).collect())
 }
 
 /// Shows what is known of the present key shares, asks, and deletes the former ones.
@@ -32,9 +32,9 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     if !data.node_state().has_left(lock_hash) {
         require_no_ended_shares(arguments, &lock)?;
     }
-    let former = FormerShares::all(&data, lock_hash)?;
+    let old_shares = OldShares::all(&data, lock_hash)?;
     let copies = "earlier backups, and the old keystores in a validator client or remote signer";
-    if former.is_empty() {
+    if old_shares.is_empty() {
         terminal::say(&format!("This node has no old key shares. This command does not delete {copies}."))?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -66,10 +66,10 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
             .block_on(setup::monitoring::fetch_status(arguments.running.monitoring_address))
             .unwrap_or_default();
         let unknown = "Cannot tell whether the other operators have backups. Check that the node is running.";
-        eprintln!("{}\n", terminal::one_line(status.former_shares.as_deref().unwrap_or(unknown)));
+        eprintln!("{}\n", terminal::one_line(status.old_shares.as_deref().unwrap_or(unknown)));
     }
     eprintln!("This will delete the old key shares in:");
-    former
+    old_shares
         .iter()
         .for_each(|shares| eprintln!("  {}", terminal::one_line(&shares.keystores.display().to_string())));
     eprintln!(
@@ -79,7 +79,7 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
     if !arguments.yes {
         terminal::confirm("Delete them?", "delete")?;
     }
-    former.iter().try_for_each(FormerShares::delete)?;
+    old_shares.iter().try_for_each(OldShares::delete)?;
     // A backup from before the switch has the former shares too, and may be the only one of the present shares.
     let first = if is_member { "Run `phalanx backup`. Then" } else { "Now" };
     terminal::say(&format!("Deleted the old key shares. {first} destroy all {copies}."))?;

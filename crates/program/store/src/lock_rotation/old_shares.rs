@@ -14,34 +14,38 @@ use std::path::{Path, PathBuf};
 use eth::{Epoch, PublicKeyBytes, Root};
 
 use super::{
-    KeystoreIndex, former_directory, make_directory, move_or_copy, remove_directory, remove_file, sync_parent,
+    KeystoreIndex, archive_directory, make_directory, move_or_copy, remove_directory, remove_file,
+    sync_parent,
 };
 use crate::directory::{replace_file, sync_directory};
 use crate::{DataDirectory, Error, cluster_files, ledger_setup, names};
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "store::lock_rotation::former";
+
 /// A node's keystores of one former lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FormerShares {
+pub struct OldShares {
     /// The directory of the keystores.
     pub keystores: PathBuf,
     /// The last epoch in which the key shares could sign, if it is recorded.
     pub last_epoch: Option<Epoch>,
 }
 
-impl FormerShares {
+impl OldShares {
     /// Lists the node's archived keystores. The key shares of the `present` lock are normally still in use. So an archive of that lock is
     /// listed only if the operator has left the cluster.
     ///
     /// # Errors
     /// A directory cannot be read.
-    pub fn all(data: &DataDirectory, present: Root) -> Result<Vec<FormerShares>, Error> {
-        let path = data.path(names::FORMER_LOCKS);
+    pub fn all(data: &DataDirectory, present: Root) -> Result<Vec<OldShares>, Error> {
+        let path = data.path(names::PREVIOUS_LOCKS);
         let mut all = Vec::new();
         if !ledger_setup::exists(&path)? {
             return Ok(all);
         }
         let has_left_cluster = data.node_state().has_left(present);
-        let archive_of_present_lock = former_directory(data, present);
+        let archive_of_present_lock = archive_directory(data, present);
         let listing =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
         let remedy = "Run the command as the user that runs the node";
@@ -57,7 +61,7 @@ impl FormerShares {
             }
             let keystores = archive.join(names::KEYSTORES);
             if ledger_setup::exists(&keystores)? {
-                all.push(FormerShares { keystores, last_epoch: last_epoch(archive) });
+                all.push(OldShares { keystores, last_epoch: last_epoch(archive) });
             }
         }
         Ok(all)
@@ -81,7 +85,7 @@ fn last_epoch(archive: &Path) -> Option<Epoch> {
 /// Deletes the key cache of key shares that have ended. It opens nothing without their keystores, so a failure must not stop a switch.
 pub(super) fn discard_key_cache(data: &DataDirectory) {
     if let Err(why) = custody::remove_key_cache(&data.path(names::KEY_CACHE)) {
-        tracing::warn!(topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");
+        tracing::warn!(target: LOG_TARGET, topic = "change", %why, help = "delete it manually", "Failed to delete the key cache of the old key shares");
     }
 }
 
