@@ -52,7 +52,10 @@ const SECRETS: Rule = Rule {
         ("phalanx/src/command/keys.rs", "`keys` copies keystores"),
         ("setup/src/keymanager.rs", "the upload to a validator client"),
         ("setup/src/backup/keystores.rs", "a backup has the keystores with their passwords"),
-        ("setup/src/backup/parcel.rs", "a backup gets a recovery secret, and parcels are sealed for it"),
+        (
+            "setup/src/backup/share_bundle.rs",
+            "a backup gets a recovery secret, and parcels are sealed for it",
+        ),
         ("store/src/directory.rs", "writes the directories of these commands"),
         // No validator's real key.
         ("cluster/src/k1.rs", "the node's identity key"),

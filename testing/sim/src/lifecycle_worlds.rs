@@ -36,7 +36,7 @@ pub(crate) fn sweep(range: &Range) -> bool {
         sum(|counts| counts.changes),
         sum(|counts| counts.restores),
         sum(|counts| counts.snapshots),
-        sum(|counts| counts.parcels),
+        sum(|counts| counts.share_bundles),
         sum(|counts| counts.ends),
         sum(|counts| counts.deletions),
         sum(|counts| counts.kills),

@@ -110,7 +110,7 @@ impl Lifecycle {
         self.doubt_peers(facts, &mut step);
         self.assess_restored_shares(facts, &mut step);
         self.note_replacement(facts, &mut step);
-        self.maintain_parcels(facts, &mut step);
+        self.maintain_bundles(facts, &mut step);
         self.forget_secret_when_restored(facts, &mut step);
         self.delete_old_shares_when_safe(facts, &mut step);
         match (&facts.disk.next, step.findings.shares.clone()) {

@@ -196,11 +196,13 @@ fn warn_of_expiry(backup: &backup::Backup) {
 
 /// Makes a node's directory from a backup.
 pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
-    let Restore { file, password_file, parcel, parcel_lock_file, data_dir } = arguments;
+    let Restore { file, password_file, parcel: bundle, parcel_lock_file: bundle_lock_file, data_dir } =
+        arguments;
     let cannot_restore = || format!("failed to restore from {}", file.display());
     let sealed = Sealed::read(file).with_context(cannot_restore)?;
-    let parcel = parcel.as_deref().map(store::parcels::read).transpose().with_context(cannot_restore)?;
-    let next = parcel_lock_file
+    let bundle =
+        bundle.as_deref().map(store::share_bundles::read).transpose().with_context(cannot_restore)?;
+    let next = bundle_lock_file
         .as_deref()
         .map(store::cluster_files::load_lock)
         .transpose()
@@ -234,8 +236,8 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
         .unwrap_or(Err(backup::Error::WrongPassphrase)),
     };
     let mut backup = opened.with_context(cannot_restore)?;
-    if let Some((parcel, next)) = parcel.as_ref().zip(next.as_ref()) {
-        backup.add_parcel(parcel, next).with_context(cannot_restore)?;
+    if let Some((bundle, next)) = bundle.as_ref().zip(next.as_ref()) {
+        backup.add_bundle(bundle, next).with_context(cannot_restore)?;
     }
     let mut warnings = moved::adapt(&mut backup);
     let meant_for = owner(data_dir);

@@ -150,20 +150,20 @@ fn the_sixth_format_is_restored_with_its_builders() {
 fn the_third_format_is_restored_with_a_parcel_that_fits_it_and_with_no_other() {
     let place = tempfile::tempdir().expect("a directory");
     let restore = |names: [&str; 3]| {
-        let [backup, parcel, lock] =
+        let [backup, bundle, lock] =
             names.map(|name| format!("{}/tests/samples/{name}", env!("CARGO_MANIFEST_DIR")));
         with_passphrase(
             place.path(),
-            &["restore", &backup, "--parcel", &parcel, "--lock-file", &lock],
+            &["restore", &backup, "--parcel", &bundle, "--lock-file", &lock],
             PASSPHRASE,
         )
     };
-    let (backup, parcel, lock) = ("backup-format-3.tar.age", "parcel.json", "lock-of-parcel.json");
+    let (backup, bundle, lock) = ("backup-format-3.tar.age", "parcel.json", "lock-of-parcel.json");
     restore([backup, lock, lock]).refused(&["failed to restore", "not an encrypted share bundle"]);
-    restore(["backup-format-1.tar.age", parcel, lock]).refused(&["an earlier release"]);
+    restore(["backup-format-1.tar.age", bundle, lock]).refused(&["an earlier release"]);
     assert_eq!(fs::read_dir(place.path()).expect("readable").count(), 0);
     assert!(
-        restore([backup, parcel, lock])
+        restore([backup, bundle, lock])
             .well()
             .stdout
             .starts_with("The encrypted share bundle contains key shares for 2 validators.")

@@ -300,18 +300,18 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     assert!(cluster.start(3).wait_for("Node started").contains("validators=3"));
 
     // The operator drops its first backup and moves, so only the peers still have the parcel for that backup.
-    let parcel = |node: usize| {
+    let bundle = |node: usize| {
         let files =
             std::fs::read_dir(cluster.directory(node).join("parcels")).expect("it is there").flatten();
         let mut own = files.filter(|file| file.file_name().to_string_lossy().starts_with("operator3-"));
         own.next().and_then(|file| std::fs::read(file.path()).ok())
     };
-    let previous = parcel(0).expect("a peer keeps it");
+    let previous = bundle(0).expect("a peer keeps it");
     std::fs::remove_file(cluster.place.path().join("3.backup")).expect("it was there");
     cluster.with_backup_and(3, &["backup", "--only-this"]);
     cluster.lose_disk_and_restore(3);
     let _moved = cluster.start(3);
-    wait_until(|| (0..3).all(|node| parcel(node).is_some_and(|parcel| parcel != previous)));
+    wait_until(|| (0..3).all(|node| bundle(node).is_some_and(|bundle| bundle != previous)));
 }
 
 #[test]

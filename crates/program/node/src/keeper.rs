@@ -18,10 +18,10 @@ mod files;
 pub(crate) mod keystores;
 pub(crate) mod link;
 pub(crate) mod openness;
-pub(crate) mod parcel;
 pub(crate) mod proposer_config;
 pub(crate) mod protection;
 pub(crate) mod request;
+pub(crate) mod share_bundle;
 pub(crate) mod startup_checks;
 
 use std::sync::{Arc, OnceLock, Weak};
@@ -181,7 +181,7 @@ impl Keeper {
             }
             Request::Seal(recipients) => {
                 let _guard = self.sealing.lock().await;
-                block_in_place(|| self.seal(&recipients)).map(Answer::Parcel)
+                block_in_place(|| self.seal(&recipients)).map(Answer::ShareBundle)
             }
             // Delete the key shares of former cluster locks.
             Request::DeleteOldShares => done(block_in_place(|| self.delete_old_shares())),
@@ -380,14 +380,14 @@ impl Keeper {
         self.require_own_recovery_keys(recipients)?;
         let lock = self.lock()?;
         let generation = recovery::generation(data, &lock);
-        let parcel = parcel::seal(
+        let bundle = share_bundle::seal(
             &self.config,
             &member.key,
             (&lock, generation),
-            parcel::Shares::Present,
+            share_bundle::Shares::Present,
             recipients,
         )?;
-        Ok(String::from_utf8_lossy(&parcel.to_json()).into_owned())
+        Ok(String::from_utf8_lossy(&bundle.to_json()).into_owned())
     }
 
     /// Checks the `recipients` of a parcel. A parcel is a copy of the key shares that its recipients can decrypt. Each recipient must be
@@ -397,8 +397,8 @@ impl Keeper {
         let keys = recovery::read_keys(&self.config.data);
         // More recovery keys may be allowed if a peer already holds a parcel of this node. The keeper cannot know whether a peer does. So
         // assume that one does, to avoid refusing a valid request.
-        let has_parcel = true;
-        let allowed = keys.recipients(lock_hash, has_parcel);
+        let has_bundle = true;
+        let allowed = keys.recipients(lock_hash, has_bundle);
         let has_foreign_key = recipients.iter().any(|recipient| !allowed.contains(&recipient.as_str()));
         // If there are more recipients than allowed keys, some must be duplicates. Duplicates would waste the keeper's time.
         let has_too_many_keys = recipients.len() > allowed.len();

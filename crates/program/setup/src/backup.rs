@@ -12,8 +12,8 @@ mod collect;
 mod content;
 mod error;
 mod keystores;
-pub mod parcel;
 mod restore;
+pub mod share_bundle;
 #[cfg(test)]
 mod tests;
 

@@ -50,7 +50,6 @@ pub mod ledger_setup;
 pub mod lock_rotation;
 pub mod names;
 mod node_state;
-pub mod parcels;
 pub mod peer_watermarks;
 pub mod permissions;
 pub mod prohibitions;
@@ -60,6 +59,7 @@ mod read_back;
 pub mod recovery;
 pub mod row;
 pub mod selections;
+pub mod share_bundles;
 pub mod usage;
 
 pub use custody::remedy;

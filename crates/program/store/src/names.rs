@@ -129,7 +129,7 @@ table! {
     pub RECOVERY = "recovery":
         place: Ledger, shape: Directory, writer: Both, backup: Built(since_format: 3), switch: Stays, access: Closed;
     /// The directory with the parcels of this node and of its peers.
-    pub PARCELS = "parcels":
+    pub SHARE_BUNDLES = "parcels":
         place: Ledger, shape: Directory, writer: Node, backup: Omitted, switch: Stays, access: Write;
     /// The hash of the cluster lock in the latest backup.
     pub(crate) LAST_BACKUP = "last-backup":
@@ -249,7 +249,7 @@ pub const PROPOSER_CONFIG: &str = "vc-config/proposer-config.json";
 pub const RECOVERY_SECRET: &str = "recovery/secret";
 
 /// The parcel that the operator has supplied with `restore --parcel`.
-pub const BROUGHT_PARCEL: &str = "recovery/parcel.json";
+pub const SUPPLIED_SHARE_BUNDLE: &str = "recovery/parcel.json";
 
 /// The cluster lock that belongs to the supplied parcel.
 pub const BROUGHT_LOCK: &str = "recovery/cluster-lock.json";

@@ -3,8 +3,8 @@
 
 use cluster::Lock;
 use eth::Epoch;
-use reconfiguration::parcel::Generation;
-pub use reconfiguration::parcel::{RecoveryKey, RecoveryKeys};
+use reconfiguration::share_bundle::Generation;
+pub use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
@@ -59,6 +59,6 @@ mod tests {
         let mut keys = RecoveryKeys::default();
         (0..20).for_each(|number| keys.add(RecoveryKey { recipient: number.to_string(), lock: Root::ZERO }));
         assert_eq!(keys.recipients(Root([1; 32]), false)[..3], ["0", "5", "6"]);
-        assert_eq!([false, true].map(|has_parcel| keys.recipients(Root::ZERO, has_parcel).len()), [0, 16]);
+        assert_eq!([false, true].map(|has_bundle| keys.recipients(Root::ZERO, has_bundle).len()), [0, 16]);
     }
 }

@@ -2,7 +2,7 @@
 
 use eth::Epoch;
 use qbft::PeerIndex;
-use reconfiguration::parcel::Generation;
+use reconfiguration::share_bundle::Generation;
 use reconfiguration::{Body, Content, End, Ends, Evidence, Id, Statement, Suggestion};
 
 use super::disk::{Disk, Journal, NextDirectory, hash};

@@ -179,9 +179,9 @@ impl World {
                     && self.false_ends(own).next().is_none()
                     && own.disk.journal.is_none();
                 let secret = own.disk.secret.filter(|_| is_looking);
-                let parcel = peer.parcels.get(&(operator, self.latest())).zip(secret);
+                let bundle = peer.share_bundles.get(&(operator, self.latest())).zip(secret);
                 require(
-                    !parcel.is_some_and(|(parcel, secret)| parcel.content().contains(&secret)),
+                    !bundle.is_some_and(|(bundle, secret)| bundle.content().contains(&secret)),
                     Invariant::NodeCatchesUp,
                 )?;
             }

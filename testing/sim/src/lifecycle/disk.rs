@@ -6,7 +6,7 @@ use eth::{Epoch, Root, ValidatorIndex};
 use reconfiguration::exits::Dropped;
 use reconfiguration::lifecycle::StoredBrake;
 use reconfiguration::node_state::{Markers, NodeState};
-use reconfiguration::parcel::{Parcel, RecoveryKeys};
+use reconfiguration::share_bundle::{RecoveryKeys, ShareBundle};
 use reconfiguration::{Ends, Id};
 
 use crate::ceremony::Signer;
@@ -61,7 +61,7 @@ pub(super) struct Disk {
     /// The former locks whose shares the node keeps, with their last epoch.
     pub(super) old_shares: BTreeMap<usize, Epoch>,
     /// By operator and lock. Their content has the numbers of the backups that open them, in place of an encryption.
-    pub(super) parcels: BTreeMap<(usize, usize), Parcel>,
+    pub(super) share_bundles: BTreeMap<(usize, usize), ShareBundle>,
     /// A recipient is the number of a backup.
     pub(super) recovery_keys: RecoveryKeys,
     /// The number of the backup whose secret the node has.
@@ -117,7 +117,7 @@ impl Disk {
             next: None,
             archived_next: None,
             old_shares: BTreeMap::new(),
-            parcels: BTreeMap::new(),
+            share_bundles: BTreeMap::new(),
             recovery_keys: RecoveryKeys::default(),
             secret: None,
             backed_up: BTreeSet::new(),
@@ -171,7 +171,7 @@ impl Disk {
             }),
             archived_next: None,
             old_shares: BTreeMap::new(),
-            parcels: BTreeMap::new(),
+            share_bundles: BTreeMap::new(),
             secret: Some(number),
             is_restored: true,
             are_keys_watched: true,

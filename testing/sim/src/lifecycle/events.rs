@@ -3,7 +3,7 @@
 use eth::{Epoch, ValidatorIndex};
 use reconfiguration::exits::{Dropped, notes_against};
 use reconfiguration::lifecycle::KEPT_EPOCHS;
-use reconfiguration::parcel::RecoveryKey;
+use reconfiguration::share_bundle::RecoveryKey;
 
 use super::disk::{Disk, hash};
 use super::world::{Machine, World};
@@ -82,9 +82,9 @@ impl World {
             if is_second {
                 let shares = dropped.old_shares.keys().copied().chain(dropped.held_locks());
                 kept.old_shares.extend(shares.filter(|lock| *lock < kept.lock).map(|lock| (lock, now)));
-                std::mem::take(&mut dropped.parcels)
+                std::mem::take(&mut dropped.share_bundles)
                     .into_iter()
-                    .for_each(|(name, parcel)| _ = kept.parcels.entry(name).or_insert(parcel));
+                    .for_each(|(name, bundle)| _ = kept.share_bundles.entry(name).or_insert(bundle));
             }
             is_second
         });

@@ -1,7 +1,7 @@
 //! What nodes tell each other about the ends of locks and about parcels, and what the liar makes of it.
 
 use eth::Epoch;
-use reconfiguration::parcel::{Label, Parcel};
+use reconfiguration::share_bundle::{Label, ShareBundle};
 use reconfiguration::{Body, Evidence, Id, Statement};
 
 use super::disk::{NextDirectory, hash};
@@ -57,33 +57,35 @@ impl World {
         if !self.locks[lock].operators.contains(&peer) {
             return self.learn(asking, &evidence);
         }
-        let mut offered: Vec<Parcel> = other
+        let mut offered: Vec<ShareBundle> = other
             .disk
-            .parcels
+            .share_bundles
             .range((operator, 0)..(operator + 1, 0))
-            .map(|(_, parcel)| parcel.clone())
+            .map(|(_, bundle)| bundle.clone())
             .collect();
         let wanted = own
             .disk
             .own_locks()
             .filter(|lock| !other.is_failing && other.disk.own_locks().any(|taken| taken == *lock));
         let given: Vec<_> = wanted
-            .filter_map(|lock| Some(((operator, lock), own.disk.parcels.get(&(operator, lock))?.clone())))
+            .filter_map(|lock| {
+                Some(((operator, lock), own.disk.share_bundles.get(&(operator, lock))?.clone()))
+            })
             .collect();
         if Some(peer) == self.liar {
             evidence = Evidence { reports: self.lie(peer, lock, &mut offered), removals: Vec::new() };
         }
-        self.machines[asked].disk.parcels.extend(given);
+        self.machines[asked].disk.share_bundles.extend(given);
         self.learn(asking, &evidence);
         let (generation, labels) =
-            (self.generation(lock), offered.iter().map(Parcel::label).collect::<Vec<Label>>());
+            (self.generation(lock), offered.iter().map(ShareBundle::label).collect::<Vec<Label>>());
         let Some(process) = &mut self.machines[asking].process else { return };
-        process.has_parcel_at_peer |= !offered.is_empty();
+        process.has_bundle_at_peer |= !offered.is_empty();
         let chosen = generation.choose(&labels, &process.ends).ok().flatten();
         offered
             .iter()
-            .filter(|parcel| Some(parcel.label().generation) == chosen)
-            .for_each(|parcel| self.adopt(asking, parcel));
+            .filter(|bundle| Some(bundle.label().generation) == chosen)
+            .for_each(|bundle| self.adopt(asking, bundle));
     }
 
     fn give_proofs(&mut self, asking: usize, asked: usize) {
@@ -98,12 +100,12 @@ impl World {
     }
 
     /// The liar withholds the newest parcels and damages others. Now and then it reports an early end, also in the names of others.
-    fn lie(&mut self, liar: usize, lock: usize, offered: &mut Vec<Parcel>) -> Vec<Statement> {
+    fn lie(&mut self, liar: usize, lock: usize, offered: &mut Vec<ShareBundle>) -> Vec<Statement> {
         offered.truncate(if self.is_quiet { 0 } else { self.random.below(offered.len() + 1) });
         if let Some(last) = offered.pop_if(|_| self.random.one_in(40)) {
             let damaged =
                 String::from_utf8_lossy(&last.to_json()).replace("\"validators\":", "\"validators\":1");
-            offered.extend(Parcel::parse(damaged.as_bytes()));
+            offered.extend(ShareBundle::parse(damaged.as_bytes()));
         }
         let (lies, forges) = (self.random.one_in(100), self.random.one_in(2));
         let named =
@@ -122,14 +124,14 @@ impl World {
         }
     }
 
-    pub(super) fn adopt(&mut self, at: usize, parcel: &Parcel) {
+    pub(super) fn adopt(&mut self, at: usize, bundle: &ShareBundle) {
         let machine = &mut self.machines[at];
-        let (disk, Some(process), offered) = (&mut machine.disk, &machine.process, parcel.label().generation)
+        let (disk, Some(process), offered) = (&mut machine.disk, &machine.process, bundle.label().generation)
         else {
             return;
         };
         let is_settled = disk.next.is_none() && disk.journal.is_none();
-        let opens = is_settled && disk.secret.is_some_and(|secret| parcel.content().contains(&secret));
+        let opens = is_settled && disk.secret.is_some_and(|secret| bundle.content().contains(&secret));
         if opens
             && !machine.is_failing
             && offered.replaces(&self.locks[disk.lock].own.generation, process.ends.last_epoch())
@@ -141,7 +143,7 @@ impl World {
                 is_recovered: true,
                 ..NextDirectory::default()
             });
-            self.counts.parcels += 1;
+            self.counts.share_bundles += 1;
             self.note(format!("operator {operator} takes its parcel of lock {lock}"));
         }
     }

@@ -7,7 +7,7 @@ use duty::BrakeRecord;
 use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::{self, Action, Facts, KeyAction, Next, Operator, PeerLock};
-use reconfiguration::parcel::{Label, Parcel, recipients_hash};
+use reconfiguration::share_bundle::{Label, ShareBundle, recipients_hash};
 
 use super::disk::hash;
 use super::world::{Flaw, KEYS, Machine, Process, World};
@@ -130,8 +130,8 @@ impl World {
             has_secret: disk.secret.is_some(),
             // The lives stop and start their nodes at any moment anyway.
             needs_restart: false,
-            parcels: disk.parcels.values().map(Parcel::label).collect(),
-            has_parcel_at_peer: process.has_parcel_at_peer,
+            share_bundles: disk.share_bundles.values().map(ShareBundle::label).collect(),
+            has_bundle_at_peer: process.has_bundle_at_peer,
             uncarried_exits: disk.exits.keys().filter(is_uncarried).map(exit).collect(),
             brake: Some(disk.brake.clone()),
         })
@@ -211,13 +211,13 @@ impl World {
             }
             _ if machine.is_failing => {}
             Action::StoreBrake(slashed) => disk.brake.slashed.extend(slashed),
-            Action::SweepParcels => {
-                let all: Vec<Label> = disk.parcels.values().map(Parcel::label).collect();
+            Action::SweepBundles => {
+                let all: Vec<Label> = disk.share_bundles.values().map(ShareBundle::label).collect();
                 let (present, next) = (
                     &self.locks[disk.lock].own.summary,
                     disk.next.as_ref().map(|next| &self.locks[next.lock].own.summary),
                 );
-                disk.parcels.retain(|_, parcel| parcel.label().is_kept(&all, present, next));
+                disk.share_bundles.retain(|_, bundle| bundle.label().is_kept(&all, present, next));
             }
             Action::Keys(KeyAction::ForgetSecret) => disk.secret = None,
             Action::Keys(KeyAction::DeleteOldShares) => self.destroy_old_shares(at),
@@ -235,9 +235,13 @@ impl World {
                     lock_bytes: 0,
                     recipients: recipients_hash(&recipients),
                 };
-                disk.parcels.insert(
+                disk.share_bundles.insert(
                     (disk.operator, lock),
-                    Parcel::sign(label, recipients.iter().flat_map(|number| number.parse()).collect(), key),
+                    ShareBundle::sign(
+                        label,
+                        recipients.iter().flat_map(|number| number.parse()).collect(),
+                        key,
+                    ),
                 );
             }
         }

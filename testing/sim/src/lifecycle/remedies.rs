@@ -59,16 +59,16 @@ impl World {
         let restored = self.backups[backup].clone().expect("the backup is not destroyed");
         let disk = &mut self.machines[at].disk;
         let moved_away = std::mem::replace(disk, restored);
-        disk.parcels = moved_away.parcels;
+        disk.share_bundles = moved_away.share_bundles;
         disk.old_shares = moved_away.old_shares;
         disk.old_shares.insert(lock, self.epoch);
         self.trace_restore(at, backup);
         self.start(at);
-        let parcels: Vec<_> = self
+        let bundles: Vec<_> = self
             .honest()
-            .filter_map(|holder| holder.disk.parcels.get(&(operator, latest)).cloned())
+            .filter_map(|holder| holder.disk.share_bundles.get(&(operator, latest)).cloned())
             .collect();
-        parcels.iter().for_each(|parcel| self.adopt(at, parcel));
+        bundles.iter().for_each(|bundle| self.adopt(at, bundle));
     }
 
     /// All operators confirm the latest lock, and only a threshold of them releases the brake.

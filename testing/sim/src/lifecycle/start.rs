@@ -103,7 +103,7 @@ impl World {
             check: DoppelgangerCheck::begin(watched_epochs, self.begin_of(self.epoch), &self.window),
             expiry: None,
             is_next_verified: false,
-            has_parcel_at_peer: false,
+            has_bundle_at_peer: false,
             doubts_shares: precautions.is_restored,
             confirming: Vec::new(),
             shares: SharesState::Current,

@@ -9,7 +9,7 @@ use duty::waits::{Brake, DoppelgangerCheck, Window};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, ValidatorIndex, Version};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::{Lifecycle, OwnLock, Remedy, SharesState};
-use reconfiguration::parcel::Generation;
+use reconfiguration::share_bundle::Generation;
 use reconfiguration::{Ends, Id, LockSummary, Statement};
 
 use super::disk::{Disk, hash};
@@ -53,7 +53,7 @@ pub struct Counts {
     /// Snapshots that were rolled back, or have booted beside the operator's present machine.
     pub snapshots: u64,
     /// Parcels that restored nodes have taken.
-    pub parcels: u64,
+    pub share_bundles: u64,
     /// Ends that nodes without a promise have learned.
     pub ends: u64,
     /// Deletions of former shares.
@@ -131,7 +131,7 @@ pub(super) struct Process {
     /// The end that the ledger stores as soon as the disk allows it.
     pub(super) expiry: Option<Epoch>,
     pub(super) is_next_verified: bool,
-    pub(super) has_parcel_at_peer: bool,
+    pub(super) has_bundle_at_peer: bool,
     pub(super) doubts_shares: bool,
     /// The other operators that ran this node's lock at its last step, each with the number of its disk.
     pub(super) confirming: Vec<(usize, usize)>,
@@ -345,10 +345,10 @@ impl World {
     pub(super) fn way_back(&self, operator: usize, lock: usize) -> Option<usize> {
         let opens = |number: usize| {
             let later = (lock..self.locks.len()).filter(|later| self.shares(*later) == self.shares(lock));
-            let mut parcels = later.flat_map(|later| {
-                self.honest().filter_map(move |holder| holder.disk.parcels.get(&(operator, later)))
+            let mut bundles = later.flat_map(|later| {
+                self.honest().filter_map(move |holder| holder.disk.share_bundles.get(&(operator, later)))
             });
-            parcels.any(|parcel| parcel.content().contains(&(number as u8)))
+            bundles.any(|bundle| bundle.content().contains(&(number as u8)))
         };
         self.backups_of(operator)
             .find(|(number, backup)| self.has_shares(backup, lock) || opens(*number))

@@ -11,7 +11,7 @@ fn clusters_live_through_changes_and_restores() {
         outcomes
             .iter()
             .map(|outcome| outcome.counts)
-            .any(|it| it.changes > 2 && it.parcels > 0 && it.ends > 0 && it.deletions > 0)
+            .any(|it| it.changes > 2 && it.share_bundles > 0 && it.ends > 0 && it.deletions > 0)
     );
     assert_eq!(run(7, None), outcomes[7]);
 }

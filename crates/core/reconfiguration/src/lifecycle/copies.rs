@@ -8,7 +8,7 @@ use super::{
     Action, Disk, Facts, KeyAction, Lifecycle, Operator, PeerLock, Retention, Step, is_next_lock_unreadable,
 };
 use crate::node_state::Phase;
-use crate::parcel::recipients_hash;
+use crate::share_bundle::recipients_hash;
 
 /// For how many epochs an operator's attestation counts as evidence that its key shares work.
 const ATTESTED_EPOCHS: u64 = 2;
@@ -16,18 +16,18 @@ const ATTESTED_EPOCHS: u64 = 2;
 impl Lifecycle {
     /// Emits the actions that delete outdated *parcels* and make new ones. A parcel is an encrypted copy of key shares, which the peers
     /// store.
-    pub(super) fn maintain_parcels(&self, facts: &Facts<'_>, step: &mut Step) {
+    pub(super) fn maintain_bundles(&self, facts: &Facts<'_>, step: &mut Step) {
         // If the next lock is unreadable, the peers' parcels for that lock would wrongly look outdated. So delete nothing.
         if is_next_lock_unreadable(facts.disk) {
             return;
         }
-        let Disk { node_state, parcels, .. } = facts.disk;
+        let Disk { node_state, share_bundles: bundles, .. } = facts.disk;
         let next_lock = facts.disk.next.as_ref().map(|next| &next.lock);
         let next_summary = next_lock.map(|lock| &lock.summary);
         let are_all_still_needed =
-            parcels.iter().all(|label| label.is_kept(parcels, &self.present.summary, next_summary));
+            bundles.iter().all(|label| label.is_kept(bundles, &self.present.summary, next_summary));
         if !are_all_still_needed {
-            step.actions.push(Action::SweepParcels);
+            step.actions.push(Action::SweepBundles);
         }
         // In this phase, the next lock was recovered from a backup or a parcel. Its keystores might not exist until the node switches to
         // that lock. So make no parcel yet.
@@ -35,7 +35,7 @@ impl Lifecycle {
             return;
         }
         for lock in next_lock.into_iter().chain([&self.present]) {
-            self.request_parcel_if_needed(lock.summary.hash, facts.disk, step);
+            self.request_bundle_if_needed(lock.summary.hash, facts.disk, step);
         }
     }
 
@@ -43,15 +43,17 @@ impl Lifecycle {
     ///
     /// Each backup has a recovery key, and the parcel is encrypted to these keys. So adding or discarding a backup can make the parcel
     /// outdated.
-    fn request_parcel_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
+    fn request_bundle_if_needed(&self, lock: Root, disk: &Disk, step: &mut Step) {
         let node = self.present.summary.nodes.get(usize::from(self.me.0));
-        let existing =
-            disk.parcels.iter().find(|label| Some(&label.node) == node && label.generation.lock == lock);
+        let existing = disk
+            .share_bundles
+            .iter()
+            .find(|label| Some(&label.node) == node && label.generation.lock == lock);
         // Backups of `lock` already hold the shares, so they are normally not recipients. But a discarded backup can still decrypt an
         // earlier parcel, so that parcel must be overwritten. If only backups of `lock` remain for the overwrite, they become the
         // recipients.
-        let has_earlier_parcel = existing.is_some() || disk.has_parcel_at_peer;
-        let recipients = disk.recovery_keys.recipients(lock, has_earlier_parcel);
+        let has_earlier_bundle = existing.is_some() || disk.has_bundle_at_peer;
+        let recipients = disk.recovery_keys.recipients(lock, has_earlier_bundle);
         if recipients.is_empty() {
             return;
         }

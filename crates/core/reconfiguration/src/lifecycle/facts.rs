@@ -8,7 +8,7 @@ use qbft::{PeerIndex, Time};
 
 use crate::end::{Ends, LockSummary, SharesTag};
 use crate::node_state::NodeState;
-use crate::parcel::{Generation, Label, RecoveryKeys};
+use crate::share_bundle::{Generation, Label, RecoveryKeys};
 
 /// All inputs of one step of the node lifecycle.
 #[derive(Clone, Copy, Debug)]
@@ -91,9 +91,9 @@ pub struct Disk {
     /// Whether the node has to restart to enter or leave its sandbox (confinement).
     pub needs_restart: bool,
     /// The parcels of this node and of its peers.
-    pub parcels: Vec<Label>,
+    pub share_bundles: Vec<Label>,
     /// Whether a peer stores a parcel of this node. A restored node has lost its own copy, and knows of the parcel only from that peer.
-    pub has_parcel_at_peer: bool,
+    pub has_bundle_at_peer: bool,
     /// The pending exits that are signed with the present key shares, but not yet with the next lock's shares. The node signs these exits
     /// again, unless the next lock lowers the threshold.
     pub uncarried_exits: BTreeSet<Exit>,

@@ -43,8 +43,8 @@ pub enum Action {
     AskPeers,
     /// Stop, and start again with the same lock.
     Restart,
-    /// Delete the parcels that are not [kept](crate::parcel::Label::is_kept).
-    SweepParcels,
+    /// Delete the parcels that are not [kept](crate::share_bundle::Label::is_kept).
+    SweepBundles,
     /// Add these slashed validators to the brake's file.
     StoreBrake(BTreeSet<ValidatorIndex>),
     /// Give the engine the stored lists of slashed validators and of acknowledged slashings. The engine halts signing until the operator

@@ -5,7 +5,7 @@ use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, ValidatorIndex, Version, 
 
 use super::*;
 use crate::node_state::{Markers, NodeState};
-use crate::parcel::{Generation, Label, RecoveryKey, RecoveryKeys, recipients_hash};
+use crate::share_bundle::{Generation, Label, RecoveryKey, RecoveryKeys, recipients_hash};
 use crate::{Body, Content, Ends, Evidence, Id, LockSummary, Statement, Suggestion};
 
 const SLOT_NS: i64 = 12_000_000_000;
@@ -63,8 +63,8 @@ impl Node {
                 recovery_keys: RecoveryKeys::default(),
                 has_secret: false,
                 needs_restart: false,
-                parcels: Vec::new(),
-                has_parcel_at_peer: false,
+                share_bundles: Vec::new(),
+                has_bundle_at_peer: false,
                 uncarried_exits: BTreeSet::new(),
                 brake: Some(StoredBrake::default()),
             },
@@ -258,8 +258,8 @@ fn a_parcel_is_sealed_for_the_backups_of_other_locks_and_none_is_swept_while_the
         lock_bytes: 0,
         recipients: recipients_hash(&["first"]),
     };
-    node.disk.parcels = vec![label(0), label(9)];
-    assert_eq!(node.actions(0), [Action::SweepParcels]);
+    node.disk.share_bundles = vec![label(0), label(9)];
+    assert_eq!(node.actions(0), [Action::SweepBundles]);
     node.disk.next = None;
     assert_eq!(node.actions(0), []);
 }

@@ -3,7 +3,7 @@
 use eth::{Address, Epoch, Root};
 use qbft::PeerIndex;
 use reconfiguration::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
-use reconfiguration::parcel::{RecoveryKey, RecoveryKeys};
+use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 use reconfiguration::{
     Body, Content, End, Ends, Id, NewValidators, Question, Rejection, Statement, Suggestion,
 };
@@ -35,7 +35,7 @@ fn of_any_number_of_backups_the_first_and_the_latest_15_get_parcels() {
 
 #[test]
 fn a_parcel_is_for_the_backups_of_its_own_lock_only_if_it_exists_and_no_other_backup_does() {
-    for (locks, without_parcel, with_parcel) in [
+    for (locks, without_bundle, with_bundle) in [
         (&[][..], "", ""),
         (&[1], "", "0"),
         (&[2], "0", "0"),
@@ -48,8 +48,8 @@ fn a_parcel_is_for_the_backups_of_its_own_lock_only_if_it_exists_and_no_other_ba
         for (number, lock) in locks.iter().enumerate() {
             keys.add(RecoveryKey { recipient: number.to_string(), lock: Root([*lock; 32]) });
         }
-        let chosen = [false, true].map(|has_parcel| keys.recipients(Root([1; 32]), has_parcel).concat());
-        assert_eq!(chosen, [without_parcel, with_parcel], "{locks:?}");
+        let chosen = [false, true].map(|has_bundle| keys.recipients(Root([1; 32]), has_bundle).concat());
+        assert_eq!(chosen, [without_bundle, with_bundle], "{locks:?}");
     }
 }
 

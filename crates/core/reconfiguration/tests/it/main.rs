@@ -6,5 +6,5 @@ mod bounds;
 mod ends;
 mod formats;
 mod overtaken;
-mod parcels;
 mod scene;
+mod share_bundles;

@@ -22,7 +22,7 @@ impl Cluster {
     }
 
     /// Where a node keeps this operator's parcel of its present lock.
-    fn parcel(&self, holder: usize, operator: usize) -> PathBuf {
+    fn bundle(&self, holder: usize, operator: usize) -> PathBuf {
         let lock = self.lock(holder);
         self.directory(holder).join(format!(
             "parcels/operator{operator}-{}.json",
@@ -42,7 +42,7 @@ fn a_first_day_backup_signs_for_all_validators_after_three_changes_and_a_removed
     let outdated = cluster.place.path().join("outdated");
     fs::create_dir(&outdated).expect("made");
     let brought =
-        [("--parcel", cluster.parcel(0, 3)), ("--lock-file", cluster.directory(0).join("cluster-lock.json"))]
+        [("--parcel", cluster.bundle(0, 3)), ("--lock-file", cluster.directory(0).join("cluster-lock.json"))]
             .map(|(flag, file)| {
                 fs::copy(file, outdated.join(flag)).expect("copied");
                 format!("{flag}={}", outdated.join(flag).display())
@@ -69,12 +69,12 @@ fn a_first_day_backup_signs_for_all_validators_after_three_changes_and_a_removed
     cluster.at(1, &["slashing", "resume", "--no-new-shares"]).refused(&["have proved"]);
     fs::remove_dir_all(cluster.directory(2).join("parcels")).expect("it was there");
     let second = cluster.start(2);
-    wait_until(|| cluster.parcel(2, 2).exists());
+    wait_until(|| cluster.bundle(2, 2).exists());
 
     // The operator brings an outdated parcel, and the only peer that runs has a damaged one.
     let shares = keystores(&cluster.directory(3));
     drop((lost, second));
-    fs::write(cluster.parcel(0, 2), "{}").expect("written");
+    fs::write(cluster.bundle(0, 2), "{}").expect("written");
     fs::remove_dir_all(cluster.directory(3)).expect("it was there");
     cluster.with_backup_and(3, &["restore", &brought[0], &brought[1]]);
     let mut restored = cluster.start(3);

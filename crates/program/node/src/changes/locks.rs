@@ -7,7 +7,7 @@ use cluster::Lock;
 use parking_lot::Mutex;
 use reconfiguration::LockSummary;
 use reconfiguration::lifecycle::{Next, OwnLock};
-use reconfiguration::parcel::Generation;
+use reconfiguration::share_bundle::Generation;
 use store::DataDirectory;
 use store::cluster_files::MembershipConfig;
 use store::lock_rotation::{LockRotation, NextLock};

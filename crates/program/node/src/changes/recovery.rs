@@ -7,7 +7,7 @@
 
 mod catch_up;
 mod messages;
-mod parcels;
+mod share_bundles;
 mod visits;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ use tokio::time::sleep;
 
 use self::catch_up::CatchUp;
 use self::messages::{Asked, LIMITS, RecoveryState, Request, SUBPROTOCOL};
-use self::parcels::Parcels;
+use self::share_bundles::ShareBundles;
 use super::context::Context;
 use super::locks::Locks;
 
@@ -45,7 +45,7 @@ const FORGED_REPLACEMENT_PROOF: &str = "Ignoring a peer's invalid proof that a c
 pub(super) struct RecoveryProtocol {
     pub(super) context: Arc<Context>,
     pub(super) locks: Arc<Locks>,
-    pub(super) parcels: Parcels,
+    pub(super) share_bundles: ShareBundles,
     pub(super) catch_up: CatchUp,
     /// The nodes that have sent a forged report. Each is logged only once.
     forgers: Mutex<BTreeSet<NodePublicKey>>,
@@ -81,9 +81,9 @@ impl RecoveryProtocol {
     pub(super) fn open(context: Arc<Context>) -> RecoveryProtocol {
         let locks = Arc::new(Locks::open(&context.config.data, &context.lock));
         let catch_up = CatchUp::new(Arc::clone(&context), locks.present.generation);
-        catch_up.adopt_supplied_parcel();
+        catch_up.adopt_supplied_bundle();
         RecoveryProtocol {
-            parcels: Parcels::open(Arc::clone(&context), Arc::clone(&locks)),
+            share_bundles: ShareBundles::open(Arc::clone(&context), Arc::clone(&locks)),
             catch_up,
             locks,
             forgers: Mutex::default(),
@@ -145,7 +145,7 @@ impl RecoveryProtocol {
                 serde_json::to_vec(&RecoveryState {
                     evidence,
                     unsettled: locks_without_proof,
-                    ..self.parcels.recovery_state(from)
+                    ..self.share_bundles.recovery_state(from)
                 })
                 .ok()
             }
@@ -155,9 +155,9 @@ impl RecoveryProtocol {
                 Some(Vec::new())
             }
             // The peer asks this node to store a parcel, which is an encrypted backup of the peer's key shares.
-            Request::Keep(parcel) => self.parcels.store_peer_parcel(from, &parcel).map(|()| Vec::new()),
-            Request::Parcel(lock) => self.parcels.get(from, lock).map(|parcel| parcel.to_json()),
-            Request::Lock { hash, offset } => self.parcels.lock_part(from, hash, offset),
+            Request::Keep(bundle) => self.share_bundles.store_peer_bundle(from, &bundle).map(|()| Vec::new()),
+            Request::ShareBundle(lock) => self.share_bundles.get(from, lock).map(|bundle| bundle.to_json()),
+            Request::Lock { hash, offset } => self.share_bundles.lock_part(from, hash, offset),
         }
     }
 
@@ -166,7 +166,7 @@ impl RecoveryProtocol {
     /// shares. Otherwise, the exchange is repeated at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
         let mut proofs = self.context.ends.watch();
-        let mut own_parcels = self.parcels.sealed.subscribe();
+        let mut own_bundles = self.share_bundles.sealed.subscribe();
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         loop {
             // This waits until the peer is connected.
@@ -179,7 +179,7 @@ impl RecoveryProtocol {
             tokio::select! {
                 _ = reconnected => backoff.reset(),
                 _ = proofs.changed() => backoff.reset(),
-                _ = own_parcels.changed() => backoff.reset(),
+                _ = own_bundles.changed() => backoff.reset(),
                 () = sleep(remaining_backoff) => {}
             }
         }
@@ -190,9 +190,9 @@ impl RecoveryProtocol {
     async fn exchange_state(&self, asked: Asked<'_>) {
         let node = self.context.peers[usize::from(asked.peer.0)].public_key;
         let Some(response) = self.exchange_proofs(asked, &node).await else { return };
-        self.catch_up.adopt_offered_parcel(asked, &response.parcels).await;
-        self.parcels.detect_own_parcel(asked, &response).await;
-        self.parcels.send_parcels(asked, &response).await;
+        self.catch_up.adopt_offered_bundle(asked, &response.share_bundles).await;
+        self.share_bundles.detect_own_bundle(asked, &response).await;
+        self.share_bundles.send_bundles(asked, &response).await;
     }
 
     /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer

@@ -80,7 +80,8 @@ pub(crate) enum Answer {
     ExposedSecrets(Vec<String>),
     Shares(Decryption, BTreeSet<GroupKey>),
     /// The node's key shares, encrypted for its backups, as JSON.
-    Parcel(String),
+    #[serde(rename = "Parcel")]
+    ShareBundle(String),
     /// The keeper's CPU time, and the number of warnings and errors per log topic since the previous request.
     Usage {
         processor: Duration,

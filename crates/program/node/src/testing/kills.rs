@@ -65,7 +65,7 @@ const KEPT: &[Kept] = &[
     ),
     kept(names::CHANGES, Promise::AtReturn, files::open_board, files::read_board),
     kept(names::ENDS, Promise::AtReturn, files::open_ends, files::read_ends),
-    kept(names::PARCELS, Promise::AtReturn, files::open_parcels, files::read_parcels),
+    kept(names::SHARE_BUNDLES, Promise::AtReturn, files::open_bundles, files::read_bundles),
     kept(names::BRAKE, Promise::AtReturn, files::open_brake, files::read_brake),
     kept(names::CHAIN, Promise::AtReturn, files::open_chain, files::read_chain),
     kept(names::LEARNED_ADDRESSES, Promise::AtReturn, files::open_addresses, files::read_addresses),

@@ -15,7 +15,7 @@ pub enum Error {
     /// The file has changed since it was written.
     Damaged(String),
     /// A parcel does not give this backup newer key shares.
-    Parcel(Explanation),
+    ShareBundle(Explanation),
     /// The file is beyond a limit, or of a later release.
     Unsupported(Explanation),
     /// A keystore or a password cannot be read.
@@ -35,7 +35,7 @@ impl Explain for Error {
             Error::Damaged(why) => {
                 Explanation::new(format!("the backup is corrupt: {why}")).help("Try another copy")
             }
-            Error::Parcel(why) => why.within("cannot use the encrypted share bundle (parcel)"),
+            Error::ShareBundle(why) => why.within("cannot use the encrypted share bundle (parcel)"),
             Error::Unsupported(why) => why.clone(),
             Error::Keystores(error) => error.explain(),
             Error::Store(error) => error.explain(),

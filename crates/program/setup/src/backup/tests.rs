@@ -2,7 +2,7 @@
 
 mod interruptions;
 mod notes;
-mod parcels;
+mod share_bundles;
 
 use std::fs;
 use std::io::Write;

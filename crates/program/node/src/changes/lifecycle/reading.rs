@@ -71,7 +71,7 @@ impl Snapshot {
         let lock_rotation = protocol.context.lock_rotation();
         // A *parcel* is an encrypted backup of key shares. List the parcels first, and read the next lock afterwards. In the opposite
         // order, the snapshot could miss a new lock but contain its parcel. That parcel would match no known lock, and look outdated.
-        let parcels = protocol.parcels.labels();
+        let bundles = protocol.share_bundles.labels();
         let next_failure = protocol.locks.refresh_next(&lock_rotation).err();
         let next = protocol.locks.next().map(|(_, next)| next);
         let pending_exits = |store: ExitStore| -> BTreeSet<Exit> {
@@ -108,8 +108,8 @@ impl Snapshot {
                 recovery_keys: recovery::read_keys(data),
                 has_secret: data.path(names::RECOVERY_SECRET).exists(),
                 needs_restart,
-                parcels,
-                has_parcel_at_peer: protocol.parcels.peer_has_our_parcel(),
+                share_bundles: bundles,
+                has_bundle_at_peer: protocol.share_bundles.peer_has_our_bundle(),
                 uncarried_exits,
                 brake: brake
                     .ok()

@@ -292,17 +292,17 @@ impl Texts {
         // A `Seal` action creates the parcel for one cluster lock.
         let seals_latest = |action: &Action| matches!(action, Action::Keys(KeyAction::Seal(lock, _)) if *lock == latest.summary.hash);
         let are_own_shares_replaced = matches!(findings.shares, SharesState::Behind(_));
-        let parcel_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
+        let bundle_text = match jobs.failures().find(|(action, _)| seals_latest(action)) {
             Some((_, why)) => Some(format!(
                 "Backups made before the last cluster change cannot be restored, because this node failed to create an encrypted share \
                  bundle: {why}."
             )),
             // The cluster has replaced this node's key shares, so a backup of them is of no interest.
             None if are_own_shares_replaced => None,
-            None => protocol.parcels.text(&latest.summary, &disk.parcels),
+            None => protocol.share_bundles.text(&latest.summary, &disk.share_bundles),
         };
         let catch_up_text = snapshot.recovery.clone();
-        let text = match (catch_up_text, parcel_text) {
+        let text = match (catch_up_text, bundle_text) {
             (Some(first), Some(second)) => Some(format!("{first} {second}")),
             (first, second) => first.or(second),
         };

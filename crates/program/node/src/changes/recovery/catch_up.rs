@@ -8,8 +8,8 @@ use std::sync::Arc;
 use cluster::Lock;
 use custody::{KeystoreDirectory, Passphrase, Protection, RecoverySecret};
 use parking_lot::Mutex;
-use reconfiguration::parcel::{Generation, Label, Parcel};
-use setup::backup::parcel::Recovering;
+use reconfiguration::share_bundle::{Generation, Label, ShareBundle};
+use setup::backup::share_bundle::Recovering;
 use store::directory::NodeFiles;
 use store::exits::ExitStore;
 use store::{backups, cluster_files, names};
@@ -49,7 +49,7 @@ impl CatchUp {
 
     /// Whether this node would accept a *parcel*, an encrypted backup of newer key shares. The node needs a recovery secret for that. Also,
     /// no lock change may be under way: the next lock's directory must not exist.
-    pub(super) fn wants_parcel(&self) -> bool {
+    pub(super) fn wants_bundle(&self) -> bool {
         self.path(names::RECOVERY_SECRET).exists() && !self.context.lock_rotation().directory().exists()
     }
 
@@ -82,13 +82,13 @@ impl CatchUp {
 
     /// Adopts the parcel that the operator has supplied with `restore --parcel`. Does nothing unless the parcel is newer than the node's
     /// cluster lock.
-    pub(super) fn adopt_supplied_parcel(&self) {
-        let Ok(parcel) = store::parcels::read(&self.path(names::BROUGHT_PARCEL)) else { return };
-        if !self.is_newer(&parcel.label()) {
+    pub(super) fn adopt_supplied_bundle(&self) {
+        let Ok(bundle) = store::share_bundles::read(&self.path(names::SUPPLIED_SHARE_BUNDLE)) else { return };
+        if !self.is_newer(&bundle.label()) {
             return;
         }
         let adopt_with_lock =
-            || self.adopt(&parcel, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
+            || self.adopt(&bundle, &cluster_files::load_lock(&self.path(names::BROUGHT_LOCK))?);
         if let Err(error) = adopt_with_lock() {
             self.note_failure("the file passed to `restore --parcel`".to_owned(), &error);
         }
@@ -98,8 +98,8 @@ impl CatchUp {
     ///
     /// Even the newest parcel may be outdated, because the cluster may have changed again. The node still switches to that parcel's lock,
     /// and fetches another parcel afterwards.
-    pub(super) async fn adopt_offered_parcel(&self, asked: Asked<'_>, offered: &[Label]) {
-        if !self.wants_parcel() {
+    pub(super) async fn adopt_offered_bundle(&self, asked: Asked<'_>, offered: &[Label]) {
+        if !self.wants_bundle() {
             return;
         }
         let chosen = self.generation.choose(offered, &self.context.ends.watch().borrow());
@@ -118,23 +118,23 @@ impl CatchUp {
     async fn fetch(&self, peer: Asked<'_>, generation: Generation) -> Result<(), Failure> {
         let lock_hash = generation.lock;
         let json = peer
-            .ask(&Request::Parcel(lock_hash))
+            .ask(&Request::ShareBundle(lock_hash))
             .await
             .ok_or("the peer is withholding the share bundle, or its copy is corrupt")?;
-        let parcel = Parcel::parse(&json).ok_or("the peer sent a corrupt share bundle")?;
+        let bundle = ShareBundle::parse(&json).ok_or("the peer sent a corrupt share bundle")?;
         // The lock can be large, so it is downloaded only if the parcel can be decrypted.
-        block_in_place(|| self.check_decrypts(&parcel))?;
-        let lock_json = download_lock(peer, &parcel.label()).await?;
+        block_in_place(|| self.check_decrypts(&bundle))?;
+        let lock_json = download_lock(peer, &bundle.label()).await?;
         block_in_place(|| {
             let lock = Lock::parse(&lock_json).map_err(|_| "the peer sent a corrupt cluster lock")?;
-            self.adopt(&parcel, &lock)
+            self.adopt(&bundle, &lock)
         })
     }
 
     /// Checks that this node's recovery secret decrypts the parcel.
-    fn check_decrypts(&self, parcel: &Parcel) -> Result<(), Failure> {
+    fn check_decrypts(&self, bundle: &ShareBundle) -> Result<(), Failure> {
         self.with_secret(|opener| {
-            opener.decrypt(parcel)?;
+            opener.decrypt(bundle)?;
             Ok(())
         })
     }
@@ -143,15 +143,15 @@ impl CatchUp {
     ///
     /// The node restarts with that lock as soon as the shares may sign. It then takes the same precautions as after a restore from a
     /// backup.
-    fn adopt(&self, parcel: &Parcel, next: &Lock) -> Result<(), Failure> {
+    fn adopt(&self, bundle: &ShareBundle, next: &Lock) -> Result<(), Failure> {
         // A parcel from another peer may have been adopted meanwhile.
-        if !self.wants_parcel() {
+        if !self.wants_bundle() {
             return Ok(());
         }
         let Context { config, lock: present, key, spec, .. } = &*self.context;
         let (content, history) = self.with_secret(|recovering| {
-            let content = recovering.open(parcel, next)?;
-            Ok((content, recovering.history(parcel, next, spec.slots_per_epoch)))
+            let content = recovering.open(bundle, next)?;
+            Ok((content, recovering.history(bundle, next, spec.slots_per_epoch)))
         })?;
         let files = NodeFiles {
             lock: next,
@@ -228,7 +228,7 @@ impl CatchUp {
         let failures: Vec<String> =
             self.failures.lock().iter().map(|(source, why)| format!(" From {source}: {why}.")).collect();
         let seems_outdated = self.is_lock_replaced() || !failures.is_empty();
-        if self.wants_parcel() && seems_outdated {
+        if self.wants_bundle() && seems_outdated {
             // Tell the user to ask another operator for two files: that operator's cluster lock, and this node's parcel.
             return Some(format!(
                 "This node is asking its peers for the key shares of a newer cluster lock.{} If none arrive, ask another operator for \

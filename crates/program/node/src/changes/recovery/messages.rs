@@ -4,7 +4,7 @@ use eth::Root;
 use net::joining::{Host, QuestionLimits};
 use qbft::PeerIndex;
 use reconfiguration::Evidence;
-use reconfiguration::parcel::{Label, Parcel};
+use reconfiguration::share_bundle::{Label, ShareBundle};
 use serde::{Deserialize, Serialize};
 
 /// The name and version of the recovery protocol on the wire. Released nodes use this name, so it must stay.
@@ -25,10 +25,11 @@ pub(super) enum Request {
     /// empty.
     Ends(Evidence),
     /// Asks the receiver to store the sender's parcel. The response is empty.
-    Keep(Box<Parcel>),
+    Keep(Box<ShareBundle>),
     /// Asks the receiver to return the sender's *parcel*, an encrypted backup of key shares. The hash says which cluster lock the shares
     /// belong to.
-    Parcel(Root),
+    #[serde(rename = "parcel")]
+    ShareBundle(Root),
     /// Asks for up to [`PART_BYTES`] of a lock file. A node answers only if it holds the asking node's parcel for that lock.
     Lock { hash: Root, offset: u64 },
 }
@@ -44,7 +45,8 @@ pub(super) struct RecoveryState {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unsettled: Vec<Root>,
     /// The labels of the parcels that the responding node stores for the asking node.
-    pub(super) parcels: Vec<Label>,
+    #[serde(rename = "parcels")]
+    pub(super) share_bundles: Vec<Label>,
     /// The locks for which the responding node accepts parcels: its present and its next lock.
     pub(super) locks: Vec<Root>,
 }
@@ -82,7 +84,7 @@ mod tests {
             json!([lock])
         );
         assert_eq!(json!(Request::Ends(Evidence::default())), json!({ "ends": { "reports": [] } }));
-        assert_eq!(json!(Request::Parcel(lock)), json!({ "parcel": lock }));
+        assert_eq!(json!(Request::ShareBundle(lock)), json!({ "parcel": lock }));
         assert_eq!(
             json!(Request::Lock { hash: lock, offset: 7 }),
             json!({ "lock": { "hash": lock, "offset": 7 } })

@@ -14,7 +14,7 @@ use eth::{
 use fixtures::{cluster, registration, signed, spec};
 use qbft::PeerIndex;
 use reconfiguration::exit_record::{ExitRecord, Holder};
-use reconfiguration::parcel::{Generation, Label, Parcel};
+use reconfiguration::share_bundle::{Generation, Label, ShareBundle};
 use reconfiguration::{Body, Content, Id, Statement, Suggestion};
 use signer::KeyTable;
 use slashing::Ledger;
@@ -26,9 +26,9 @@ use store::cluster_files::Membership;
 use store::exits::ExitStore;
 use store::fees::{PreferenceStore, Registrations, previous};
 use store::learned_addresses::LearnedAddresses;
-use store::parcels::ParcelStore;
 use store::peer_watermarks::WatermarkFile;
 use store::selections::SelectionStore;
+use store::share_bundles::ShareBundleStore;
 use store::{DataDirectory, ledger_setup};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -219,8 +219,8 @@ pub(super) fn read_ends(scene: &Scene) -> u8 {
 }
 
 /// Each parcel replaces the one before, and has the number as its content.
-pub(super) fn open_parcels(scene: &Scene) -> Change<'_> {
-    let mut store = ParcelStore::open(&scene.data);
+pub(super) fn open_bundles(scene: &Scene) -> Change<'_> {
+    let mut store = ShareBundleStore::open(&scene.data);
     Box::new(move |number| {
         let label = Label {
             generation: Generation::of(lock(), None),
@@ -228,13 +228,13 @@ pub(super) fn open_parcels(scene: &Scene) -> Change<'_> {
             lock_bytes: 1,
             recipients: Root::ZERO,
         };
-        store.put(PeerIndex(1), &Parcel::sign(label, vec![number], node_key())).expect("it is stored");
+        store.put(PeerIndex(1), &ShareBundle::sign(label, vec![number], node_key())).expect("it is stored");
     })
 }
 
-pub(super) fn read_parcels(scene: &Scene) -> u8 {
-    let parcel = ParcelStore::open(&scene.data).get(&node_key().public_key(), lock().lock_hash);
-    parcel.map_or(0, |parcel| parcel.content()[0])
+pub(super) fn read_bundles(scene: &Scene) -> u8 {
+    let bundle = ShareBundleStore::open(&scene.data).get(&node_key().public_key(), lock().lock_hash);
+    bundle.map_or(0, |bundle| bundle.content()[0])
 }
 
 pub(super) fn open_brake(scene: &Scene) -> Change<'_> {

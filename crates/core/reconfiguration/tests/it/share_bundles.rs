@@ -1,7 +1,7 @@
 //! Which parcels a node takes, and which its peers keep.
 
 use eth::{Epoch, Root};
-use reconfiguration::parcel::{Generation, Label};
+use reconfiguration::share_bundle::{Generation, Label};
 
 use crate::ends::{key, lock};
 

@@ -130,12 +130,12 @@ impl RecoveryKeys {
     /// There is one exception: a parcel already exists, and the keys of all backups of other locks have been dropped from this list. Those
     /// backups can still open the existing parcel, so it must be replaced. The new parcel is encrypted to the backups of `lock`, because no
     /// others remain.
-    pub fn recipients(&self, lock: Root, has_parcel: bool) -> Vec<&str> {
+    pub fn recipients(&self, lock: Root, has_bundle: bool) -> Vec<&str> {
         let has_backup_of_other_lock = self.0.iter().any(|key| key.lock != lock);
-        let must_overwrite_old_parcel = has_parcel && !has_backup_of_other_lock;
+        let must_overwrite_old_bundle = has_bundle && !has_backup_of_other_lock;
         self.0
             .iter()
-            .filter(|key| must_overwrite_old_parcel || key.lock != lock)
+            .filter(|key| must_overwrite_old_bundle || key.lock != lock)
             .map(|key| key.recipient.as_str())
             .collect()
     }
@@ -188,7 +188,7 @@ impl Label {
 /// Deserializing verifies the signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Unverified")]
-pub struct Parcel(Unverified);
+pub struct ShareBundle(Unverified);
 
 /// The fields of a parcel. The signature may be invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,27 +200,27 @@ struct Unverified {
     signature: Vec<u8>,
 }
 
-impl TryFrom<Unverified> for Parcel {
+impl TryFrom<Unverified> for ShareBundle {
     type Error = &'static str;
 
-    fn try_from(read: Unverified) -> Result<Parcel, &'static str> {
+    fn try_from(read: Unverified) -> Result<ShareBundle, &'static str> {
         let is_signed = read.label.node.verify(&digest(&read.label, &read.content), &read.signature);
         if !is_signed {
             return Err("its signature is invalid");
         }
-        Ok(Parcel(read))
+        Ok(ShareBundle(read))
     }
 }
 
-impl Parcel {
+impl ShareBundle {
     /// Signs encrypted shares. `key` must belong to the node that `label` names.
-    pub fn sign(label: Label, content: Vec<u8>, key: &NodeKey) -> Parcel {
-        Parcel(Unverified { signature: key.sign(&digest(&label, &content)).to_vec(), label, content })
+    pub fn sign(label: Label, content: Vec<u8>, key: &NodeKey) -> ShareBundle {
+        ShareBundle(Unverified { signature: key.sign(&digest(&label, &content)).to_vec(), label, content })
     }
 
     /// Parses a parcel and verifies its signature. Returns `None` for a damaged parcel or other data. Still accepts a parcel if an editor
     /// or a mail program has changed its text encoding.
-    pub fn parse(json: &[u8]) -> Option<Parcel> {
+    pub fn parse(json: &[u8]) -> Option<ShareBundle> {
         cluster::text::from_json(json).ok()
     }
 

@@ -2,12 +2,12 @@
 
 use cluster::Lock;
 use eth::{Epoch, Root};
-use reconfiguration::parcel::{Generation, Parcel};
+use reconfiguration::share_bundle::{Generation, ShareBundle};
 use store::names;
 use store::recovery::RecoveryKeys;
 
 use super::{Node, rejection};
-use crate::backup::parcel::{Content, Recovering};
+use crate::backup::share_bundle::{Content, Recovering};
 
 #[tokio::test]
 #[ignore = "takes over five seconds"]
@@ -45,7 +45,7 @@ async fn a_foreign_old_or_damaged_parcel_is_refused_with_its_cause() {
 
     let mut unsigned = next.clone();
     unsigned.node_signatures.reverse();
-    for (parcel, lock, cause) in [
+    for (bundle, lock, cause) in [
         (&seal(1, 2, 9, &recipients), next, "another operator"),
         (&seal(2, 2, 5, &recipients), next, "outdated"),
         (&seal(2, 2, 9, &recipients[..1]), next, "not encrypted for this backup"),
@@ -53,13 +53,13 @@ async fn a_foreign_old_or_damaged_parcel_is_refused_with_its_cause() {
         (&good, &Lock { lock_hash: Root::ZERO, ..next.clone() }, "a different cluster lock"),
         (&good, &unsigned, "lock is corrupt"),
     ] {
-        assert!(rejection(recovering.open(parcel, lock)).contains(cause), "{cause}");
+        assert!(rejection(recovering.open(bundle, lock)).contains(cause), "{cause}");
     }
     let json = good.to_json();
-    assert_eq!(Parcel::parse(&json).as_ref(), Some(&good));
+    assert_eq!(ShareBundle::parse(&json).as_ref(), Some(&good));
     for at in 0..json.len() {
         let mut changed = json.clone();
         changed[at] ^= 1;
-        assert_eq!(Parcel::parse(&changed), None, "{at}");
+        assert_eq!(ShareBundle::parse(&changed), None, "{at}");
     }
 }

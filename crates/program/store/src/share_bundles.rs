@@ -9,14 +9,14 @@ use cluster::NodePublicKey;
 use error_help::Explanation;
 use eth::Root;
 use qbft::PeerIndex;
-use reconfiguration::parcel::{Label, MAX_BYTES, Parcel};
+use reconfiguration::share_bundle::{Label, MAX_BYTES, ShareBundle};
 use reconfiguration::{Id, LockSummary};
 
 use crate::{DataDirectory, Error, cluster_files, directory, names};
 
 /// The parcels in a node's directory.
 #[derive(Debug)]
-pub struct ParcelStore {
+pub struct ShareBundleStore {
     directory: PathBuf,
     labels: BTreeMap<PathBuf, Label>,
 }
@@ -25,7 +25,7 @@ pub struct ParcelStore {
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.
-pub fn read(path: &Path) -> Result<Parcel, Error> {
+pub fn read(path: &Path) -> Result<ShareBundle, Error> {
     // The file may have been saved in a wider text encoding, so allow four times a parcel's maximum size.
     let json = cluster_files::read(
         "parcel",
@@ -35,21 +35,21 @@ pub fn read(path: &Path) -> Result<Parcel, Error> {
     )?;
     let why = Explanation::new("it is corrupt, or not an encrypted share bundle")
         .help("Get a copy from another operator");
-    Parcel::parse(&json).ok_or_else(|| cluster_files::invalid("parcel", path, why))
+    ShareBundle::parse(&json).ok_or_else(|| cluster_files::invalid("parcel", path, why))
 }
 
-impl ParcelStore {
+impl ShareBundleStore {
     /// Reads the labels of the stored parcels. A damaged parcel counts as missing, so its owner sends it again.
-    pub fn open(data: &DataDirectory) -> ParcelStore {
-        let directory = data.path(names::PARCELS);
+    pub fn open(data: &DataDirectory) -> ShareBundleStore {
+        let directory = data.path(names::SHARE_BUNDLES);
         let paths = fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
         let mut labels = BTreeMap::new();
         for path in paths.filter(|path| path.extension() == Some("json".as_ref())) {
-            if let Ok(parcel) = read(&path) {
-                labels.insert(path, parcel.label());
+            if let Ok(bundle) = read(&path) {
+                labels.insert(path, bundle.label());
             }
         }
-        ParcelStore { directory, labels }
+        ShareBundleStore { directory, labels }
     }
 
     /// Returns the labels of all parcels.
@@ -63,30 +63,30 @@ impl ParcelStore {
     }
 
     /// Reads the parcel of `node` for this lock. If the file is unreadable, the store forgets the parcel, so that `node` sends a new copy.
-    pub fn get(&mut self, node: &NodePublicKey, lock: Root) -> Option<Parcel> {
+    pub fn get(&mut self, node: &NodePublicKey, lock: Root) -> Option<ShareBundle> {
         let (path, _) =
             self.labels.iter().find(|(_, label)| label.node == *node && label.generation.lock == lock)?;
         let path = path.clone();
-        let Ok(parcel) = read(&path) else {
+        let Ok(bundle) = read(&path) else {
             self.labels.remove(&path);
             return None;
         };
-        Some(parcel)
+        Some(bundle)
     }
 
     /// Stores an operator's parcel. Replaces that operator's earlier parcel for the same cluster lock.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn put(&mut self, operator: PeerIndex, parcel: &Parcel) -> Result<(), Error> {
+    pub fn put(&mut self, operator: PeerIndex, bundle: &ShareBundle) -> Result<(), Error> {
         let path =
-            self.directory.join(format!("operator{operator}-{}.json", Id(parcel.label().generation.lock)));
+            self.directory.join(format!("operator{operator}-{}.json", Id(bundle.label().generation.lock)));
         fs::create_dir_all(&self.directory).map_err(|cause| Error::Write { path: path.clone(), cause })?;
         // Syncing the parent makes a newly created directory durable.
         let parent = self.directory.with_file_name(".");
         directory::sync_directory(&parent)?;
-        directory::replace_file(&path, &parcel.to_json(), 0o600)?;
-        self.labels.insert(path, parcel.label());
+        directory::replace_file(&path, &bundle.to_json(), 0o600)?;
+        self.labels.insert(path, bundle.label());
         Ok(())
     }
 

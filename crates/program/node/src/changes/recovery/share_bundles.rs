@@ -13,8 +13,8 @@ use eth::Root;
 use parking_lot::Mutex;
 use qbft::PeerIndex;
 use reconfiguration::LockSummary;
-use reconfiguration::parcel::{Label, Parcel};
-use store::parcels::ParcelStore;
+use reconfiguration::share_bundle::{Label, ShareBundle};
+use store::share_bundles::ShareBundleStore;
 use store::{lock_rotation, names};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -24,37 +24,40 @@ use tokio::time::Instant;
 use super::messages::{Asked, PART_BYTES, RecoveryState, Request};
 use crate::changes::context::Context;
 use crate::changes::locks::Locks;
-use crate::keeper::{parcel, request};
+use crate::keeper::{request, share_bundle};
+
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "node::changes::recovery::parcels";
 
 /// The minimum time between two writes of a peer's parcel. Without this limit, a peer could slow down the disk, which the ledger also
 /// needs.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(crate) struct Parcels {
+pub(crate) struct ShareBundles {
     context: Arc<Context>,
     me: NodePublicKey,
     locks: Arc<Locks>,
     /// Notifies its subscribers whenever this node has sealed a parcel.
     pub(super) sealed: watch::Sender<()>,
-    store: Mutex<ParcelStore>,
+    store: Mutex<ShareBundleStore>,
     /// When each parcel was last written. The map's key is the parcel's node and lock hash.
     written: Mutex<BTreeMap<(NodePublicKey, Root), Instant>>,
     /// Which of this node's parcels each peer claims to store.
     receipts: Mutex<BTreeMap<PeerIndex, Vec<Label>>>,
     /// Whether a peer stores this node's parcel. A restored node has lost its own copy, so only this flag shows that the parcel exists.
-    peer_has_our_parcel: AtomicBool,
+    peer_has_our_bundle: AtomicBool,
 }
 
-impl Parcels {
-    pub(super) fn open(context: Arc<Context>, locks: Arc<Locks>) -> Parcels {
-        Parcels {
+impl ShareBundles {
+    pub(super) fn open(context: Arc<Context>, locks: Arc<Locks>) -> ShareBundles {
+        ShareBundles {
             me: context.key.public_key(),
             locks,
             sealed: watch::Sender::default(),
-            store: Mutex::new(ParcelStore::open(&context.config.data)),
+            store: Mutex::new(ShareBundleStore::open(&context.config.data)),
             written: Mutex::default(),
             receipts: Mutex::default(),
-            peer_has_our_parcel: AtomicBool::new(false),
+            peer_has_our_bundle: AtomicBool::new(false),
             context,
         }
     }
@@ -64,8 +67,8 @@ impl Parcels {
     }
 
     /// Whether a peer is known to store this node's parcel (an encrypted backup of its key shares).
-    pub(crate) fn peer_has_our_parcel(&self) -> bool {
-        self.peer_has_our_parcel.load(Ordering::Relaxed)
+    pub(crate) fn peer_has_our_bundle(&self) -> bool {
+        self.peer_has_our_bundle.load(Ordering::Relaxed)
     }
 
     fn label(&self, node: &NodePublicKey, lock: Root) -> Option<Label> {
@@ -76,12 +79,12 @@ impl Parcels {
     /// It also lists the cluster locks for which we accept parcels.
     pub(super) fn recovery_state(&self, node: &NodePublicKey) -> RecoveryState {
         let locks = self.locks.summaries().iter().map(|own| own.hash).collect();
-        RecoveryState { parcels: self.store.lock().labels(node), locks, ..RecoveryState::default() }
+        RecoveryState { share_bundles: self.store.lock().labels(node), locks, ..RecoveryState::default() }
     }
 
     /// Stores a peer's *parcel*, an encrypted copy of its key shares. Returns `None` if the parcel is refused, or cannot be written.
-    pub(super) fn store_peer_parcel(&self, from: &NodePublicKey, parcel: &Parcel) -> Option<()> {
-        let label = parcel.label();
+    pub(super) fn store_peer_bundle(&self, from: &NodePublicKey, bundle: &ShareBundle) -> Option<()> {
+        let label = bundle.label();
         let mut written_at = self.written.lock();
         // Only the parcel's owner may send it, because another node could replay an older parcel.
         if label.node != *from {
@@ -97,15 +100,15 @@ impl Parcels {
         }
         written_at.insert((*from, lock.hash), Instant::now());
         let owner = lock.position(from)?;
-        let result = self.store.lock().put(owner, parcel);
+        let result = self.store.lock().put(owner, bundle);
         if let Err(error) = result {
-            tracing::warn!(topic = "backup", %error, "Failed to save a peer's encrypted share bundle");
+            tracing::warn!(target: LOG_TARGET, topic = "backup", %error, "Failed to save a peer's encrypted share bundle");
             return None;
         }
         Some(())
     }
 
-    pub(super) fn get(&self, node: &NodePublicKey, lock: Root) -> Option<Parcel> {
+    pub(super) fn get(&self, node: &NodePublicKey, lock: Root) -> Option<ShareBundle> {
         self.store.lock().get(node, lock)
     }
 
@@ -113,8 +116,8 @@ impl Parcels {
     ///
     /// `node` gets the file only if we hold a *parcel* from `node`: an encrypted backup of its key shares for that lock.
     pub(super) fn lock_part(&self, node: &NodePublicKey, hash: Root, offset: u64) -> Option<Vec<u8>> {
-        let has_parcel_of_lock = self.label(node, hash).is_some();
-        if !has_parcel_of_lock {
+        let has_bundle_of_lock = self.label(node, hash).is_some();
+        if !has_bundle_of_lock {
             return None;
         }
         let data = &self.context.config.data;
@@ -138,33 +141,33 @@ impl Parcels {
     ///
     /// An old parcel can be decrypted with the recovery key in a discarded backup, so the node must replace that parcel. A restored node
     /// has lost its own copy of the parcel, and can learn of it only from a peer.
-    pub(super) async fn detect_own_parcel(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
-        let knows_of_own_parcel =
-            self.peer_has_our_parcel() || self.label(&self.me, self.locks.present.summary.hash).is_some();
-        if knows_of_own_parcel {
+    pub(super) async fn detect_own_bundle(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
+        let knows_of_own_bundle =
+            self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
+        if knows_of_own_bundle {
             return;
         }
-        let Some(label) = peer_state.parcels.first() else { return };
-        let Some(json) = asked.ask(&Request::Parcel(label.generation.lock)).await else { return };
+        let Some(label) = peer_state.share_bundles.first() else { return };
+        let Some(json) = asked.ask(&Request::ShareBundle(label.generation.lock)).await else { return };
         // `parse` also verifies the parcel's signature.
-        let Some(parcel) = Parcel::parse(&json) else { return };
-        if parcel.label().node == self.me {
-            self.peer_has_our_parcel.store(true, Ordering::Relaxed);
+        let Some(bundle) = ShareBundle::parse(&json) else { return };
+        if bundle.label().node == self.me {
+            self.peer_has_our_bundle.store(true, Ordering::Relaxed);
         }
     }
 
     /// Sends this node's parcels to a peer, and remembers which of them the peer stores. `news` is the peer's latest response. It lists the
     /// locks for which the peer accepts parcels, and the parcels that the peer already has.
-    pub(super) async fn send_parcels(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
+    pub(super) async fn send_bundles(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
         let accepted_locks =
             self.locks.summaries().into_iter().filter(|lock| peer_state.locks.contains(&lock.hash));
         let own_labels: Vec<Label> =
             accepted_locks.filter_map(|lock| self.label(&self.me, lock.hash)).collect();
         let mut stored_at_peer = Vec::new();
         for label in own_labels {
-            let mut is_stored = peer_state.parcels.contains(&label);
+            let mut is_stored = peer_state.share_bundles.contains(&label);
             if !is_stored {
-                is_stored = self.send_parcel(asked, &label).await;
+                is_stored = self.send_bundle(asked, &label).await;
             }
             if is_stored {
                 stored_at_peer.push(label);
@@ -174,9 +177,9 @@ impl Parcels {
     }
 
     /// Sends one of this node's parcels to a peer. Returns whether the peer has confirmed it.
-    async fn send_parcel(&self, peer: Asked<'_>, label: &Label) -> bool {
-        let Some(parcel) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
-        peer.ask(&Request::Keep(Box::new(parcel))).await.is_some()
+    async fn send_bundle(&self, peer: Asked<'_>, label: &Label) -> bool {
+        let Some(bundle) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
+        peer.ask(&Request::Keep(Box::new(bundle))).await.is_some()
     }
 
     /// Deletes the parcels that nobody needs any more.
@@ -199,25 +202,26 @@ impl Parcels {
         recipients: &[String],
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let next_with_hash = self.locks.next().filter(|(lock, _)| lock.lock_hash == hash);
-        let parcel = if let Some((next_lock, next_facts)) = next_with_hash {
+        let bundle = if let Some((next_lock, next_facts)) = next_with_hash {
             // Read the next lock's keystores directly. That works because the node is not sandboxed while a next lock exists.
-            parcel::seal(
+            share_bundle::seal(
                 &self.context.config,
                 &self.context.key,
                 (&next_lock, next_facts.lock.generation),
-                parcel::Shares::Next,
+                share_bundle::Shares::Next,
                 recipients,
             )?
         } else {
             self.ask_keeper_to_seal(recipients)?
         };
         tracing::info!(
+            target: LOG_TARGET,
             topic = "backup",
             backups = recipients.len(),
             "Saving an encrypted copy of the current key shares, so that a node restored from an older backup can recover them"
         );
         let position = self.own_position_in(hash).ok_or("this node is not part of that cluster lock")?;
-        self.store.lock().put(position, &parcel)?;
+        self.store.lock().put(position, &bundle)?;
         self.sealed.send_replace(());
         Ok(())
     }
@@ -232,13 +236,13 @@ impl Parcels {
     fn ask_keeper_to_seal(
         &self,
         recipients: &[String],
-    ) -> Result<Parcel, Box<dyn std::error::Error + Send + Sync>> {
+    ) -> Result<ShareBundle, Box<dyn std::error::Error + Send + Sync>> {
         let request = request::Request::Seal(recipients.to_vec());
         let answer = Handle::current().block_on(self.context.keeper.ask(request))?;
-        let request::Answer::Parcel(json) = answer else {
+        let request::Answer::ShareBundle(json) = answer else {
             return Err("the key process returned no share bundle".into());
         };
-        Ok(Parcel::parse(json.as_bytes()).ok_or("the key process returned a corrupt share bundle")?)
+        Ok(ShareBundle::parse(json.as_bytes()).ok_or("the key process returned a corrupt share bundle")?)
     }
 
     /// Returns a status text that says how many peers store this node's *parcel* for the `latest` lock. A parcel is an encrypted copy of

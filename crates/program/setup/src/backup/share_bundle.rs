@@ -8,7 +8,7 @@ use cluster::{Lock, NodeKey, NodePublicKey};
 use custody::{NodeShares, RecoverySecret, handover};
 use error_help::Explanation;
 use eth::{Epoch, Root};
-use reconfiguration::parcel::{Generation, Label, MAX_BYTES, Parcel};
+use reconfiguration::share_bundle::{Generation, Label, MAX_BYTES, ShareBundle};
 use slashing::{Interchange, ValidatorHistory};
 use store::names;
 use store::recovery::{self, RecoveryKey, RecoveryKeys};
@@ -21,7 +21,7 @@ const WRONG_LOCK: &str = "it belongs to a different cluster lock. The bundle's f
 const OLD_BACKUP_HAS_NO_RECOVERY_KEY: &str =
     "the backup was made by an earlier release and has no key for decrypting share bundles";
 
-const TOO_MANY_VALIDATORS_FOR_ONE_PARCEL: &str = "the cluster has too many validators for a share bundle";
+const TOO_MANY_VALIDATORS_FOR_ONE_BUNDLE: &str = "the cluster has too many validators for a share bundle";
 
 /// The plaintext of a parcel. The type does not implement `Debug`, because it holds key shares.
 pub struct Content {
@@ -42,24 +42,24 @@ impl Content {
         generation: Generation,
         recipients: &[&str],
         key: &NodeKey,
-    ) -> Result<Parcel, Error> {
+    ) -> Result<ShareBundle, Error> {
         // The peers' addresses are encrypted together with the shares.
         let appendix = serde_json::to_vec(&self.addresses).expect("texts always make JSON");
         let content = self
             .shares
             .seal_for(recipients, &appendix)
-            .ok_or(Error::Parcel("the recovery keys are corrupt".into()))?;
+            .ok_or(Error::ShareBundle("the recovery keys are corrupt".into()))?;
         let label = Label {
             generation,
             node: key.public_key(),
             lock_bytes: lock.to_json().len(),
-            recipients: reconfiguration::parcel::recipients_hash(recipients),
+            recipients: reconfiguration::share_bundle::recipients_hash(recipients),
         };
-        let parcel = Parcel::sign(label, content, key);
-        if parcel.to_json().len() > MAX_BYTES {
-            Err(Error::Parcel(TOO_MANY_VALIDATORS_FOR_ONE_PARCEL.into()))
+        let bundle = ShareBundle::sign(label, content, key);
+        if bundle.to_json().len() > MAX_BYTES {
+            Err(Error::ShareBundle(TOO_MANY_VALIDATORS_FOR_ONE_BUNDLE.into()))
         } else {
-            Ok(parcel)
+            Ok(bundle)
         }
     }
 }
@@ -82,22 +82,22 @@ impl Recovering<'_> {
     /// Checks the parcel's label, and decrypts the parcel. Use [`Recovering::open`] to also check the shares against their cluster lock.
     ///
     /// # Errors
-    /// [`Error::Parcel`]: the parcel belongs to another node, is outdated, or was not encrypted for this backup.
-    pub fn decrypt(&self, parcel: &Parcel) -> Result<Content, Error> {
-        let Label { generation, node, .. } = parcel.label();
+    /// [`Error::ShareBundle`]: the parcel belongs to another node, is outdated, or was not encrypted for this backup.
+    pub fn decrypt(&self, bundle: &ShareBundle) -> Result<Content, Error> {
+        let Label { generation, node, .. } = bundle.label();
         if node != self.node {
             // Parcel files are named by operator number, so the error can say which file to fetch.
-            return Err(Error::Parcel(
+            return Err(Error::ShareBundle(
                 "it belongs to another operator. Use the file with your operator number in the current cluster"
                     .into(),
             ));
         }
         // The label must name a cluster lock that is newer than the restored lock.
         if !generation.replaces(&self.generation, self.last_epoch) {
-            return Err(Error::Parcel("it is outdated, or not newer than the backup".into()));
+            return Err(Error::ShareBundle("it is outdated, or not newer than the backup".into()));
         }
-        let opened = NodeShares::unseal(parcel.content(), self.secret, generation.validators);
-        opened.map(|(shares, addresses)| Content { shares, addresses }).ok_or(Error::Parcel(
+        let opened = NodeShares::unseal(bundle.content(), self.secret, generation.validators);
+        opened.map(|(shares, addresses)| Content { shares, addresses }).ok_or(Error::ShareBundle(
             Explanation::new("it was not encrypted for this backup")
                 .help("Restore your first or your latest backup"),
         ))
@@ -109,18 +109,20 @@ impl Recovering<'_> {
     /// The errors of [`Recovering::decrypt`]. Also fails if the parcel was made for another lock, or if `new_lock` is invalid. The
     /// validators in `new_lock` must match those in the restored lock, `self.lock`, although `new_lock` may add more at the end. The parcel
     /// must hold exactly the key shares that `new_lock` lists for this node.
-    pub fn open(&self, parcel: &Parcel, new_lock: &Lock) -> Result<Content, Error> {
-        let content = self.decrypt(parcel)?;
-        let generation = parcel.label().generation;
+    pub fn open(&self, bundle: &ShareBundle, new_lock: &Lock) -> Result<Content, Error> {
+        let content = self.decrypt(bundle)?;
+        let generation = bundle.label().generation;
         // Check that the parcel was made for `new_lock`.
         let generation_of_new_lock = Generation::of(new_lock, generation.last_old_epoch);
         if generation_of_new_lock != generation {
-            return Err(Error::Parcel(WRONG_LOCK.into()));
+            return Err(Error::ShareBundle(WRONG_LOCK.into()));
         }
-        new_lock.verify_all_but_wallets().map_err(|_| Error::Parcel("its cluster lock is corrupt".into()))?;
+        new_lock
+            .verify_all_but_wallets()
+            .map_err(|_| Error::ShareBundle("its cluster lock is corrupt".into()))?;
         let mut validator_pairs = self.lock.validators.iter().zip(&new_lock.validators);
         if validator_pairs.any(|(before, after)| before.group_key != after.group_key) {
-            return Err(Error::Parcel("it belongs to a cluster with different validators".into()));
+            return Err(Error::ShareBundle("it belongs to a cluster with different validators".into()));
         }
         let position = new_lock.share_index(&self.node).ok().map(|share| usize::from(share.number()) - 1);
         // Gives `None` if the lock does not list this node. The comparison below then fails.
@@ -128,9 +130,9 @@ impl Recovering<'_> {
             position.and_then(|index| validator.shares.get(index)).map(|share| share.0)
         };
         let shares_in_lock = new_lock.validators.iter().map(own_share_of);
-        let shares_in_parcel = content.shares.public_keys().map(Some);
-        if !shares_in_lock.eq(shares_in_parcel) {
-            return Err(Error::Parcel(
+        let shares_in_bundle = content.shares.public_keys().map(Some);
+        if !shares_in_lock.eq(shares_in_bundle) {
+            return Err(Error::ShareBundle(
                 "its key shares do not match those listed for this node in the cluster lock".into(),
             ));
         }
@@ -144,12 +146,12 @@ impl Recovering<'_> {
     ///
     /// The returned history lacks whatever the node signed between the backup and the restore. So before the node signs again, it asks its
     /// peers for those signatures.
-    pub fn history(&self, parcel: &Parcel, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
-        let generation = parcel.label().generation;
+    pub fn history(&self, bundle: &ShareBundle, new_lock: &Lock, slots_per_epoch: u64) -> Interchange {
+        let generation = bundle.label().generation;
         let keys = new_lock.validators.iter().map(|validator| validator.group_key);
-        let shares_hash_in_parcel = generation.shares;
+        let shares_hash_in_bundle = generation.shares;
         let shares_hash_in_backup = self.generation.shares;
-        let has_new_shares = shares_hash_in_parcel != shares_hash_in_backup;
+        let has_new_shares = shares_hash_in_bundle != shares_hash_in_backup;
         if has_new_shares && let Some(last) = generation.last_old_epoch {
             // The new shares must sign only after the last epoch of the old shares.
             return handover::initial_history(keys, last, slots_per_epoch);
@@ -183,19 +185,20 @@ impl Backup {
     ///
     /// # Errors
     /// The backup is damaged or has no recovery key, or [`Recovering::open`] refuses the parcel.
-    pub fn add_parcel(&mut self, parcel: &Parcel, new_lock: &Lock) -> Result<(), Error> {
+    pub fn add_bundle(&mut self, bundle: &ShareBundle, new_lock: &Lock) -> Result<(), Error> {
         let (lock, node) = self.membership()?;
-        let secret_file =
-            self.file(names::RECOVERY_SECRET).ok_or(Error::Parcel(OLD_BACKUP_HAS_NO_RECOVERY_KEY.into()))?;
+        let secret_file = self
+            .file(names::RECOVERY_SECRET)
+            .ok_or(Error::ShareBundle(OLD_BACKUP_HAS_NO_RECOVERY_KEY.into()))?;
         // The parcel must be newer than the key shares in the backup. The file `SHARES_BEGIN` says when those shares began to sign.
         let generation =
             recovery::parse_generation(self.file(names::SHARES_BEGIN).unwrap_or_default(), &lock);
         let secret = RecoverySecret::parse(secret_file);
         let recovering = Recovering { lock: &lock, generation, last_epoch: None, node, secret: &secret };
         // Open the parcel only to check it. The restored node decrypts it again.
-        recovering.open(parcel, new_lock)?;
+        recovering.open(bundle, new_lock)?;
         // The `BROUGHT_*` files hold what the operator has supplied by hand.
-        self.files.insert(names::BROUGHT_PARCEL.to_owned(), parcel.to_json().into());
+        self.files.insert(names::SUPPLIED_SHARE_BUNDLE.to_owned(), bundle.to_json().into());
         self.files.insert(names::BROUGHT_LOCK.to_owned(), new_lock.to_json().into());
         Ok(())
     }

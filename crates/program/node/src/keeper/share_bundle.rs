@@ -2,8 +2,8 @@
 //! a restore from an older backup, the node can get its current shares.
 
 use cluster::{Lock, NodeKey};
-use reconfiguration::parcel::{Generation, Parcel};
-use setup::backup::parcel::Content;
+use reconfiguration::share_bundle::{Generation, ShareBundle};
+use setup::backup::share_bundle::Content;
 use signer::ShareSources;
 use store::lock_rotation::LockRotation;
 use store::names;
@@ -27,7 +27,7 @@ pub(crate) fn seal(
     (lock, generation): (&Lock, Generation),
     which_shares: Shares,
     recipients: &[String],
-) -> Result<Parcel, Error> {
+) -> Result<ShareBundle, Error> {
     let is_next = which_shares == Shares::Next;
     let keystores = if is_next {
         LockRotation::of(&config.data).output().join(names::KEYSTORES)
