@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use eth::Root;
 use serde::{Deserialize, Serialize};
 
-use crate::board::Board;
 use crate::builders::BuilderReport;
 use crate::content::Content;
 use crate::entry::Entry;
 use crate::limits::{ANSWER_STATEMENTS, PER_AUTHOR, STATEMENT_BYTES};
+use crate::pool::SuggestionPool;
 use crate::statement::{Id, Kind, Statement};
 
 /// Asks a peer for missing statements. The question lists the statements that the sender already has. A statement is identified by its
@@ -36,7 +36,7 @@ pub struct Question {
 
 impl Question {
     /// Creates a question that lists the statements on this board.
-    pub fn of(board: &Board) -> Question {
+    pub fn of(pool: &SuggestionPool) -> Question {
         let list_statements = |entry: &Entry| {
             let mut operators_by_kind: BTreeMap<Kind, BTreeSet<u8>> = BTreeMap::new();
             for (kind, operator) in entry.statements.keys() {
@@ -45,8 +45,8 @@ impl Question {
             (entry.id, operators_by_kind)
         };
         Question {
-            lock: board.lock().lock_hash,
-            has: board.entries().into_iter().map(list_statements).collect(),
+            lock: pool.lock().lock_hash,
+            has: pool.entries().into_iter().map(list_statements).collect(),
             knows_exit_files: true,
             knows_builders: true,
             builders: None,
@@ -70,15 +70,15 @@ impl Question {
         false
     }
 
-    /// Returns the statements from `board` that the asking node lacks, up to the size limit of one answer. The asking node can add them to
+    /// Returns the statements from `pool` that the asking node lacks, up to the size limit of one answer. The asking node can add them to
     /// its own board in the returned order.
-    pub fn answer<'a>(&self, board: &'a Board) -> Vec<&'a Statement> {
-        if self.lock != board.lock().lock_hash {
+    pub fn answer<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a Statement> {
+        if self.lock != pool.lock().lock_hash {
             return Vec::new();
         }
         let mut answer = Vec::new();
         let mut bytes = 0;
-        for entry in self.entries_by_priority(board) {
+        for entry in self.entries_by_priority(pool) {
             for ((kind, operator), statement) in &entry.statements {
                 if self.has_statement(entry.id, *kind, operator.0) {
                     continue;
@@ -100,12 +100,12 @@ impl Question {
     ///
     /// Suggestions that the asking node already knows come before new ones. Within each group, those with more approvals come first. So if
     /// the answer is too large, a faulty author's unapproved suggestions are the first to be cut.
-    fn entries_by_priority<'a>(&self, board: &'a Board) -> Vec<&'a Entry> {
+    fn entries_by_priority<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a Entry> {
         let is_new_to_asker = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();
         let exceeds_author_limit =
             |entry: &Entry| is_new_to_asker(entry) && authors_at_limit.contains(&entry.author.0);
-        let mut entries = board.entries();
+        let mut entries = pool.entries();
         entries.retain(|entry| self.understands(entry) && !exceeds_author_limit(entry));
         entries.sort_by_key(|entry| (is_new_to_asker(entry), std::cmp::Reverse(entry.approved().len())));
         entries

@@ -16,7 +16,7 @@
 //!
 //! **Never here:** a clock, a file or a connection. The ceremony is in `dkg`, and signing with key shares is in `custody`.
 //!
-//! **Read next:** [`Board`], then [`Entry::state`]. [`lifecycle::Lifecycle`] is what a node does after a ceremony or a restore.
+//! **Read next:** [`SuggestionPool`], then [`Entry::state`]. [`lifecycle::Lifecycle`] is what a node does after a ceremony or a restore.
 
 #![forbid(unsafe_code)]
 
@@ -31,22 +31,22 @@ pub mod start;
 pub mod switch;
 
 mod backup_need;
-mod board;
 mod content;
 mod end;
 mod entry;
 mod exchange;
 mod in_effect;
+mod pool;
 mod rejection;
 mod statement;
 mod words;
 
 pub use backup_need::BackupNeed;
-pub use board::{Action, Board};
 pub use content::{Content, Exiting, FeeGroup, Needed, NewValidators, Newcomer};
 pub use end::{End, Ends, Evidence, LockSummary, SharesTag};
 pub use entry::{Entry, State};
 pub use exchange::Question;
 pub use in_effect::InEffect;
+pub use pool::{Action, SuggestionPool};
 pub use rejection::Rejection;
 pub use statement::{Body, Id, Kind, Statement, Suggestion};

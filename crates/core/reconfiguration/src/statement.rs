@@ -100,7 +100,7 @@ pub struct Statement {
 }
 
 impl Statement {
-    /// Signs a statement without checking any rule. Use [`Board`](crate::Board) to make only the statements that the rules allow.
+    /// Signs a statement without checking any rule. Use [`SuggestionPool`](crate::SuggestionPool) to make only the statements that the rules allow.
     pub fn sign(lock: Root, operator: PeerIndex, body: Body, key: &NodeKey) -> Statement {
         let unsigned = Statement { lock, operator: operator.0, body, signature: Vec::new() };
         Statement { signature: key.sign(&unsigned.digest()).to_vec(), ..unsigned }

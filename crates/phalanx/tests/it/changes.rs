@@ -14,7 +14,7 @@ use eth::{Epoch, ValidatorIndex};
 use qbft::PeerIndex;
 use reconfiguration::{Body, Content, Exiting, Statement, Suggestion};
 use serde_json::{Value, json};
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::{cluster_files, names};
 use tempfile::TempDir;
@@ -53,9 +53,9 @@ impl Scene {
         crate::terminal::answered(command, answer)
     }
 
-    fn board(&self, node: usize) -> StoredBoard {
+    fn pool(&self, node: usize) -> StoredPool {
         let lock = cluster_files::load_lock(&self.node(node).join(names::LOCK)).expect("a lock");
-        StoredBoard::open(
+        StoredPool::open(
             &store::DataDirectory::at(&self.node(node)),
             Arc::new(lock),
             self.key(node),
@@ -70,10 +70,10 @@ impl Scene {
 
     /// Gives every node the statements of all.
     fn exchange(&self) {
-        let mut boards: Vec<StoredBoard> = (0..4).map(|node| self.board(node)).collect();
-        let entries = boards.iter().flat_map(|stored| stored.board.entries());
+        let mut pools: Vec<StoredPool> = (0..4).map(|node| self.pool(node)).collect();
+        let entries = pools.iter().flat_map(|stored| stored.pool.entries());
         let all: Vec<Statement> = entries.flat_map(reconfiguration::Entry::statements).cloned().collect();
-        boards
+        pools
             .iter_mut()
             .for_each(|stored| all.iter().for_each(|one| stored.store(one).expect("it is stored")));
     }
@@ -81,7 +81,7 @@ impl Scene {
     /// A suggestion of operator 3 that no command would make.
     fn made_up(&self, created: u64, content: Content) -> Statement {
         let body = Body::Suggestion(Suggestion { created, expires: created + 3_600, content });
-        Statement::sign(self.board(3).board.lock().lock_hash, PeerIndex(3), body, &self.key(3))
+        Statement::sign(self.pool(3).pool.lock().lock_hash, PeerIndex(3), body, &self.key(3))
     }
 
     fn listed(&self, node: usize) -> Vec<Value> {
@@ -152,8 +152,8 @@ With --yes, use this ID: {}
         assert_eq!(entry[key], value);
     }
 
-    let stored = scene.board(1);
-    let (lock, entry) = (stored.board.lock(), stored.board.entries()[0]);
+    let stored = scene.pool(1);
+    let (lock, entry) = (stored.pool.lock(), stored.pool.entries()[0]);
     let claim = |(message, signature): (eth::ValidatorRegistration, _)| duty::Verify {
         key: cluster::GroupKey(message.pubkey),
         share: bls::ShareIndex::new(2),
@@ -239,12 +239,12 @@ fn of_two_suggestions_that_conflict_an_operator_approves_one_at_a_time() {
 fn between_a_ceremony_and_its_new_lock_the_commands_say_what_is_waited_for() {
     let scene = Scene::new();
     scene.suggest(0, "new-shares");
-    let mut stored = scene.board(0);
-    stored.finish(stored.board.entries()[0].id).expect("it is stored");
+    let mut stored = scene.pool(0);
+    stored.finish(stored.pool.entries()[0].id).expect("it is stored");
     scene.at(0, &format!("suggest fee-recipient {NEW} --yes")).refused(&["produced a new cluster lock"]);
     assert_has(&scene.at(0, "changes").well().stdout, &["completed; `phalanx status` shows when"]);
     let note = store::lock_rotation::UnusedSharesMarker::of(&store::DataDirectory::at(&scene.node(1)));
-    note.write(stored.board.lock().lock_hash, Epoch(12)).expect("it is written");
+    note.write(stored.pool.lock().lock_hash, Epoch(12)).expect("it is written");
     let address = crate::beacon_node::nowhere().replace("http://", "");
     scene.at(1, &format!("status --monitoring-address {address}")).refused(&["take effect at epoch 13"]);
 }
@@ -252,7 +252,7 @@ fn between_a_ceremony_and_its_new_lock_the_commands_say_what_is_waited_for() {
 #[test]
 fn digits_that_two_suggestions_begin_with_name_neither() {
     let (scene, mut seen) = (Scene::new(), std::collections::BTreeMap::new());
-    let (lock, key, now) = (scene.board(3).board.lock().lock_hash, scene.key(3), unix_now());
+    let (lock, key, now) = (scene.pool(3).pool.lock().lock_hash, scene.key(3), unix_now());
     let twins = (3_600..).find_map(|lifetime| {
         let body = Body::Suggestion(Suggestion {
             created: now,
@@ -263,7 +263,7 @@ fn digits_that_two_suggestions_begin_with_name_neither() {
         seen.insert(one.id().hex()[..4].to_owned(), one.clone()).map(|other| [one, other])
     });
     let twins = twins.expect("there are only so many beginnings");
-    twins.iter().for_each(|one| scene.board(1).store(one).expect("it is stored"));
+    twins.iter().for_each(|one| scene.pool(1).store(one).expect("it is stored"));
     scene.at(1, &format!("approve {}", &twins[0].id().hex()[..4])).refused(&["2 suggestions match"]);
 }
 
@@ -286,7 +286,7 @@ fn an_approver_compares_an_exit_with_its_own_beacon_node() {
     {
         let validators = vec![Exiting { position: 0, index: ValidatorIndex(index) }];
         let lie = scene.made_up(unix_now(), Content::Exit { epoch: Epoch(epoch), validators });
-        scene.board(1).store(&lie).expect("it is stored");
+        scene.pool(1).store(&lie).expect("it is stored");
         scene.at(1, &format!("approve {} {beacon} --yes", lie.id())).refused(&[why]);
     }
 }

@@ -221,10 +221,10 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
     let mut nodes: Vec<Running> = (0..3).map(|node| cluster.start(node)).collect();
     let id = cluster.agree(&[0, 1, 2], &["new-shares"]);
     // Operator 3 approves with its node off, and only its statement gets out.
-    let board =
+    let pool =
         |node| std::fs::read_dir(cluster.directory(node).join("changes")).expect("it is there").flatten();
     let copy = |from: usize, to: usize, ending: &str| {
-        let of_lock = board(from).next().expect("one lock");
+        let of_lock = pool(from).next().expect("one lock");
         let target = cluster.directory(to).join("changes").join(of_lock.file_name());
         std::fs::create_dir_all(&target).expect("made");
         std::fs::copy(of_lock.path().join(format!("{id}.{ending}")), target.join("draft")).expect("copied");

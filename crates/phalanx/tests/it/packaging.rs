@@ -290,14 +290,14 @@ fn the_dappnode_package_gives_exactly_the_written_answer_and_only_once() {
 
     // The suggestion arrives as the nodes would pass it on.
     at(&author, "suggest builders https://builder.example --yes");
-    let board = fs::read_dir(author.join("changes")).expect("read").flatten().next().expect("one lock");
-    let own_board = node.join("changes").join(board.file_name());
-    fs::create_dir_all(&own_board).expect("made");
+    let pool = fs::read_dir(author.join("changes")).expect("read").flatten().next().expect("one lock");
+    let own_pool = node.join("changes").join(pool.file_name());
+    fs::create_dir_all(&own_pool).expect("made");
     let mut hash = String::new();
-    for file in fs::read_dir(board.path()).expect("read").flatten() {
+    for file in fs::read_dir(pool.path()).expect("read").flatten() {
         if let Some(id) = file.file_name().to_string_lossy().strip_suffix(".suggestion-1.json") {
             id.clone_into(&mut hash);
-            fs::copy(file.path(), own_board.join(file.file_name())).expect("copied");
+            fs::copy(file.path(), own_pool.join(file.file_name())).expect("copied");
         }
     }
 
@@ -314,7 +314,7 @@ fn the_dappnode_package_gives_exactly_the_written_answer_and_only_once() {
         assert!(said.stdout.contains("enr:"), "the node starts whatever the answer is");
         said.stdout + &said.stderr
     };
-    let has = |kind: &str| own_board.join(format!("{hash}.{kind}-0.json")).exists();
+    let has = |kind: &str| own_pool.join(format!("{hash}.{kind}-0.json")).exists();
 
     for wrong in [
         "approve".to_owned(),

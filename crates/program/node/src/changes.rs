@@ -43,7 +43,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use reconfiguration::exit_record::{ExitRecord, Holder};
 use reconfiguration::{Action, Content, Id, Kind, State, Statement};
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use tokio::sync::{mpsc, watch};
 use tokio::task::block_in_place;
@@ -133,7 +133,7 @@ async fn run(
     let data = &context.config.data;
     let lock = Arc::clone(&context.lock);
     let mut changes = Changes {
-        stored: block_in_place(|| StoredBoard::open(data, lock, context.key.clone(), unix_now()))?,
+        stored: block_in_place(|| StoredPool::open(data, lock, context.key.clone(), unix_now()))?,
         ceremony: Ceremony::new(Arc::clone(context)),
         combining: Combining::new(Arc::clone(context)),
         recorded: BTreeSet::new(),
@@ -150,9 +150,9 @@ async fn run(
                 if files.should_read() || has_work || changes.is_active() {
                     block_in_place(|| {
                         has_work = !changes.start_due_actions()? || changes.is_active();
-                        context.ends.add_reports_from(&changes.stored.board);
+                        context.ends.add_reports_from(&changes.stored.pool);
                         builders::follow_peers(context, exchange.builder_reports())?;
-                        report.show(&changes.stored.board, changes.progress());
+                        report.show(&changes.stored.pool, changes.progress());
                         Ok::<_, store::Error>(())
                     })?;
                 }
@@ -162,13 +162,13 @@ async fn run(
                 block_in_place(|| exchange.handle(event, &mut changes.stored))?;
             }
         }
-        exchange.ask_if_due(&changes.stored.board, builders::own_report(context));
+        exchange.ask_if_due(&changes.stored.pool, builders::own_report(context));
     }
 }
 
 /// The board of suggested changes. Also holds the ceremony and the jobs that carry out those changes.
 struct Changes<'a> {
-    stored: StoredBoard,
+    stored: StoredPool,
     ceremony: Ceremony,
     combining: Combining,
     /// The suggestions that `record_exits` has already written to the record of exits.
@@ -194,7 +194,7 @@ impl Changes<'_> {
         self.stored.sweep(now);
         self.close_suggestions(now)?;
         self.follow_ceremony(now)?;
-        for action in self.stored.board.actions(now) {
+        for action in self.stored.pool.actions(now) {
             self.start(action, now)?;
         }
         // The actions may have released signatures of further exits.
@@ -210,7 +210,7 @@ impl Changes<'_> {
             || self.progress().is_some()
             || self
                 .stored
-                .board
+                .pool
                 .entries()
                 .iter()
                 .any(|entry| matches!(entry.state(now), State::Open | State::Agreed))
@@ -220,12 +220,12 @@ impl Changes<'_> {
     fn close_suggestions(&mut self, now: u64) -> Result<(), store::Error> {
         // A job also ends if later registrations are in effect. So the look at those has to follow the job's end.
         let combined = self.combining.take_finished();
-        for id in self.stored.board.overtaken(|| self.recovery.context.in_effect(), now) {
+        for id in self.stored.pool.overtaken(|| self.recovery.context.in_effect(), now) {
             self.stored.close_overtaken(id)?;
         }
 
         for id in combined {
-            if self.stored.board.entry(id).is_some_and(|entry| !entry.is_overtaken()) {
+            if self.stored.pool.entry(id).is_some_and(|entry| !entry.is_overtaken()) {
                 self.stored.finish(id)?;
             }
         }
@@ -235,7 +235,7 @@ impl Changes<'_> {
     /// Deletes the operator's consent to each closed suggestion. The partial signatures that were stored with the consent are deleted too.
     fn delete_consents_of_closed_suggestions(&mut self, now: u64) {
         let mut closed = Vec::new();
-        for entry in self.stored.board.entries() {
+        for entry in self.stored.pool.entries() {
             let is_pending = matches!(entry.state(now), State::Open | State::Agreed);
             if entry.has_consent() && !is_pending {
                 closed.push(entry.id);
@@ -250,13 +250,13 @@ impl Changes<'_> {
     /// Records which operators hold signed exits. Signed exits stay valid forever, but the board of suggestions is deleted whenever the
     /// node switches to a new cluster lock. So this information is kept in a separate file.
     fn record_exits(&mut self) {
-        let board = &self.stored.board;
-        for entry in board.entries() {
+        let pool = &self.stored.pool;
+        for entry in pool.entries() {
             if self.recorded.contains(&entry.id) {
                 continue;
             }
-            let Some(exit_holder) = Holder::of_suggestion(entry, board.lock(), board.me()) else { continue };
-            let addition = ExitRecord::of(exit_holder, &entry.content().exits_to_sign(board.lock()));
+            let Some(exit_holder) = Holder::of_suggestion(entry, pool.lock(), pool.me()) else { continue };
+            let addition = ExitRecord::of(exit_holder, &entry.content().exits_to_sign(pool.lock()));
             match store::exit_record::add(&self.recovery.context.config.data, &addition) {
                 Ok(()) => {
                     self.recorded.insert(entry.id);
@@ -292,17 +292,17 @@ impl Changes<'_> {
     /// has held them back until now. If the signatures are unusable, the node announces that it has failed to carry out the change.
     fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let held = self.stored.held_signatures(id).ok();
-        let mut statement = held.and_then(|signatures| self.stored.board.release(id, signatures, now).ok());
+        let mut statement = held.and_then(|signatures| self.stored.pool.release(id, signatures, now).ok());
         if statement.is_none() {
             tracing::error!(topic = "change", %id, "Signatures saved by `phalanx approve` are corrupt");
-            statement = self.stored.board.fail(id, now).ok();
+            statement = self.stored.pool.fail(id, now).ok();
         }
         self.store(statement)
     }
 
     /// Puts a change into effect after enough operators have released their signatures.
     fn apply_change(&mut self, id: Id) -> Result<(), store::Error> {
-        let Some(entry) = self.stored.board.entry(id) else { return Ok(()) };
+        let Some(entry) = self.stored.pool.entry(id) else { return Ok(()) };
         // A list of builders has no signatures to combine, so it takes effect at once.
         if let Content::Builders(list) = entry.content() {
             builders::adopt(&self.recovery.context, list)?;
@@ -322,7 +322,7 @@ impl Changes<'_> {
             return Ok(());
         }
         self.ceremony.begin(id)?;
-        self.stored.board.set_ceremony(Some(id));
+        self.stored.pool.set_ceremony(Some(id));
         Ok(())
     }
 
@@ -331,7 +331,7 @@ impl Changes<'_> {
         // `id` names the suggested change that the ceremony carries out.
         let Some(id) = self.ceremony.suggestion() else { return Ok(()) };
         self.report_new_lock(id, now)?;
-        match self.ceremony.poll(self.stored.board.entry(id)) {
+        match self.ceremony.poll(self.stored.pool.entry(id)) {
             None => Ok(()),
             // This node's operator has left the cluster.
             Some(Ended::Left(last_epoch)) => self.finish_as_leaving_operator(id, last_epoch, now),
@@ -341,14 +341,14 @@ impl Changes<'_> {
 
     /// Reports on the board that this node has the new lock. Does nothing if the lock is not there yet, or if the report already exists.
     fn report_new_lock(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
-        let board = &self.stored.board;
-        let Some(entry) = board.entry(id) else { return Ok(()) };
-        let has_reported = entry.said(Kind::Changed).contains(&board.me());
+        let pool = &self.stored.pool;
+        let Some(entry) = pool.entry(id) else { return Ok(()) };
+        let has_reported = entry.said(Kind::Changed).contains(&pool.me());
         if has_reported {
             return Ok(());
         }
         let Some((_, next_lock)) = self.recovery.locks.next() else { return Ok(()) };
-        let report = self.stored.board.report_change(id, next_lock.last_epoch, now).ok();
+        let report = self.stored.pool.report_change(id, next_lock.last_epoch, now).ok();
         self.store(report)
     }
 
@@ -365,7 +365,7 @@ impl Changes<'_> {
         // A report without a last epoch means that the key shares are unchanged, which would be false here. So skip the report if the last
         // epoch is unknown.
         if last_epoch.is_some() {
-            let report = self.stored.board.report_change(id, last_epoch, now).ok();
+            let report = self.stored.pool.report_change(id, last_epoch, now).ok();
             self.store(report)?;
         }
         self.stored.finish(id)
@@ -375,13 +375,13 @@ impl Changes<'_> {
     fn clean_up_failed_ceremony(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         // Report the failure only if the operators still agree on the suggested change `id`. If the change was called off, the board
         // already shows why.
-        let is_agreed = self.stored.board.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
+        let is_agreed = self.stored.pool.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
         if is_agreed {
-            let statement = self.stored.board.fail(id, now).ok();
+            let statement = self.stored.pool.fail(id, now).ok();
             self.store(statement)?;
         }
         self.ceremony.forget()?;
-        self.stored.board.set_ceremony(None);
+        self.stored.pool.set_ceremony(None);
         Ok(())
     }
 

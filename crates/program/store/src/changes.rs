@@ -13,7 +13,7 @@ use cluster::{Lock, NodeKey};
 use error_help::Explain;
 use eth::{Root, SignatureBytes};
 use reconfiguration::limits::{AFTER_EXPIRY_S, LIFETIME_S, STATEMENT_BYTES};
-use reconfiguration::{Board, Body, Id, Kind, Rejection, Statement};
+use reconfiguration::{Body, Id, Kind, Rejection, Statement, SuggestionPool};
 
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
@@ -29,9 +29,9 @@ const DONE: &str = "done.json";
 const OVERTAKEN: &str = "overtaken.json";
 
 /// A board of suggestions, together with the files that store it.
-pub struct StoredBoard {
-    /// The board. Every statement that its methods return must be passed to [`StoredBoard::store`].
-    pub board: Board,
+pub struct StoredPool {
+    /// The board. Every statement that its methods return must be passed to [`StoredPool::store`].
+    pub pool: SuggestionPool,
     directory: PathBuf,
     /// The names of the files whose content the board has accepted, or has rejected for good. These files are not read again.
     handled_files: BTreeSet<String>,
@@ -48,25 +48,25 @@ pub fn directory_of(data: &DataDirectory, lock_hash: eth::Root) -> PathBuf {
     data.path(names::CHANGES).join(Id(lock_hash).hex())
 }
 
-impl StoredBoard {
+impl StoredPool {
     /// Reads the *board* from the node's data directory, and writes nothing. The board holds the suggested changes to the cluster, and the
     /// operators' statements about them.
     ///
     /// # Errors
     /// The key belongs to no operator of the lock, or the directory cannot be read.
-    pub fn open(data: &DataDirectory, lock: Arc<Lock>, key: NodeKey, now: u64) -> Result<StoredBoard, Error> {
+    pub fn open(data: &DataDirectory, lock: Arc<Lock>, key: NodeKey, now: u64) -> Result<StoredPool, Error> {
         let directory = directory_of(data, lock.lock_hash);
         let invalid =
             |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.explain() };
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
         let lock_history = ends::read(data, &lock, &key)?;
-        let mut board = Board::new(lock, key).map_err(invalid)?;
+        let mut pool = SuggestionPool::new(lock, key).map_err(invalid)?;
         // Tell the board which changes were abandoned, and which ceremony has begun. This must happen before `refresh` loads the
         // statements.
-        board.set_void(&lock_history);
-        board.set_ceremony(LockRotation::of(data).suggestion());
+        pool.set_void(&lock_history);
+        pool.set_ceremony(LockRotation::of(data).suggestion());
         let mut stored =
-            StoredBoard { board, directory, handled_files: BTreeSet::new(), declined: BTreeSet::new() };
+            StoredPool { pool, directory, handled_files: BTreeSet::new(), declined: BTreeSet::new() };
         stored.refresh(now)?;
         Ok(stored)
     }
@@ -111,7 +111,7 @@ impl StoredBoard {
         for (parsed, name) in statements {
             let is_handled = match parsed {
                 Some(statement) if self.is_withdrawn_approval(&statement) => true,
-                Some(statement) => self.offer_to_board(statement, now),
+                Some(statement) => self.offer_to_pool(statement, now),
                 // Mark a damaged file as handled, so that it is not read again. A peer will resend the statement.
                 None => true,
             };
@@ -125,10 +125,10 @@ impl StoredBoard {
     /// The operator's own decline may have reached no peer yet. So its name alone withdraws the consent.
     fn heed_damaged_decline(&mut self, name: &str, content: Option<&Statement>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
-        if ending != format!("decline-{}.json", self.board.me().0) {
+        if ending != format!("decline-{}.json", self.pool.me().0) {
             return;
         }
-        let is_intact = content.is_some_and(|statement| self.board.is_authentic(statement));
+        let is_intact = content.is_some_and(|statement| self.pool.is_authentic(statement));
         if is_intact || !self.declined.insert(id) {
             return;
         }
@@ -136,12 +136,12 @@ impl StoredBoard {
         let path = self.directory.join(name);
         tracing::warn!(topic = "change", file = %path.display(), "The file recording that you declined a suggestion is corrupt at line \
             1, so any approval you gave it is ignored");
-        self.board.drop_consent(id);
+        self.pool.drop_consent(id);
     }
 
     fn is_withdrawn_approval(&self, statement: &Statement) -> bool {
         statement.kind() == Kind::Approval
-            && statement.operator == self.board.me().0
+            && statement.operator == self.pool.me().0
             && self.declined.contains(&statement.id())
     }
 
@@ -152,14 +152,14 @@ impl StoredBoard {
             let Some((id, ending)) = parse_file_name(name) else { continue };
             // The marker refers to a suggestion that is not on the board. Skip the marker for now. It is loaded once a peer sends the
             // suggestion.
-            if self.board.entry(id).is_none() {
+            if self.pool.entry(id).is_none() {
                 continue;
             }
             match ending {
                 CONSENT if self.declined.contains(&id) => {}
-                CONSENT => self.board.note_consent(id),
-                DONE => self.board.finish(id),
-                OVERTAKEN => self.board.note_overtaken(id),
+                CONSENT => self.pool.note_consent(id),
+                DONE => self.pool.finish(id),
+                OVERTAKEN => self.pool.note_overtaken(id),
                 _ => continue,
             }
             self.handled_files.insert(name.clone());
@@ -168,10 +168,10 @@ impl StoredBoard {
 
     /// Tries to add a stored statement to the board. Returns true if the outcome is final, whether the board accepts or refuses the
     /// statement. Returns false if the statement has to be offered again later.
-    fn offer_to_board(&mut self, statement: Statement, now: u64) -> bool {
+    fn offer_to_pool(&mut self, statement: Statement, now: u64) -> bool {
         let is_dated_ahead =
             matches!(&statement.body, Body::Suggestion(suggestion) if suggestion.created > now);
-        match self.board.take(statement, now) {
+        match self.pool.take(statement, now) {
             Ok(_) => true,
             // `Unknown`: the statement is about a suggestion that the board lacks. `Misplaced`: the suggestion may not have enough
             // approvals yet for signatures or a report. Retry later, because the suggestion or the approvals may still arrive.
@@ -194,7 +194,7 @@ impl StoredBoard {
         Ok(Claim(file))
     }
 
-    /// Like [`StoredBoard::claim`], but returns `None` instead of waiting if another process has locked the directory.
+    /// Like [`StoredPool::claim`], but returns `None` instead of waiting if another process has locked the directory.
     ///
     /// # Errors
     /// The directory cannot be made or read.
@@ -259,7 +259,7 @@ impl StoredBoard {
     /// Deletes the consent file of a closed suggestion. That file holds the operator's partial signatures, and records the approval.
     pub fn drop_held_signatures(&mut self, id: Id) {
         let name = format!("{}.{CONSENT}", id.hex());
-        self.board.drop_consent(id);
+        self.pool.drop_consent(id);
         if self.handled_files.remove(&name) {
             // If the removal fails, the next `refresh` finds the file again, and the caller retries.
             let _ = crate::directory::remove_durably(&self.directory.join(name));
@@ -271,7 +271,7 @@ impl StoredBoard {
     /// # Errors
     /// The file cannot be written.
     pub fn finish(&mut self, id: Id) -> Result<(), Error> {
-        self.board.finish(id);
+        self.pool.finish(id);
         self.write(id, DONE, b"{}")
     }
 
@@ -280,17 +280,17 @@ impl StoredBoard {
     /// # Errors
     /// The file cannot be written.
     pub fn close_overtaken(&mut self, id: Id) -> Result<(), Error> {
-        self.board.note_overtaken(id);
+        self.pool.note_overtaken(id);
         self.write(id, OVERTAKEN, b"{}")
     }
 
     /// Deletes the files of suggestions that are not on the board and will not return to it. The caller must hold the [`Claim`].
     pub fn sweep(&mut self, now: u64) {
-        let just_expired = self.board.sweep(now);
+        let just_expired = self.pool.sweep(now);
         for name in self.files().unwrap_or_default() {
             let path = self.directory.join(&name);
             let Some((id, ending)) = parse_file_name(&name) else { continue };
-            if self.board.entry(id).is_some() {
+            if self.pool.entry(id).is_some() {
                 continue;
             }
             // A consent file holds this operator's partial signatures. Delete it as soon as the board has refused its suggestion for good.
@@ -311,7 +311,7 @@ impl StoredBoard {
         let first_candidate = self.handled_files.range(prefix.clone()..).next();
         let was_handled = first_candidate.is_some_and(|name| name.starts_with(&prefix));
         // If the file was handled but its suggestion is not on the board, the suggestion was refused.
-        was_handled && self.board.entry(id).is_none()
+        was_handled && self.pool.entry(id).is_none()
     }
 
     /// Lists the directory, and returns the names of the files that belong to suggestions.

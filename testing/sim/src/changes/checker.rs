@@ -6,7 +6,7 @@ use std::fmt;
 use eth::Epoch;
 use qbft::{PeerIndex, faults};
 use reconfiguration::limits::{AFTER_EXPIRY_S, PER_AUTHOR};
-use reconfiguration::{Board, Body, Content, Entry, Id, Kind, State, Statement, Suggestion};
+use reconfiguration::{Body, Content, Entry, Id, Kind, State, Statement, Suggestion, SuggestionPool};
 
 use super::contents;
 use crate::ceremony;
@@ -109,10 +109,10 @@ impl Checker {
     }
 
     /// A board has taken a statement from a peer.
-    pub(super) fn takes(&mut self, board: &Board, statement: &Statement) {
+    pub(super) fn takes(&mut self, pool: &SuggestionPool, statement: &Statement) {
         let is_said = self.said.contains(&(statement.id(), statement.kind(), PeerIndex(statement.operator)));
-        let is_genuine = is_said && statement.lock == board.lock().lock_hash;
-        self.require(is_genuine, Invariant::NoForgery, || format!("node {} took {statement:?}", board.me()));
+        let is_genuine = is_said && statement.lock == pool.lock().lock_hash;
+        self.require(is_genuine, Invariant::NoForgery, || format!("node {} took {statement:?}", pool.me()));
     }
 
     /// A node releases signatures or begins a ceremony, at this time of its clock.
@@ -154,9 +154,9 @@ impl Checker {
     }
 
     /// A node has done all that was due at this time of its clock.
-    pub(super) fn inspect(&mut self, board: &Board, ceremony: Option<Id>, now: u64) {
-        let (me, mut by_author) = (board.me(), BTreeMap::new());
-        for entry in board.entries() {
+    pub(super) fn inspect(&mut self, pool: &SuggestionPool, ceremony: Option<Id>, now: u64) {
+        let (me, mut by_author) = (pool.me(), BTreeMap::new());
+        for entry in pool.entries() {
             let has_lock = self.locks.contains(&entry.id);
             let is_believed = entry.content().changes_lock() && entry.state(now) == State::Done;
             self.require(has_lock || !is_believed, Invariant::TrueReports, || {

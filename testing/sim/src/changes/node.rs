@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cluster::{Lock, NodeKey};
 use qbft::PeerIndex;
-use reconfiguration::{Action, Board, Content, Id, InEffect, Kind, Rejection, State, Statement};
+use reconfiguration::{Action, Content, Id, InEffect, Kind, Rejection, State, Statement, SuggestionPool};
 
 use super::checker::Checker;
 use super::contents;
@@ -38,13 +38,13 @@ struct Disk {
 }
 
 pub(super) struct Node {
-    pub(super) board: Board,
+    pub(super) pool: SuggestionPool,
     pub(super) is_up: bool,
     /// Seconds that its clock is ahead.
     pub(super) skew: i64,
     /// The time by its clock.
     pub(super) now: u64,
-    empty: Board,
+    empty: SuggestionPool,
     disk: Disk,
     flaw: Option<Flaw>,
     forgotten: Option<Id>,
@@ -52,13 +52,13 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(lock: Arc<Lock>, key: NodeKey, flaw: Option<Flaw>) -> Node {
-        let empty = Board::new(lock, key).expect("it is an operator");
-        let board = empty.clone();
-        Node { board, is_up: true, skew: 0, now: 0, empty, disk: Disk::default(), flaw, forgotten: None }
+        let empty = SuggestionPool::new(lock, key).expect("it is an operator");
+        let pool = empty.clone();
+        Node { pool, is_up: true, skew: 0, now: 0, empty, disk: Disk::default(), flaw, forgotten: None }
     }
 
     fn me(&self) -> PeerIndex {
-        self.board.me()
+        self.pool.me()
     }
 
     pub(super) fn ceremony(&self) -> Option<Id> {
@@ -67,15 +67,13 @@ impl Node {
 
     /// Starts with what the disk has.
     pub(super) fn restart(&mut self) {
-        (self.board, self.is_up) = (self.empty.clone(), true);
-        self.board.set_ceremony(self.ceremony());
+        (self.pool, self.is_up) = (self.empty.clone(), true);
+        self.pool.set_ceremony(self.ceremony());
         self.disk.statements.sort_by_key(|(_, statement)| statement.kind());
-        self.disk
-            .statements
-            .retain(|(_, statement)| self.board.take(statement.clone(), self.now) == Ok(true));
-        self.disk.consents.iter().for_each(|id| self.board.note_consent(*id));
-        self.disk.finished.iter().for_each(|id| self.board.finish(*id));
-        self.disk.overtaken.iter().for_each(|id| self.board.note_overtaken(*id));
+        self.disk.statements.retain(|(_, statement)| self.pool.take(statement.clone(), self.now) == Ok(true));
+        self.disk.consents.iter().for_each(|id| self.pool.note_consent(*id));
+        self.disk.finished.iter().for_each(|id| self.pool.finish(*id));
+        self.disk.overtaken.iter().for_each(|id| self.pool.note_overtaken(*id));
     }
 
     /// Starts on a new machine. A backup has no suggestions.
@@ -93,8 +91,8 @@ impl Node {
             if self.forgotten == Some(id) || (is_approval && self.flaw == Some(Flaw::IgnoresApprovals)) {
                 continue;
             }
-            match self.board.take(statement.clone(), self.now) {
-                Ok(true) => checker.takes(&self.board, &statement),
+            match self.pool.take(statement.clone(), self.now) {
+                Ok(true) => checker.takes(&self.pool, &statement),
                 Ok(false) => continue,
                 Err(_) => {
                     refused += 1;
@@ -105,7 +103,7 @@ impl Node {
                 && is_approval
                 && statement.operator == self.me().0
             {
-                self.board.note_consent(id);
+                self.pool.note_consent(id);
             }
             self.disk.statements.push((id, statement));
         }
@@ -126,7 +124,7 @@ impl Node {
         lifetime_s: u64,
         checker: &mut Checker,
     ) -> Result<Id, Rejection> {
-        let said = self.board.suggest(content, self.now, lifetime_s);
+        let said = self.pool.suggest(content, self.now, lifetime_s);
         self.store(said, checker)
     }
 
@@ -137,8 +135,8 @@ impl Node {
         is_cut_short: bool,
         checker: &mut Checker,
     ) -> Result<Id, Rejection> {
-        let approval = self.board.approve(id, self.now)?;
-        checker.consents(self.me(), self.board.entry(id).expect("it is approved"));
+        let approval = self.pool.approve(id, self.now)?;
+        checker.consents(self.me(), self.pool.entry(id).expect("it is approved"));
         self.disk.consents.insert(id);
         if is_cut_short {
             self.restart();
@@ -148,7 +146,7 @@ impl Node {
     }
 
     pub(super) fn decline(&mut self, id: Id, checker: &mut Checker) -> Result<Id, Rejection> {
-        let said = self.board.decline(id, self.now);
+        let said = self.pool.decline(id, self.now);
         self.store(said, checker).inspect(|_| checker.declines(self.me(), id))
     }
 
@@ -156,30 +154,30 @@ impl Node {
     pub(super) fn act(&mut self, checker: &mut Checker) -> Vec<Action> {
         self.sweep();
         // These worlds have no fees and no chain, so only a new lock overtakes a suggestion.
-        for id in self.board.overtaken(InEffect::default, self.now) {
+        for id in self.pool.overtaken(InEffect::default, self.now) {
             self.disk.overtaken.insert(id);
-            self.board.note_overtaken(id);
+            self.pool.note_overtaken(id);
         }
 
         let asked_at = if self.flaw == Some(Flaw::ActsLate) { self.now - 86_400 } else { self.now };
-        let actions = self.board.actions(asked_at);
+        let actions = self.pool.actions(asked_at);
         for action in &actions {
             self.start(*action, asked_at, checker);
         }
         if self.flaw == Some(Flaw::ActsAlone) {
-            let open = self.board.entries().into_iter().filter(|entry| entry.state(self.now) == State::Open);
+            let open = self.pool.entries().into_iter().filter(|entry| entry.state(self.now) == State::Open);
             open.filter(|entry| entry.has_consent())
                 .for_each(|entry| checker.uses_shares(self.me(), entry, self.now));
         }
-        checker.inspect(&self.board, self.ceremony(), self.now);
+        checker.inspect(&self.pool, self.ceremony(), self.now);
         actions
     }
 
     fn sweep(&mut self) {
         if self.flaw != Some(Flaw::NeverSweeps) {
-            self.board.sweep(self.now);
+            self.pool.sweep(self.now);
         }
-        let is_kept = |id: &Id| self.board.entry(*id).is_some();
+        let is_kept = |id: &Id| self.pool.entry(*id).is_some();
         self.disk.statements.retain(|(id, _)| is_kept(id));
         self.disk.consents.retain(is_kept);
         self.disk.finished.retain(is_kept);
@@ -187,20 +185,20 @@ impl Node {
     }
 
     fn start(&mut self, action: Action, asked_at: u64, checker: &mut Checker) {
-        let (me, entry) = (self.me(), |id| self.board.entry(id).expect("the board names it"));
+        let (me, entry) = (self.me(), |id| self.pool.entry(id).expect("the board names it"));
         match action {
             Action::Release(id) => {
                 checker.uses_shares(me, entry(id), self.now);
-                let said = self.board.release(id, contents::signatures(id, me), asked_at);
+                let said = self.pool.release(id, contents::signatures(id, me), asked_at);
                 self.store(said, checker).expect("the board has asked for it");
             }
             Action::Combine(id) => {
                 let valid =
                     entry(id).signatures().filter(|(of, signed)| *signed == contents::signatures(id, *of));
-                if valid.count() >= self.board.lock().definition.threshold as usize {
+                if valid.count() >= self.pool.lock().definition.threshold as usize {
                     checker.carried_out.insert(id);
                     self.disk.finished.insert(id);
-                    self.board.finish(id);
+                    self.pool.finish(id);
                 }
             }
             Action::Begin(id) => {
@@ -215,7 +213,7 @@ impl Node {
 
     fn set_ceremony(&mut self, ceremony: Option<(Id, bool)>) {
         self.disk.ceremony = ceremony;
-        self.board.set_ceremony(self.ceremony());
+        self.pool.set_ceremony(self.ceremony());
     }
 
     /// All participants are in this node's ceremony: it signs the lock, and later has the complete one.
@@ -227,10 +225,10 @@ impl Node {
         } else if checker.locks.contains(&id) && self.flaw == Some(Flaw::ForgetsNewLock) {
             (self.disk, self.forgotten) = (Disk::default(), Some(id));
             self.restart();
-        } else if let Some(entry) = self.board.entry(id).filter(|_| checker.locks.contains(&id))
+        } else if let Some(entry) = self.pool.entry(id).filter(|_| checker.locks.contains(&id))
             && !entry.said(Kind::Changed).contains(&self.me())
         {
-            let said = self.board.report_change(id, contents::last_epoch(entry.content()), self.now);
+            let said = self.pool.report_change(id, contents::last_epoch(entry.content()), self.now);
             self.store(said, checker).expect("it has begun with all approvals");
         }
     }
@@ -238,7 +236,7 @@ impl Node {
     /// The ceremony fails. Once the node has signed the lock, only its operator can end it.
     pub(super) fn fail_ceremony(&mut self, by_operator: bool, checker: &mut Checker) {
         if let Some((id, _)) = self.disk.ceremony.filter(|(_, has_signed)| by_operator || !has_signed) {
-            let said = self.board.fail(id, self.now);
+            let said = self.pool.fail(id, self.now);
             self.store(said, checker).expect("it takes part");
             self.set_ceremony(None);
         }

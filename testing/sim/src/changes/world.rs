@@ -158,7 +158,7 @@ impl World<'_> {
     }
 
     fn ask(&mut self, asking: PeerIndex, asked: PeerIndex) {
-        let answer = Question::of(&self.nodes[&asking].board).answer(&self.nodes[&asked].board);
+        let answer = Question::of(&self.nodes[&asking].pool).answer(&self.nodes[&asked].pool);
         if self.nodes[&asked].is_up && !answer.is_empty() {
             self.overheard.extend(answer.iter().copied().cloned());
             self.in_flight.push((asking, answer.into_iter().cloned().collect()));
@@ -196,7 +196,7 @@ impl World<'_> {
     fn operate(&mut self, peer: PeerIndex) {
         let Some(&id) = self.topics.iter().rev().nth(self.random.below(3)) else { return };
         let (declines, is_cut_short) = (self.random.one_in(12), self.random.one_in(20));
-        let has_answered = self.nodes[&peer].board.entry(id).is_some_and(|entry| entry.has_consent());
+        let has_answered = self.nodes[&peer].pool.entry(id).is_some_and(|entry| entry.has_consent());
         let _ = match (declines, has_answered && self.random.one_in(2)) {
             (true, _) => self.at(peer, &format!("declines {id}"), |node, checker| node.decline(id, checker)),
             (false, true) => return,
@@ -219,7 +219,7 @@ impl World<'_> {
             let approved = self
                 .at(peer, &format!("approves {id}"), |node, checker| node.approve(id, is_cut_short, checker));
             let (Err(Rejection::Conflict(name)), true) = (&approved, insists) else { return approved };
-            let mut ids = self.nodes[&peer].board.entries().into_iter().map(|entry| entry.id);
+            let mut ids = self.nodes[&peer].pool.entries().into_iter().map(|entry| entry.id);
             let other = ids.find(|other| other.to_string() == *name).expect("the board names it");
             if self
                 .at(peer, &format!("declines {other}"), |node, checker| node.decline(other, checker))
@@ -293,7 +293,7 @@ impl World<'_> {
         for _ in 0..ROUNDS {
             for peer in self.honest() {
                 let node = &self.nodes[&peer];
-                if node.board.entry(id).is_some_and(|entry| node.board.waits_for_me(entry, node.now)) {
+                if node.pool.entry(id).is_some_and(|entry| node.pool.waits_for_me(entry, node.now)) {
                     rejections.insert(peer, self.approve(peer, id, false, true).err());
                 }
             }

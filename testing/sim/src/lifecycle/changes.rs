@@ -65,11 +65,11 @@ impl World {
         let is_leaver = |machine: &&mut Machine| {
             machine.disk.lock == present && !operators.contains(&machine.disk.operator)
         };
-        let reads_board = self.random.one_in(2);
+        let reads_pool = self.random.one_in(2);
         self.machines
             .iter_mut()
             .filter(is_leaver)
-            .for_each(|leaver| leaver.disk.leaves_after = last_epoch.filter(|_| reads_board));
+            .for_each(|leaver| leaver.disk.leaves_after = last_epoch.filter(|_| reads_pool));
         let removal = self.removal(present, &operators);
         let mut lock = Lock::new(generation, operators);
         lock.id = removal.as_ref().map_or(lock.id, Statement::id);

@@ -30,9 +30,9 @@ fn a_statement_holds_only_for_its_lock_its_operator_and_its_content() {
         changed(good.clone(), &|statement| statement.operator = 200),
         changed(good.clone(), &|statement| statement.body = suggestion(fees(5, &[0]))),
     ] {
-        assert_eq!(scene.boards[0].take(forged, NOW), Err(Rejection::Forged));
+        assert_eq!(scene.pools[0].take(forged, NOW), Err(Rejection::Forged));
     }
-    assert_eq!([(); 2].map(|()| scene.boards[0].take(good.clone(), NOW)), [Ok(true), Ok(false)]);
+    assert_eq!([(); 2].map(|()| scene.pools[0].take(good.clone(), NOW)), [Ok(true), Ok(false)]);
 }
 
 #[test]
@@ -40,10 +40,10 @@ fn approvals_of_different_contents_of_one_author_do_not_add_up() {
     let mut scene = Scene::new();
     let shown = [fees(5, &[0]), fees(6, &[0])].map(|content| scene.signed(3, suggestion(content)));
     for (node, statement) in shown.iter().enumerate() {
-        scene.boards[node].take(statement.clone(), NOW).expect("it is valid");
-        scene.boards[node].approve(statement.id(), NOW).expect("it waits");
+        scene.pools[node].take(statement.clone(), NOW).expect("it is valid");
+        scene.pools[node].approve(statement.id(), NOW).expect("it waits");
         let approval = scene.signed(3, Body::Approval(statement.id()));
-        scene.boards[node].take(approval, NOW).expect("it is valid");
+        scene.pools[node].take(approval, NOW).expect("it is valid");
     }
     scene.spread();
     assert_eq!(shown.map(|statement| scene.state(2, statement.id())), [State::Open; 2]);
@@ -55,10 +55,10 @@ fn a_flood_fills_only_its_authors_room() {
     for number in 1..=200 {
         let (statement, node) = (scene.signed(3, suggestion(fees(number, &[0]))), usize::from(number % 2));
         let expected = if usize::from(number) <= 2 * PER_AUTHOR { Ok(true) } else { Err(Rejection::TooMany) };
-        assert_eq!(scene.boards[node].take(statement, NOW), expected);
+        assert_eq!(scene.pools[node].take(statement, NOW), expected);
     }
-    let honest = scene.boards[1].suggest(exit(), NOW + 1, 60).expect("its room is free");
-    assert_eq!(Question::of(&scene.boards[0]).answer(&scene.boards[1]), [&honest]);
+    let honest = scene.pools[1].suggest(exit(), NOW + 1, 60).expect("its room is free");
+    assert_eq!(Question::of(&scene.pools[0]).answer(&scene.pools[1]), [&honest]);
 }
 
 #[test]
@@ -68,10 +68,10 @@ fn signatures_are_not_kept_before_the_approvals_or_in_another_number() {
     let [one, two] = [1, 2].map(|count| {
         scene.signed(3, Body::Signatures { id, signatures: vec![SignatureBytes([1; 96]); count] })
     });
-    assert_eq!(scene.boards[0].take(one.clone(), NOW), Err(Rejection::Misplaced));
+    assert_eq!(scene.pools[0].take(one.clone(), NOW), Err(Rejection::Misplaced));
     scene.approve(&[1, 2, 3], id);
     assert_eq!(
-        [two, one].map(|statement| scene.boards[0].take(statement, NOW)),
+        [two, one].map(|statement| scene.pools[0].take(statement, NOW)),
         [Err(Rejection::Misplaced), Ok(true)]
     );
 }
@@ -110,11 +110,11 @@ fn an_impossible_change_or_time_is_refused() {
         Content::RemoveOperators { leaving: vec![0, 1, 2, 3], helping: vec![0, 1, 2], threshold: None },
     ] {
         let statement = scene.signed(3, suggestion(content.clone()));
-        assert!(matches!(scene.boards[0].take(statement, NOW), Err(Rejection::Impossible(_))), "{content:?}");
+        assert!(matches!(scene.pools[0].take(statement, NOW), Err(Rejection::Impossible(_))), "{content:?}");
     }
     for (created, expires) in [(NOW + 3_600, NOW + 7_200), (NOW, NOW), (NOW, NOW + LIFETIME_S + 1), (NOW, 0)]
     {
         let statement = scene.signed(3, Body::Suggestion(Suggestion { created, expires, content: exit() }));
-        assert_eq!(scene.boards[0].take(statement, NOW), Err(Rejection::Time));
+        assert_eq!(scene.pools[0].take(statement, NOW), Err(Rejection::Time));
     }
 }

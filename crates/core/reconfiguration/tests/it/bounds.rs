@@ -58,13 +58,13 @@ fn an_authors_room_keeps_its_first_suggestions_and_is_free_again_when_they_are_f
     for count in around(PER_AUTHOR) {
         let mut scene = Scene::new();
         for now in [NOW, NOW + 60 + AFTER_EXPIRY_S] {
-            scene.boards[0].sweep(now);
+            scene.pools[0].sweep(now);
             for number in 0..count {
                 let statement = suggestion(&scene, 3, number, now);
                 let expected = if number < PER_AUTHOR { Ok(true) } else { Err(Rejection::TooMany) };
-                assert_eq!(scene.boards[0].take(statement, now), expected, "{number} of {count}");
+                assert_eq!(scene.pools[0].take(statement, now), expected, "{number} of {count}");
             }
-            assert_eq!(scene.boards[0].entries().len(), count.min(PER_AUTHOR));
+            assert_eq!(scene.pools[0].entries().len(), count.min(PER_AUTHOR));
         }
     }
 }
@@ -75,16 +75,16 @@ fn what_does_not_fit_into_one_answer_comes_with_the_next() {
         let mut scene = Scene::new();
         for number in 0..count {
             let statement = suggestion(&scene, 1 + number as u8 % 3, number, NOW);
-            scene.boards[1].take(statement, NOW).expect("its author has room");
+            scene.pools[1].take(statement, NOW).expect("its author has room");
         }
         let first = count.min(ANSWER_STATEMENTS);
         for expected in [first, count - first, 0] {
-            let answer = Question::of(&scene.boards[0]).answer(&scene.boards[1]);
+            let answer = Question::of(&scene.pools[0]).answer(&scene.pools[1]);
             let answer: Vec<Statement> = answer.into_iter().cloned().collect();
             assert_eq!(answer.len(), expected, "of {count}");
-            answer.into_iter().for_each(|one| assert_eq!(scene.boards[0].take(one, NOW), Ok(true)));
+            answer.into_iter().for_each(|one| assert_eq!(scene.pools[0].take(one, NOW), Ok(true)));
         }
-        assert_eq!(Question::of(&scene.boards[0]), Question::of(&scene.boards[1]));
+        assert_eq!(Question::of(&scene.pools[0]), Question::of(&scene.pools[1]));
     }
 }
 

@@ -18,13 +18,13 @@ fn with_fees(scene: &Scene, content: &Content, timestamp: u64) -> InEffect {
 }
 
 fn is_overtaken(scene: &Scene, id: Id, in_effect: &InEffect) -> bool {
-    scene.boards[0].overtaken(|| in_effect.clone(), NOW).contains(&id)
+    scene.pools[0].overtaken(|| in_effect.clone(), NOW).contains(&id)
 }
 
 fn release_a_threshold(scene: &mut Scene, id: Id) {
     scene.approve(&[1, 2, 3], id);
-    for board in &mut scene.boards[1..] {
-        board.release(id, vec![SignatureBytes([1; 96])], NOW).expect("it is agreed");
+    for pool in &mut scene.pools[1..] {
+        pool.release(id, vec![SignatureBytes([1; 96])], NOW).expect("it is agreed");
     }
     scene.spread();
 }
@@ -59,15 +59,15 @@ fn an_overtaken_suggestion_binds_nobody_and_is_not_carried_out() {
     let id = scene.suggest(0, content.clone());
     scene.approve(&[0], id);
     release_a_threshold(&mut scene, id);
-    assert!(scene.boards[0].actions(NOW).contains(&Action::Combine(id)));
+    assert!(scene.pools[0].actions(NOW).contains(&Action::Combine(id)));
 
-    scene.boards[0].note_overtaken(id);
-    let board = &scene.boards[0];
+    scene.pools[0].note_overtaken(id);
+    let pool = &scene.pools[0];
     assert_eq!(scene.state(0, id), State::Overtaken);
-    assert_eq!(board.actions(NOW), []);
-    assert_eq!(board.check_approval(id, NOW), Err(Rejection::Closed));
-    assert_eq!(board.check_conflicts(&content, None, NOW), Ok(()));
-    assert!(board.repeated_by(&content, NOW).is_none());
+    assert_eq!(pool.actions(NOW), []);
+    assert_eq!(pool.check_approval(id, NOW), Err(Rejection::Closed));
+    assert_eq!(pool.check_conflicts(&content, None, NOW), Ok(()));
+    assert!(pool.repeated_by(&content, NOW).is_none());
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn only_a_later_list_overtakes_a_list_and_never_one_that_was_in_effect() {
         [false, false, true]
     );
 
-    scene.boards[0].finish(id);
+    scene.pools[0].finish(id);
     assert!(!is_overtaken(&scene, id, &with_list(NOW + 1)));
 }
 
@@ -105,8 +105,8 @@ fn signatures_that_come_after_the_validators_have_left_still_complete_the_exit()
     let id = scene.suggest(0, exit());
     release_a_threshold(&mut scene, id);
 
-    scene.boards[0].note_overtaken(id);
-    assert!(scene.boards[0].actions(NOW).contains(&Action::Combine(id)));
+    scene.pools[0].note_overtaken(id);
+    assert!(scene.pools[0].actions(NOW).contains(&Action::Combine(id)));
 }
 
 #[test]
@@ -116,8 +116,8 @@ fn a_new_lock_overtakes_all_that_waits_for_approvals_except_exits() {
         [fees(5, &[0]), exit_files(), Content::NewShares, exit()].map(|content| scene.suggest(1, content));
     let made = scene.suggest(0, Content::NewShares);
     scene.approve(&[0, 1, 2, 3], made);
-    assert_eq!(scene.boards[0].overtaken(InEffect::default, NOW), []);
+    assert_eq!(scene.pools[0].overtaken(InEffect::default, NOW), []);
 
-    scene.boards[0].finish(made);
+    scene.pools[0].finish(made);
     assert_eq!(waiting.map(|id| is_overtaken(&scene, id, &InEffect::default())), [true, true, true, false]);
 }

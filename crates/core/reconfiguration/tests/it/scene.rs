@@ -6,14 +6,16 @@ use cluster::{Enr, Lock, Network, NodeKey, Secrets};
 use eth::{Address, Epoch, ValidatorIndex};
 use qbft::PeerIndex;
 use reconfiguration::limits::USUAL_LIFETIME_S;
-use reconfiguration::{Board, Body, Content, Exiting, FeeGroup, Id, Newcomer, Question, State, Statement};
+use reconfiguration::{
+    Body, Content, Exiting, FeeGroup, Id, Newcomer, Question, State, Statement, SuggestionPool,
+};
 
 pub(crate) const NOW: u64 = 1_800_000_000;
 
 pub(crate) struct Scene {
     pub(crate) lock: Arc<Lock>,
     pub(crate) keys: Vec<NodeKey>,
-    pub(crate) boards: Vec<Board>,
+    pub(crate) pools: Vec<SuggestionPool>,
 }
 
 impl Scene {
@@ -25,32 +27,34 @@ impl Scene {
         let cluster = cluster(nodes);
         let (lock, keys): (_, Vec<_>) =
             (Arc::new(cluster.lock), cluster.nodes.into_iter().map(|node| node.key).collect());
-        let boards =
-            keys.iter().map(|key| Board::new(Arc::clone(&lock), key.clone()).expect("an operator")).collect();
-        Scene { lock, keys, boards }
+        let pools = keys
+            .iter()
+            .map(|key| SuggestionPool::new(Arc::clone(&lock), key.clone()).expect("an operator"))
+            .collect();
+        Scene { lock, keys, pools }
     }
 
     /// Suggests, and lets all hear of it.
     pub(crate) fn suggest(&mut self, author: usize, content: Content) -> Id {
-        let id = self.boards[author].suggest(content, NOW, USUAL_LIFETIME_S).expect("it is possible").id();
+        let id = self.pools[author].suggest(content, NOW, USUAL_LIFETIME_S).expect("it is possible").id();
         self.spread();
         id
     }
 
     pub(crate) fn approve(&mut self, operators: &[usize], id: Id) {
         for operator in operators {
-            self.boards[*operator].approve(id, NOW).expect("it waits");
+            self.pools[*operator].approve(id, NOW).expect("it waits");
         }
         self.spread();
     }
 
     /// Every node asks every other one once.
     pub(crate) fn spread(&mut self) {
-        let nodes = self.boards.len();
+        let nodes = self.pools.len();
         for (asking, asked) in (0..nodes).flat_map(|asking| (0..nodes).map(move |asked| (asking, asked))) {
-            let question = Question::of(&self.boards[asking]);
-            for statement in question.answer(&self.boards[asked]).into_iter().cloned().collect::<Vec<_>>() {
-                self.boards[asking].take(statement, NOW).expect("an honest node sends what can be taken");
+            let question = Question::of(&self.pools[asking]);
+            for statement in question.answer(&self.pools[asked]).into_iter().cloned().collect::<Vec<_>>() {
+                self.pools[asking].take(statement, NOW).expect("an honest node sends what can be taken");
             }
         }
     }
@@ -61,7 +65,7 @@ impl Scene {
     }
 
     pub(crate) fn state(&self, node: usize, id: Id) -> State {
-        self.boards[node].entry(id).expect("it is known").state(NOW)
+        self.pools[node].entry(id).expect("it is known").state(NOW)
     }
 }
 

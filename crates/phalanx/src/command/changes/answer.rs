@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail, ensure};
 use cluster::OperatorName;
 use error_help::Explanation;
-use reconfiguration::{Board, Entry, Kind};
+use reconfiguration::{Entry, Kind, SuggestionPool};
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 
@@ -25,9 +25,9 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
         }
         None => "no suggestion needs your approval",
     };
-    let entry = pending_changes.choose(chosen, |board, entry| board.waits_for_me(entry, unix_now()), none)?;
+    let entry = pending_changes.choose(chosen, |pool, entry| pool.waits_for_me(entry, unix_now()), none)?;
     let now = unix_now();
-    let me = pending_changes.board().me();
+    let me = pending_changes.pool().me();
     require_open(&entry)?;
     if entry.has_consent() && entry.approved().contains(&me) {
         terminal::say(&format!(
@@ -45,7 +45,7 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
     }
     pending_changes.require_current_lock_for(entry.content())?;
     pending_changes
-        .board()
+        .pool()
         .check_approval(entry.id, now)
         .with_context(|| format!("cannot approve {}", entry.id))?;
     let checked = CheckedChange::of(&pending_changes, approver, entry.content())?;
@@ -64,16 +64,16 @@ pub(in crate::command) fn waiting<'a>(
 ) -> anyhow::Result<Vec<CheckedSuggestion<'a>>> {
     let all = PendingChanges::open(&approver.node)?;
     let entries = all
-        .board()
+        .pool()
         .entries()
         .into_iter()
-        .filter(|entry| is_meant(entry) && all.board().waits_for_me(entry, unix_now()));
+        .filter(|entry| is_meant(entry) && all.pool().waits_for_me(entry, unix_now()));
     let check = |entry: &Entry| {
         let pending_changes = PendingChanges::open(&approver.node)?;
         let id = entry.id;
         pending_changes.require_current_lock_for(entry.content())?;
         pending_changes
-            .board()
+            .pool()
             .check_approval(id, unix_now())
             .with_context(|| format!("cannot approve {id}"))?;
         Ok(CheckedSuggestion {
@@ -89,8 +89,8 @@ pub(in crate::command) fn waiting<'a>(
 /// Declines a suggestion, also one that this operator has approved.
 pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&arguments.node)?;
-    let fits = |board: &Board, entry: &Entry| {
-        let me = board.me();
+    let fits = |pool: &SuggestionPool, entry: &Entry| {
+        let me = pool.me();
         screen::is_open(entry) && entry.needed.operators.contains(&me) && !entry.against().contains(&me)
     };
     let entry = pending_changes.choose(&arguments.chosen, fits, "no suggestion needs your approval")?;
@@ -101,9 +101,9 @@ pub(crate) fn decline(arguments: &Decline) -> anyhow::Result<ExitCode> {
 pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let mut pending_changes = PendingChanges::open(&arguments.node)?;
     let chosen = &arguments.chosen;
-    let fits = |board: &Board, entry: &Entry| screen::is_open(entry) && entry.author == board.me();
+    let fits = |pool: &SuggestionPool, entry: &Entry| screen::is_open(entry) && entry.author == pool.me();
     let has_only_invitation = PendingInvitation::unused(&pending_changes.stored).is_some()
-        && !pending_changes.board().entries().iter().any(|entry| fits(pending_changes.board(), entry));
+        && !pending_changes.pool().entries().iter().any(|entry| fits(pending_changes.pool(), entry));
     if chosen.id.as_deref().map_or(has_only_invitation, |id| id == "invitation") {
         let _claim = pending_changes.claim()?;
         let unused = PendingInvitation::unused(&pending_changes.stored);
@@ -117,7 +117,7 @@ pub(crate) fn retract(arguments: &Decline) -> anyhow::Result<ExitCode> {
     let none = "you have no open suggestion to retract. To withdraw ETH, see `phalanx validators --help`";
     let entry = pending_changes.choose(chosen, fits, none)?;
     ensure!(
-        entry.author == pending_changes.board().me(),
+        entry.author == pending_changes.pool().me(),
         Explanation::new(format!(
             "only the author, {}, can retract this suggestion",
             OperatorName::at(entry.author.0)
@@ -134,7 +134,7 @@ fn say_no(
 ) -> anyhow::Result<ExitCode> {
     let yes = arguments.chosen.yes;
     let id = entry.id;
-    let me = pending_changes.board().me();
+    let me = pending_changes.pool().me();
     if entry.said(Kind::Decline).contains(&me) {
         terminal::say(&format!("You have already declined {id}."))?;
         return Ok(ExitCode::SUCCESS);
@@ -146,9 +146,9 @@ fn say_no(
         ("decline", "Permanently decline this suggestion?")
     };
     let cannot = || format!("cannot {verb} {id}");
-    pending_changes.board().clone().decline(id, unix_now()).with_context(cannot)?;
+    pending_changes.pool().clone().decline(id, unix_now()).with_context(cannot)?;
     let mut head =
-        screen::head(pending_changes.board(), entry, &pending_changes.operators(&arguments.running));
+        screen::head(pending_changes.pool(), entry, &pending_changes.operators(&arguments.running));
     for line in screen::named_values(entry.content()) {
         head.push_str(&format!("\n{line}"));
     }
@@ -157,11 +157,11 @@ fn say_no(
         terminal::confirm(question, "yes")?;
     }
     let claim = pending_changes.claim()?;
-    let decline = pending_changes.stored.board.decline(id, unix_now()).with_context(cannot)?;
+    let decline = pending_changes.stored.pool.decline(id, unix_now()).with_context(cannot)?;
     pending_changes.stored.store(&decline)?;
     pending_changes.stored.drop_held_signatures(id);
     drop(claim);
-    let after = pending_changes.board().entry(id).context("the suggestion no longer exists")?;
+    let after = pending_changes.pool().entry(id).context("the suggestion no longer exists")?;
     terminal::say(&if screen::is_open(after) {
         "\nDeclined. This node will not sign anything for this suggestion, but it can still go ahead if enough other operators approve."
             .to_owned()

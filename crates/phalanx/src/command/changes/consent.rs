@@ -221,7 +221,7 @@ impl CheckedChange {
         approver: &Approver,
         content: &Content,
     ) -> anyhow::Result<CheckedChange> {
-        let me = pending_changes.board().me();
+        let me = pending_changes.pool().me();
         let needed_approvals = content.check(&pending_changes.lock, unix_now())?;
         // A ceremony needs the approval of exactly those operators who contribute key shares to it.
         let is_participant = needed_approvals.operators.contains(&me);
@@ -301,7 +301,7 @@ impl CheckedChange {
             self.notes.push(texts::PARTIAL_EXITS_ARE_DROPPED.to_owned());
         }
 
-        let me = pending_changes.board().me();
+        let me = pending_changes.pool().me();
         let partial_exits = ExitStore::partial(&pending_changes.node.data());
         if !content.removes(me) {
             partial_exits.require_readable()?;
@@ -336,7 +336,7 @@ impl CheckedChange {
             lines.extend(screen::operators(lock, content, &new_definition));
             warnings.extend(screen::lost_margin(&lock.definition, &new_definition));
         }
-        warnings.extend(conflicts(pending_changes.board(), entry, unix_now()));
+        warnings.extend(conflicts(pending_changes.pool(), entry, unix_now()));
         let warnings: Vec<_> = warnings.iter().map(|warning| format!("warning: {warning}")).collect();
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
@@ -352,7 +352,7 @@ impl CheckedChange {
         will_ask: bool,
     ) -> anyhow::Result<Option<String>> {
         let number = screen::number(&pending_changes.lock, entry);
-        let mut parts = vec![screen::head(pending_changes.board(), entry, &self.operators)];
+        let mut parts = vec![screen::head(pending_changes.pool(), entry, &self.operators)];
         parts.extend(self.paragraphs(pending_changes, entry)?);
         parts.extend(number.as_deref().map(screen::comparison));
         parts.retain(|part| !part.is_empty());
@@ -372,7 +372,7 @@ impl CheckedChange {
     ) -> anyhow::Result<()> {
         let will_ask = !answers.yes;
         let verification_number = self.show(pending_changes, entry, will_ask)?;
-        let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
+        let needs_our_approval = entry.needed.operators.contains(&pending_changes.pool().me());
         let word_to_type = self.word(entry.content());
         let confirmation =
             ask_for_confirmation(word_to_type, verification_number.as_deref(), answers, needs_our_approval);
@@ -380,7 +380,7 @@ impl CheckedChange {
             let is_already_on_disk = new_suggestion.is_none();
             if is_already_on_disk && error.is::<terminal::Declined>() {
                 // The operator has answered no at the prompt. That does not close a stored suggestion, so explain how to close it.
-                let verb = if entry.author == pending_changes.board().me() { "retract" } else { "decline" };
+                let verb = if entry.author == pending_changes.pool().me() { "retract" } else { "decline" };
                 bail!(
                     Explanation::new("not approved; the suggestion is still open")
                         .help(format!("To close it, run `phalanx {verb} {}`", entry.id))
@@ -390,7 +390,7 @@ impl CheckedChange {
         }
         self.sign_and_store(pending_changes, entry, new_suggestion)?;
         let updated_entry =
-            pending_changes.board().entry(entry.id).context("the suggestion no longer exists")?;
+            pending_changes.pool().entry(entry.id).context("the suggestion no longer exists")?;
         let done = if needs_our_approval {
             "You have approved this change."
         } else {
@@ -409,19 +409,19 @@ impl CheckedChange {
         entry: &Entry,
         new_suggestion: Option<Statement>,
     ) -> anyhow::Result<()> {
-        let needs_our_approval = entry.needed.operators.contains(&pending_changes.board().me());
+        let needs_our_approval = entry.needed.operators.contains(&pending_changes.pool().me());
         let signatures = self.sign(pending_changes, entry.content())?;
         // Lock the directory of suggestions, so that the node decides nothing meanwhile.
         let directory_lock = pending_changes.claim()?;
         let now = unix_now();
         // First add the suggestion and the approval to the *board*, an in-memory list that validates them. Write them to disk only
         // afterwards.
-        let board = &mut pending_changes.stored.board;
+        let pool = &mut pending_changes.stored.pool;
         if let Some(suggestion) = &new_suggestion {
-            board.take(suggestion.clone(), now).context("cannot suggest this change")?;
+            pool.take(suggestion.clone(), now).context("cannot suggest this change")?;
         }
         let approval = if needs_our_approval {
-            Some(board.approve(entry.id, now).context("cannot approve this suggestion")?)
+            Some(pool.approve(entry.id, now).context("cannot approve this suggestion")?)
         } else {
             None
         };

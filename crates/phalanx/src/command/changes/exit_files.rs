@@ -97,7 +97,7 @@ fn wait_for_signatures(pending_changes: &mut PendingChanges<'_>, id: Id) -> anyh
     let mut tried = None;
     loop {
         drop(pending_changes.claim()?);
-        let entry = pending_changes.board().entry(id).context("the suggestion no longer exists")?.clone();
+        let entry = pending_changes.pool().entry(id).context("the suggestion no longer exists")?.clone();
         ensure!(
             screen::is_open(&entry),
             "suggestion {id} is no longer open: {}",
@@ -177,11 +177,11 @@ pub(in crate::command) fn collect_or_draft(arguments: &ExitFiles) -> anyhow::Res
 /// The suggestion of exit files that this operator has made on this machine, and has not collected.
 fn awaited(pending_changes: &PendingChanges<'_>) -> Option<Entry> {
     let is_own = |entry: &&Entry| {
-        entry.author == pending_changes.board().me()
+        entry.author == pending_changes.pool().me()
             && entry.has_consent()
             && entry.content().recipient().is_some()
     };
-    pending_changes.board().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
+    pending_changes.pool().entries().into_iter().filter(is_own).find(|entry| screen::is_open(entry)).cloned()
 }
 
 /// The command writes no file of a validator that the operator has not named.
@@ -210,7 +210,7 @@ fn combine(
     entry: &Entry,
 ) -> anyhow::Result<Option<Vec<(GroupKey, SignedVoluntaryExit)>>> {
     let id = entry.id;
-    let me = pending_changes.board().me();
+    let me = pending_changes.pool().me();
     let secret = own_key(pending_changes)?;
     if entry.content().recipient() != Some(&secret.recipient()) {
         bail!(
@@ -274,7 +274,7 @@ fn finish(pending_changes: &mut PendingChanges<'_>, entry: &Entry) -> anyhow::Re
     let own = pending_changes.stored.held_signatures(entry.id)?;
     let _claim = pending_changes.claim()?;
     // If the suggestion has ended meanwhile, there is nothing to tell.
-    if let Ok(done) = pending_changes.stored.board.release(entry.id, own, unix_now()) {
+    if let Ok(done) = pending_changes.stored.pool.release(entry.id, own, unix_now()) {
         pending_changes.stored.store(&done)?;
     }
     Ok(())

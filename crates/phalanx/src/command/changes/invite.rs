@@ -47,7 +47,7 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
     let entry = joined(&mut pending_changes, &pending, &example)?;
     let checked = CheckedChange::of(&pending_changes, &flags.common.approver, entry.content())?;
     let can_ask = std::io::stdin().is_terminal() && !flags.no_wait;
-    if can_ask && pending_changes.board().waits_for_me(&entry, unix_now()) {
+    if can_ask && pending_changes.pool().waits_for_me(&entry, unix_now()) {
         return checked.approve(&mut pending_changes, (&entry, None), FlagAnswers::default());
     }
     checked.show(&pending_changes, &entry, false)?;
@@ -86,12 +86,12 @@ impl<'a> Invited<'a> {
         let earlier = waiting(&pending_changes, replaces)?;
         if earlier.is_none() {
             pending_changes
-                .board()
+                .pool()
                 .clone()
                 .suggest(example.clone(), unix_now(), fresh.lifetime_s)
                 .context("cannot suggest this change")?;
             pending_changes
-                .board()
+                .pool()
                 .check_conflicts(&example, None, unix_now())
                 .context("cannot suggest this change")?;
         }
@@ -131,7 +131,7 @@ fn waiting(
     replaces: Option<u8>,
 ) -> anyhow::Result<Option<PendingInvitation>> {
     let is_of_use = |pending: &PendingInvitation| match pending.suggestion {
-        Some(id) => pending_changes.board().entry(id).is_some_and(screen::is_open),
+        Some(id) => pending_changes.pool().entry(id).is_some_and(screen::is_open),
         None => pending.is_unused(),
     };
     let pending = PendingInvitation::load(&pending_changes.stored).ok().flatten().filter(is_of_use);
@@ -186,7 +186,7 @@ fn joined(
             PendingInvitation::load(&pending_changes.stored)?.filter(|latest| latest.line == pending.line);
         let latest = latest.context("the invitation was retracted, or the cluster has changed")?;
         pending_changes.stored.refresh(unix_now())?;
-        if let Some(entry) = latest.suggestion.and_then(|id| pending_changes.board().entry(id)) {
+        if let Some(entry) = latest.suggestion.and_then(|id| pending_changes.pool().entry(id)) {
             ensure!(
                 screen::is_open(entry),
                 "the suggestion is no longer open: {}",

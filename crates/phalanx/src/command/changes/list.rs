@@ -18,7 +18,7 @@ use crate::terminal;
 /// Lists all suggestions for the node's lock, the oldest first.
 pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
     let pending_changes = PendingChanges::open(&arguments.node)?;
-    let entries = pending_changes.board().entries();
+    let entries = pending_changes.pool().entries();
     if arguments.json {
         let numbers = numbers(&pending_changes.lock, &entries);
         let all: Vec<Value> =
@@ -30,7 +30,7 @@ pub(crate) fn list(arguments: &Changes) -> anyhow::Result<ExitCode> {
             none.to_owned()
         } else {
             diagnosis::with_nicknames(
-                &screen::table(pending_changes.board(), &entries),
+                &screen::table(pending_changes.pool(), &entries),
                 &pending_changes.operators(&arguments.running),
             )
         })?;
@@ -76,7 +76,7 @@ fn in_json(pending_changes: &PendingChanges<'_>, entry: &Entry, number: Option<&
         "id": entry.id.hex(),
         "title": entry.content().title(),
         "state": state,
-        "waits_for_me": pending_changes.board().waits_for_me(entry, now),
+        "waits_for_me": pending_changes.pool().waits_for_me(entry, now),
         "author": entry.author.0,
         "created_s": entry.suggestion.created,
         "expires_s": entry.suggestion.expires,

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use anyhow::{bail, ensure};
 use cluster::{Lock, NodeKey, OperatorName};
 use error_help::Explanation;
-use reconfiguration::{Board, Content, Entry, InEffect, State};
-use store::changes::{Claim, StoredBoard};
+use reconfiguration::{Content, Entry, InEffect, State, SuggestionPool};
+use store::changes::{Claim, StoredPool};
 use store::clock::unix_now;
 use store::cluster_files;
 use store::ledger_control::LedgerControl;
@@ -35,16 +35,16 @@ const NOT_RUNNING: &str =
     "Your node is not running, so it cannot send or receive suggestions and approvals. Start the node";
 
 /// What holds by the node's files. Only the running node knows which validators leave.
-fn in_effect(node: &NodeFiles, board: &Board) -> InEffect {
+fn in_effect(node: &NodeFiles, pool: &SuggestionPool) -> InEffect {
     let mut in_effect = InEffect { builders: store::builders::read(&node.data()), ..InEffect::default() };
 
     // Verifying the registrations takes seconds in a large cluster. A damaged file is reported by the command that would sign.
-    let mut entries = board.entries().into_iter();
+    let mut entries = pool.entries().into_iter();
     if entries.any(|entry| {
         matches!(entry.content(), Content::Fees { .. })
             && matches!(entry.state(unix_now()), State::Open | State::Agreed)
     }) {
-        in_effect.registrations = registrations_in_effect(node, board.lock()).unwrap_or_default();
+        in_effect.registrations = registrations_in_effect(node, pool.lock()).unwrap_or_default();
     }
     in_effect
 }
@@ -54,7 +54,7 @@ pub(super) struct PendingChanges<'a> {
     pub(super) node: &'a NodeFiles,
     pub(super) lock: Arc<Lock>,
     pub(super) key: NodeKey,
-    pub(super) stored: StoredBoard,
+    pub(super) stored: StoredPool,
     pub(super) runtime: Runtime,
     operators: OnceLock<Vec<String>>,
 }
@@ -65,16 +65,16 @@ impl<'a> PendingChanges<'a> {
         let key = cluster_files::load_key(&node.private_key_file)?;
         ensure!(!node.data().node_state().has_left(lock.lock_hash), "this node has left the cluster");
 
-        let mut stored = StoredBoard::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
+        let mut stored = StoredPool::open(&node.data(), Arc::clone(&lock), key.clone(), unix_now())?;
         // The node closes these too, but it may be stopped, or a second behind.
-        for id in stored.board.overtaken(|| in_effect(node, &stored.board), unix_now()) {
-            stored.board.note_overtaken(id);
+        for id in stored.pool.overtaken(|| in_effect(node, &stored.pool), unix_now()) {
+            stored.pool.note_overtaken(id);
         }
         Ok(PendingChanges { node, lock, key, stored, runtime: runtime()?, operators: OnceLock::new() })
     }
 
-    pub(super) fn board(&self) -> &Board {
-        &self.stored.board
+    pub(super) fn pool(&self) -> &SuggestionPool {
+        &self.stored.pool
     }
 
     pub(super) fn ledger(&self) -> LedgerControl {
@@ -154,7 +154,7 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn require_current_lock(&self) -> anyhow::Result<()> {
         let is_made =
             |entry: &&Entry| entry.content().changes_lock() && entry.state(unix_now()) == State::Done;
-        let Some(made) = self.board().entries().into_iter().find(is_made) else { return Ok(()) };
+        let Some(made) = self.pool().entries().into_iter().find(is_made) else { return Ok(()) };
         bail!(
             Explanation::new(format!("suggestion {} produced a new cluster lock, which cancels all other suggestions", made.id))
                 .help("Suggest the change once the nodes are running the new cluster lock. `phalanx status` shows when that will be")
@@ -179,7 +179,7 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn choose(
         &mut self,
         chosen: &Chosen,
-        fits: impl Fn(&Board, &Entry) -> bool,
+        fits: impl Fn(&SuggestionPool, &Entry) -> bool,
         none: &str,
     ) -> anyhow::Result<Entry> {
         ensure!(
@@ -190,10 +190,10 @@ impl<'a> PendingChanges<'a> {
         let absence = self.absence();
         let until = Instant::now() + if absence.is_none() { ARRIVAL } else { Duration::ZERO };
         loop {
-            let mut found = self.board().entries();
+            let mut found = self.pool().entries();
             found.retain(|entry| match &prefix {
                 Some(prefix) => entry.id.hex().starts_with(prefix),
-                None => fits(self.board(), entry),
+                None => fits(self.pool(), entry),
             });
             match (&found[..], &prefix) {
                 ([only], _) => return Ok((*only).clone()),
@@ -204,7 +204,7 @@ impl<'a> PendingChanges<'a> {
                     bail!(Explanation::new(unknown.as_deref().unwrap_or(none)).help(remedy));
                 }
                 (several, _) => {
-                    terminal::say(&super::screen::table(self.board(), several))?;
+                    terminal::say(&super::screen::table(self.pool(), several))?;
                     bail!(
                         Explanation::new(format!("{} suggestions match", several.len()))
                             .help("specify one by its ID")

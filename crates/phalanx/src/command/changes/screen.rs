@@ -4,7 +4,7 @@
 use cluster::words::count;
 use cluster::{Lock, OperatorName, shown_address, utc_time};
 use qbft::PeerIndex;
-use reconfiguration::{Board, Content, Entry, FeeGroup, Kind, NewValidators, State};
+use reconfiguration::{Content, Entry, FeeGroup, Kind, NewValidators, State, SuggestionPool};
 use setup::joining::fingerprint;
 pub(in crate::command) use setup::suggestion::{lost_margin, names, operators, signers, whole_keys};
 use store::clock::unix_now;
@@ -12,7 +12,7 @@ use store::clock::unix_now;
 use crate::terminal;
 
 /// Who has suggested what, and who has answered. `operators` are their full names, if the node has told them.
-pub(super) fn head(board: &Board, entry: &Entry, operators: &[String]) -> String {
+pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -> String {
     let name = |operator: PeerIndex| {
         operators
             .get(usize::from(operator.0))
@@ -39,7 +39,7 @@ pub(super) fn head(board: &Board, entry: &Entry, operators: &[String]) -> String
         ("waiting for", entry.missing()),
     ];
     rows.extend(answers.iter().filter(|(_, who)| !who.is_empty()).map(|(what, who)| (*what, names(who))));
-    rows.push(("you are", name(board.me())));
+    rows.push(("you are", name(pool.me())));
     let rows = rows.into_iter().map(|(what, value)| format!("\n  {what:<12}{value}"));
     format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())
 }
@@ -84,9 +84,9 @@ pub(super) fn is_open(entry: &Entry) -> bool {
 }
 
 /// Two lines for each suggestion. Those that begin with the same digits are named in full.
-pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
+pub(super) fn table(pool: &SuggestionPool, entries: &[&Entry]) -> String {
     let now = unix_now();
-    let all = board.entries();
+    let all = pool.entries();
     let lines = |entry: &&Entry| {
         let short = entry.id.to_string();
         let has_twin = all.iter().any(|other| other.id != entry.id && other.id.to_string() == short);
@@ -99,12 +99,12 @@ pub(super) fn table(board: &Board, entries: &[&Entry]) -> String {
         if entry.state(now) == State::Done && entry.content().changes_lock() {
             state.push_str("; `phalanx status` shows when this node will switch to the new cluster lock");
         }
-        if board.is_in_ceremony_of(entry) && !is_open(entry) && entry.state(now) != State::Done {
+        if pool.is_in_ceremony_of(entry) && !is_open(entry) && entry.state(now) != State::Done {
             state.push_str(
                 "; but this node has not finished the key ceremony, so its key shares may still expire. `phalanx status` shows what to do",
             );
         }
-        if board.waits_for_me(entry, now) {
+        if pool.waits_for_me(entry, now) {
             state.push_str(&format!("\n  needs your approval: phalanx approve {id}"));
         }
         format!("{id}  {}, by {}\n  {state}", entry.content().title(), OperatorName::at(entry.author.0))

@@ -78,7 +78,7 @@ fn submit_unless_repeated<'a>(
     content: Content,
     check: impl FnOnce(&PendingChanges<'_>, &Content) -> anyhow::Result<CheckedChange>,
 ) -> anyhow::Result<Draft<'a>> {
-    if let Some(earlier) = pending_changes.board().repeated_by(&content, unix_now()).cloned() {
+    if let Some(earlier) = pending_changes.pool().repeated_by(&content, unix_now()).cloned() {
         return go_on_with(pending_changes, flags, earlier);
     }
     Ok(Draft::Approve(Box::new(submit(pending_changes, flags, content, check)?)))
@@ -96,7 +96,7 @@ fn go_on_with<'a>(
         }
         return Err(has_new_lock);
     }
-    if !pending_changes.board().waits_for_me(&entry, now) {
+    if !pending_changes.pool().waits_for_me(&entry, now) {
         pending_changes.warn_unless_running();
         return Ok(Draft::Wait {
             id: entry.id,
@@ -104,7 +104,7 @@ fn go_on_with<'a>(
         });
     }
     // The earlier command was interrupted before it had stored the approval, or the node has been restored since.
-    pending_changes.board().check_approval(entry.id, now).context("cannot suggest this change")?;
+    pending_changes.pool().check_approval(entry.id, now).context("cannot suggest this change")?;
     let checked = CheckedChange::of(&pending_changes, &flags.approver, entry.content())?;
     Ok(Draft::Approve(Box::new(CheckedSuggestion { pending_changes, entry, new: None, checked })))
 }
@@ -117,7 +117,7 @@ pub(super) fn submit<'a>(
     check: impl FnOnce(&PendingChanges<'_>, &Content) -> anyhow::Result<CheckedChange>,
 ) -> anyhow::Result<CheckedSuggestion<'a>> {
     pending_changes.require_current_lock_for(&content)?;
-    let mut draft = pending_changes.board().clone();
+    let mut draft = pending_changes.pool().clone();
     let now = unix_now();
     let suggestion =
         draft.suggest(content, now, flags.valid_for.as_secs()).context("cannot suggest this change")?;
@@ -268,7 +268,7 @@ fn more_validators(
 /// If leaving operators have to help and none is named, this one is the first: its node is known to work.
 fn fewer_operators(pending_changes: &PendingChanges<'_>, leaving: &[u8], helping: &[u8]) -> Content {
     let definition = &pending_changes.lock.definition;
-    let me = pending_changes.board().me().0;
+    let me = pending_changes.pool().me().0;
     let remaining = definition.operators.len().saturating_sub(leaving.len());
     let mut helping = helping.to_vec();
     if helping.is_empty() {

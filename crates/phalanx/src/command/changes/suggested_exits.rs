@@ -23,7 +23,7 @@ pub(in crate::command) fn suggested_exits(
     node: &NodeFiles,
 ) -> anyhow::Result<BTreeMap<GroupKey, SuggestedExit>> {
     let pending_changes = PendingChanges::open(node)?;
-    let mut entries = pending_changes.board().entries();
+    let mut entries = pending_changes.pool().entries();
     entries.retain(|entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done));
     entries.retain(|entry| !entry.approved().is_empty());
     entries.sort_by_key(|entry| entry.approved().len());

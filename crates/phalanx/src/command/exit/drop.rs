@@ -10,7 +10,7 @@ use cluster::{GroupKey, Lock};
 use eth::VoluntaryExit;
 use reconfiguration::exit_record::ExitRecord;
 use staking::chain_view::ChainView;
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::exits::ExitStore;
 use store::lock_rotation::LockRotation;
@@ -29,9 +29,9 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     // The copies go first, because a switch may put them in the place of the originals at any moment.
     let stores = [LockRotation::of(&data).exits(), ExitStore::partial(&data), ExitStore::complete(&data)];
     stores.iter().try_for_each(ExitStore::require_readable)?;
-    let mut board = board(&arguments.node, &lock)?;
+    let mut pool = pool(&arguments.node, &lock)?;
     let held = stores.iter().flat_map(ExitStore::by_validator).map(|(key, exit)| (key, exit.message));
-    let entries = board.iter().flat_map(|stored| stored.board.entries());
+    let entries = pool.iter().flat_map(|stored| stored.pool.entries());
     let known: Vec<_> = held.chain(entries.flat_map(|entry| entry.content().exits_to_sign(&lock))).collect();
     let record = super::record::read(&arguments.node);
     let keys = named(arguments, &lock, &known, &record)?;
@@ -50,7 +50,7 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
     };
     let mut lines: Vec<String> = partial.iter().map(|exit| line("your exit signature", exit)).collect();
     lines.extend(complete.iter().map(|exit| line("the fully signed exit", exit)));
-    if let Some(stored) = &mut board {
+    if let Some(stored) = &mut pool {
         lines.extend(take_back_approvals(stored, &keys)?);
     }
     for sentence in record.in_words(&lock, |key| keys.contains(key)) {
@@ -80,12 +80,12 @@ pub(crate) fn drop(arguments: &ExitDrop) -> anyhow::Result<ExitCode> {
 }
 
 /// The node's suggestions, if it has ever had one.
-fn board(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredBoard>> {
+fn pool(node: &NodeFiles, lock: &Arc<Lock>) -> anyhow::Result<Option<StoredPool>> {
     if !node.data().path(names::CHANGES).exists() {
         return Ok(None);
     }
     let key = cluster_files::load_key(&node.private_key_file)?;
-    Ok(Some(StoredBoard::open(&node.data(), Arc::clone(lock), key, unix_now())?))
+    Ok(Some(StoredPool::open(&node.data(), Arc::clone(lock), key, unix_now())?))
 }
 
 /// The validators that the flags name. `known` are the exits that the node has heard of, which tell the key of an index.
@@ -125,17 +125,17 @@ fn named(
 
 /// Declines the suggested exits and exit files of these validators that the operator has approved, if the node has not released its
 /// signatures yet. Returns a line for each.
-fn take_back_approvals(stored: &mut StoredBoard, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
+fn take_back_approvals(stored: &mut StoredPool, keys: &BTreeSet<GroupKey>) -> anyhow::Result<Vec<String>> {
     let _claim = stored.claim(unix_now())?;
     let is_approved = |entry: &&reconfiguration::Entry| {
-        let exits = entry.content().exits_to_sign(stored.board.lock());
-        entry.approved().contains(&stored.board.me()) && exits.iter().any(|(key, _)| keys.contains(key))
+        let exits = entry.content().exits_to_sign(stored.pool.lock());
+        entry.approved().contains(&stored.pool.me()) && exits.iter().any(|(key, _)| keys.contains(key))
     };
     let approved: Vec<_> =
-        stored.board.entries().into_iter().filter(is_approved).map(|entry| entry.id).collect();
+        stored.pool.entries().into_iter().filter(is_approved).map(|entry| entry.id).collect();
     let mut lines = Vec::new();
     for id in approved {
-        if let Ok(decline) = stored.board.decline(id, unix_now()) {
+        if let Ok(decline) = stored.pool.decline(id, unix_now()) {
             stored.store(&decline)?;
             stored.drop_held_signatures(id);
             lines.push(format!("suggestion {id}: your approval has been revoked"));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use cluster::network::REHEARSAL;
 use error_help::Explanation;
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::{cluster_files, names};
 
@@ -113,12 +113,12 @@ impl Machine {
     }
 
     /// The node's lock with its suggestions. `None` before it has joined, and after it has left or was lost.
-    pub(super) fn membership(&self) -> Option<(Arc<cluster::Lock>, StoredBoard)> {
+    pub(super) fn membership(&self) -> Option<(Arc<cluster::Lock>, StoredPool)> {
         let lock = Arc::new(cluster_files::load_lock(&self.data().join(names::LOCK)).ok()?);
         if self.data_directory().node_state().has_left(lock.lock_hash) {
             return None;
         }
         let key = cluster_files::load_key(&self.data().join(names::PRIVATE_KEY)).ok()?;
-        Some((Arc::clone(&lock), StoredBoard::open(&self.data_directory(), lock, key, unix_now()).ok()?))
+        Some((Arc::clone(&lock), StoredPool::open(&self.data_directory(), lock, key, unix_now()).ok()?))
     }
 }

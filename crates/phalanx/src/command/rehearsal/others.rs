@@ -131,9 +131,9 @@ impl Operator {
 /// Starts the command that the node waits for, if there is one.
 fn next_errand(machine: &Machine) -> anyhow::Result<Option<Errand>> {
     let Some((lock, stored)) = machine.membership() else { return Ok(None) };
-    let board = &stored.board;
+    let pool = &stored.pool;
     let log = machine.home.join(ERRAND_LOG);
-    if let Some(entry) = board.entries().into_iter().find(|entry| board.waits_for_me(entry, unix_now())) {
+    if let Some(entry) = pool.entries().into_iter().find(|entry| pool.waits_for_me(entry, unix_now())) {
         let mut command = machine.command(&["approve", &entry.id.hex(), "--yes"])?;
         if !entry.content().newcomers(&lock).is_empty() {
             command.args(["--number", &fingerprint(&entry.id.0)]);

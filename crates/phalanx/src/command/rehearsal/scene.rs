@@ -109,7 +109,7 @@ impl Scene {
     /// own lock says who it is. A replaced operator keeps its number until its node has left.
     pub(super) fn find(&self, operator: u8) -> anyhow::Result<usize> {
         let is_it = |machine: &Machine| {
-            machine.membership().is_some_and(|(_, stored)| stored.board.me().0 == operator)
+            machine.membership().is_some_and(|(_, stored)| stored.pool.me().0 == operator)
         };
         let found = self.machines.iter().position(is_it);
         // The reader's machine may be lost.

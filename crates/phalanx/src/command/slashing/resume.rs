@@ -8,8 +8,8 @@ use cluster::words::duration;
 use custody::ledger_page::Detail;
 use error_help::Explanation;
 use reconfiguration::lifecycle::CONFIRMATION_S;
-use reconfiguration::{Board, Ends, Id, State};
-use store::changes::StoredBoard;
+use reconfiguration::{Ends, Id, State, SuggestionPool};
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::lock_rotation::LockRotation;
 use store::{backups, cluster_files, names};
@@ -92,7 +92,7 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
 }
 
 /// What the node knows of the end of its lock, with its board. Release 0.2.0 has kept the reports only on the board.
-fn ends(node: &NodeFiles) -> anyhow::Result<Option<(Ends, Board)>> {
+fn ends(node: &NodeFiles) -> anyhow::Result<Option<(Ends, SuggestionPool)>> {
     let data = node.data();
     if !exists(&data.path(names::ENDS))? && !exists(&data.path(names::CHANGES))? {
         return Ok(None);
@@ -100,33 +100,33 @@ fn ends(node: &NodeFiles) -> anyhow::Result<Option<(Ends, Board)>> {
     let lock = Arc::new(node.lock()?);
     let key = cluster_files::load_key(&node.private_key_file)?;
     let mut ends = store::ends::read(&data, &lock, &key)?;
-    let board = StoredBoard::open(&data, lock, key, unix_now())?.board;
-    ends.take(&board.reports())?;
-    Ok(Some((ends, board)))
+    let pool = StoredPool::open(&data, lock, key, unix_now())?.pool;
+    ends.take(&pool.reports())?;
+    Ok(Some((ends, pool)))
 }
 
 /// Whether a change of the present lock has failed at this node.
 fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
-    let Some((_, board)) = ends(node)? else { return Ok(false) };
+    let Some((_, pool)) = ends(node)? else { return Ok(false) };
     let is_given_up = |entry: &&reconfiguration::Entry| {
         let is_under_way = matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);
         entry.content().changes_lock()
-            && entry.said(reconfiguration::Kind::Approval).contains(&board.me())
+            && entry.said(reconfiguration::Kind::Approval).contains(&pool.me())
             && !is_under_way
     };
-    Ok(board.entries().iter().any(is_given_up))
+    Ok(pool.entries().iter().any(is_given_up))
 }
 
 /// A liar can complete the proof of a change long after the others have given it up. That must not stop them for good.
 fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
-    let Some((mut ends, board)) = ends(&arguments.node)? else { return Ok(()) };
+    let Some((mut ends, pool)) = ends(&arguments.node)? else { return Ok(()) };
     // A restored node lacks the files of the ceremony, but its peers send it its own word that the change has failed.
     let is_given_up = |id: &Id| {
         store::ends::abandoned(&data).any(|(abandoned, _)| abandoned == *id)
-            || board
+            || pool
                 .entry(*id)
-                .is_some_and(|entry| entry.said(reconfiguration::Kind::Failure).contains(&board.me()))
+                .is_some_and(|entry| entry.said(reconfiguration::Kind::Failure).contains(&pool.me()))
     };
     let Some(id) = ends.end().map(|end| end.id).filter(is_given_up) else { return Ok(()) };
     eprintln!(
@@ -173,9 +173,9 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
         );
     }
     let key = cluster_files::load_key(&node.private_key_file)?;
-    let mut stored = StoredBoard::open(&node.data(), Arc::new(node.lock()?), key, now)?;
+    let mut stored = StoredPool::open(&node.data(), Arc::new(node.lock()?), key, now)?;
     let reports =
-        stored.board.entry(id).map(|entry| (entry.state(now), entry.said(reconfiguration::Kind::Changed)));
+        stored.pool.entry(id).map(|entry| (entry.state(now), entry.said(reconfiguration::Kind::Changed)));
     if lock_rotation.finished_lock().exists()
         || reports.as_ref().is_some_and(|(state, _)| *state == State::Done)
     {
@@ -186,7 +186,7 @@ fn abandon_change(node: &NodeFiles) -> anyhow::Result<bool> {
     }
     require_no_end(node)?;
     stored.drop_held_signatures(id);
-    if let Ok(failure) = stored.board.fail(id, now) {
+    if let Ok(failure) = stored.pool.fail(id, now) {
         stored.store(&failure)?;
     }
     let kept = lock_rotation.abandon(id)?;

@@ -132,10 +132,10 @@ impl Kind {
 
     /// The differences that an approval makes in its node's directory.
     fn approval(&self, lock: &Lock, id: &str, operator: usize) -> Vec<(Difference, String)> {
-        let board = format!("{}/{}", names::CHANGES, reconfiguration::Id(lock.lock_hash).hex());
+        let pool = format!("{}/{}", names::CHANGES, reconfiguration::Id(lock.lock_hash).hex());
         let mut differences = vec![
-            (Difference::Added, format!("{board}/{id}.approval-{operator}.json")),
-            (Difference::Added, format!("{board}/{id}.consent.json")),
+            (Difference::Added, format!("{pool}/{id}.approval-{operator}.json")),
+            (Difference::Added, format!("{pool}/{id}.consent.json")),
         ];
         differences.extend(self.deleted.iter().map(|file| (Difference::Deleted, with_key(file, lock))));
         differences
@@ -170,7 +170,7 @@ impl Scene {
             }
         }
         let unrelated = Content::Builders(builder_list("https://unrelated.example", 2));
-        self.board(node).store(&self.made_up(unix_now(), unrelated)).expect("it is stored");
+        self.pool(node).store(&self.made_up(unix_now(), unrelated)).expect("it is stored");
     }
 
     /// Gives a stopped node a partial exit of the first validator. A running node would find its signature wrong.
@@ -211,9 +211,9 @@ fn assert_each_kind_changes_only_what_is_shown(approval: Approval) {
         let suggestion = scene.made_up(unix_now(), kind.content.clone());
         for (name, node) in [("meant", 1), ("sibling", 2)] {
             let data = DataDirectory::at(&fleet.join(name));
-            let mut board =
-                StoredBoard::open(&data, Arc::clone(&lock), scene.key(node), unix_now()).expect("a board");
-            board.store(&suggestion).expect("it is stored");
+            let mut pool =
+                StoredPool::open(&data, Arc::clone(&lock), scene.key(node), unix_now()).expect("a board");
+            pool.store(&suggestion).expect("it is stored");
         }
         let id = suggestion.id().hex();
 

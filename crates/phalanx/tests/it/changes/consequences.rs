@@ -33,7 +33,7 @@ fn an_operator_is_removed_by_the_name_that_a_refusal_lists() {
 #[test]
 fn the_screen_of_new_shares_lists_pending_exits_until_they_are_dropped() {
     let scene = Scene::new();
-    let (data, lock) = (store::DataDirectory::at(&scene.node(1)), Arc::clone(scene.board(1).board.lock()));
+    let (data, lock) = (store::DataDirectory::at(&scene.node(1)), Arc::clone(scene.pool(1).pool.lock()));
     let stores = [ExitStore::partial(&data), ExitStore::complete(&data)];
     for ((index, validator), store) in (8..).zip(&lock.validators).zip(&stores) {
         let message = VoluntaryExit { epoch: Epoch(5), validator_index: ValidatorIndex(index) };
@@ -69,7 +69,7 @@ fn the_screen_of_new_shares_lists_pending_exits_until_they_are_dropped() {
 #[test]
 fn an_operator_drops_an_exit_that_its_node_does_not_hold_until_it_approves_one() {
     let scene = Scene::new();
-    let (lock, beacon) = (Arc::clone(scene.board(1).board.lock()), scene.beacon());
+    let (lock, beacon) = (Arc::clone(scene.pool(1).pool.lock()), scene.beacon());
     let dropped = |node| {
         let notes = ExitStore::complete(&store::DataDirectory::at(&scene.node(node)));
         [0, 1].map(|at| notes.is_dropped(&lock.validators[at].group_key, Epoch(current_epoch())))
@@ -95,8 +95,8 @@ fn an_operator_drops_an_exit_that_its_node_does_not_hold_until_it_approves_one()
     assert_eq!(dropped(2), [true, false]);
     let said = scene.at(2, "exit drop --validator-index 1001").well();
     assert_has(&said.stdout, &[&format!("suggestion {id}: your approval has been revoked")]);
-    let stored = scene.board(2);
-    let entry = stored.board.entries()[0];
+    let stored = scene.pool(2);
+    let entry = stored.pool.entries()[0];
     assert!(!entry.approved().contains(&PeerIndex(2)) && stored.held_signatures(entry.id).is_err());
 }
 
@@ -106,9 +106,9 @@ fn a_finished_change_ends_all_suggestions_but_exits_and_no_restored_node_can_den
     let (id, _) = scene.suggest(0, "new-shares");
     (1..4).for_each(|node| drop(scene.at(node, &format!("approve {id} --yes")).well()));
     scene.exchange();
-    for mut stored in [2, 3].map(|node| scene.board(node)) {
-        let id = stored.board.entries()[0].id;
-        let report = stored.board.report_change(id, Some(Epoch(9)), unix_now()).expect("it is agreed");
+    for mut stored in [2, 3].map(|node| scene.pool(node)) {
+        let id = stored.pool.entries()[0].id;
+        let report = stored.pool.report_change(id, Some(Epoch(9)), unix_now()).expect("it is agreed");
         stored.store(&report).expect("written");
     }
     scene.exchange();
@@ -127,19 +127,19 @@ fn a_void_change_blocks_no_other_one() {
     let (id, _) = scene.suggest(0, "new-shares");
     (1..4).for_each(|node| drop(scene.at(node, &format!("approve {id} --yes")).well()));
     scene.exchange();
-    let id = scene.board(0).board.entries()[0].id;
+    let id = scene.pool(0).pool.entries()[0].id;
     for (node, has_lock) in [(0, true), (3, true), (1, false)] {
-        let mut stored = scene.board(node);
+        let mut stored = scene.pool(node);
         let said = match has_lock {
-            true => stored.board.report_change(id, Some(Epoch(9)), unix_now()),
-            false => stored.board.fail(id, unix_now()),
+            true => stored.pool.report_change(id, Some(Epoch(9)), unix_now()),
+            false => stored.pool.fail(id, unix_now()),
         };
         stored.store(&said.expect("it is agreed")).expect("written");
     }
     scene.exchange();
     scene.at(1, "suggest remove-operator 0 --yes").refused(&["produced a new cluster lock"]);
     for node in [1, 2] {
-        let (directory, lock) = (scene.node(node), Arc::clone(scene.board(node).board.lock()));
+        let (directory, lock) = (scene.node(node), Arc::clone(scene.pool(node).pool.lock()));
         let owner = custody::Owner {
             genesis_validators_root: crate::beacon_node::GENESIS_VALIDATORS_ROOT,
             lock_hash: lock.lock_hash,
@@ -159,7 +159,7 @@ fn a_void_change_blocks_no_other_one() {
     scene.at(1, "suggest remove-operator 0 --yes").well();
 
     // The false proof has made the node archive a next lock. The command brings it back, although the proof is void already.
-    let lock = Arc::clone(scene.board(1).board.lock());
+    let lock = Arc::clone(scene.pool(1).pool.lock());
     let rotation = store::lock_rotation::LockRotation::of(&store::DataDirectory::at(&scene.node(1)));
     let added_validators = reconfiguration::Id(eth::Root([7; 32]));
     rotation.begin(added_validators, &lock).expect("written");

@@ -117,7 +117,7 @@ fn a_node_that_nobody_can_reach_invites_nobody() {
 #[test]
 fn a_peer_with_many_newcomers_costs_the_list_only_one_number() {
     let scene = Scene::new();
-    let mut stored = scene.board(0);
+    let mut stored = scene.pool(0);
     for number in 1..=32 {
         let record = Enr::new(&NodeKey::from_bytes(&[number; 32]).expect("a key"), None, None).to_string();
         let content = Content::AddOperators(vec![Newcomer { record, addresses: Vec::new() }]);

@@ -131,13 +131,13 @@ fn a_node_that_is_still_in_a_failed_ceremony_does_not_say_that_nothing_has_chang
         scene.at(node, &format!("approve {short} --yes")).well();
     }
     scene.exchange();
-    let mut stored = scene.board(1);
-    let id = stored.board.entries()[0].id;
-    let failure = stored.board.fail(id, unix_now()).expect("it is agreed");
+    let mut stored = scene.pool(1);
+    let id = stored.pool.entries()[0].id;
+    let failure = stored.pool.fail(id, unix_now()).expect("it is agreed");
     stored.store(&failure).expect("it is stored");
     scene.exchange();
     LockRotation::of(&store::DataDirectory::at(&scene.node(0)))
-        .begin(id, stored.board.lock())
+        .begin(id, stored.pool.lock())
         .expect("written");
     assert_has(
         &scene.at(0, "changes").well().stdout,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::GroupKey;
 use reconfiguration::exit_record::ExitRecord;
-use reconfiguration::{Board, Content, Entry, Id};
+use reconfiguration::{Content, Entry, Id, SuggestionPool};
 use setup::suggestion::warnings;
 use store::exits::ExitStore;
 
@@ -24,15 +24,21 @@ pub(super) struct Details {
 }
 
 impl Details {
-    pub(super) fn of(&mut self, context: &Context, board: &Board, entry: &Entry, now: u64) -> Vec<String> {
+    pub(super) fn of(
+        &mut self,
+        context: &Context,
+        pool: &SuggestionPool,
+        entry: &Entry,
+        now: u64,
+    ) -> Vec<String> {
         let describe = || {
             let builders = store::builders::read(&context.config.data);
-            setup::suggestion::details(board.lock(), &builders, entry.content())
+            setup::suggestion::details(pool.lock(), &builders, entry.content())
         };
         let mut lines = self.descriptions.entry(entry.id).or_insert_with(describe).clone();
 
         // After the approval, the change itself would cause warnings, such as that a validator is exiting already.
-        if !board.waits_for_me(entry, now) {
+        if !pool.waits_for_me(entry, now) {
             return lines;
         }
 
@@ -40,8 +46,8 @@ impl Details {
         let (_, of_state) = self
             .warnings
             .entry(entry.id)
-            .or_insert_with(|| (Instant::now(), warnings_of_state(context, board, entry.content())));
-        let conflicts = warnings::conflicts(board, entry, now);
+            .or_insert_with(|| (Instant::now(), warnings_of_state(context, pool, entry.content())));
+        let conflicts = warnings::conflicts(pool, entry, now);
         lines.extend(of_state.iter().chain(&conflicts).map(|warning| format!("warning: {warning}")));
         lines
     }
@@ -54,8 +60,8 @@ impl Details {
 }
 
 /// Returns the warnings that follow from the node's files and from the chain.
-fn warnings_of_state(context: &Context, board: &Board, content: &Content) -> Vec<String> {
-    let lock = board.lock();
+fn warnings_of_state(context: &Context, pool: &SuggestionPool, content: &Content) -> Vec<String> {
+    let lock = pool.lock();
     let data = &context.config.data;
     match content {
         Content::Fees { .. } => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use reconfiguration::{Board, Body, End, Ends, Evidence, Rejection};
+use reconfiguration::{Body, End, Ends, Evidence, Rejection, SuggestionPool};
 use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
@@ -49,17 +49,17 @@ impl KnownEnds {
         outcome
     }
 
-    /// Saves the evidence of finished changes from the `board`, which is the list of suggested changes. The board is deleted when the node
+    /// Saves the evidence of finished changes from the `pool`, which is the list of suggested changes. The board is deleted when the node
     /// restarts with the next lock, but the evidence must stay.
-    pub(super) fn add_reports_from(&self, board: &Board) {
+    pub(super) fn add_reports_from(&self, pool: &SuggestionPool) {
         // Pass every suggestion that makes new shares; `add_evidence` picks out those that remove operators.
-        let possible_removals = board.suggestions_with_new_shares().cloned().collect();
-        let evidence = Evidence { reports: board.reports(), removals: possible_removals };
+        let possible_removals = pool.suggestions_with_new_shares().cloned().collect();
+        let evidence = Evidence { reports: pool.reports(), removals: possible_removals };
         // This cannot fail, because the board has already verified the reports with the same keys.
         let _ = self.add_evidence(&evidence);
         // A peer that still runs an older lock can verify only reports about that lock. So pass each of our own reports to `report`, which
         // signs it again for the older locks with the same key shares.
-        for own_report in evidence.reports.iter().filter(|report| report.operator == board.me().0) {
+        for own_report in evidence.reports.iter().filter(|report| report.operator == pool.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
                 self.update(|proofs| proofs.report(End { last_epoch, id }));
             }

@@ -8,8 +8,8 @@ use net::joining::{self, QuestionLimits};
 use qbft::PeerIndex;
 use reconfiguration::builders::{BuilderReport, PeerReports};
 use reconfiguration::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUESTION_BYTES};
-use reconfiguration::{Board, Question, Rejection, Statement};
-use store::changes::StoredBoard;
+use reconfiguration::{Question, Rejection, Statement, SuggestionPool};
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -90,10 +90,10 @@ impl Exchange {
     }
 
     /// Handles a question or an answer from a peer. For a question, sends an answer. For an answer, adds its statements to the board.
-    pub(super) fn handle(&mut self, event: Event, stored: &mut StoredBoard) -> Result<(), store::Error> {
+    pub(super) fn handle(&mut self, event: Event, stored: &mut StoredPool) -> Result<(), store::Error> {
         match event {
             Event::Asked(asked) => {
-                self.answer_question(asked, &stored.board);
+                self.answer_question(asked, &stored.pool);
                 Ok(())
             }
             Event::Answered(from, answer) => self.store_answer(from, answer, stored),
@@ -101,14 +101,14 @@ impl Exchange {
     }
 
     /// Sends a peer the statements that it lacks. The request's bytes are a [`Question`], which lists the statements that the peer has.
-    fn answer_question(&mut self, request: joining::Question, board: &Board) {
+    fn answer_question(&mut self, request: joining::Question, pool: &SuggestionPool) {
         let Ok(question) = serde_json::from_slice::<Question>(&request.bytes) else { return };
         // If the peer has statements that we lack, shorten the pause before our next question to that peer.
-        if question.has_more_than(&Question::of(board)) {
+        if question.has_more_than(&Question::of(pool)) {
             self.peers.entry(request.from).and_modify(|peer| peer.interval = MIN_INTERVAL);
         }
         self.builder_reports.note(request.from, question.builders.clone());
-        let missing_statements = question.answer(board);
+        let missing_statements = question.answer(pool);
         let response = serde_json::to_vec(&missing_statements).expect("statements always make JSON");
         request.answer(response);
     }
@@ -118,7 +118,7 @@ impl Exchange {
         &mut self,
         from: PeerIndex,
         answer: Option<Vec<Statement>>,
-        stored: &mut StoredBoard,
+        stored: &mut StoredPool,
     ) -> Result<(), store::Error> {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_asking = false;
@@ -128,7 +128,7 @@ impl Exchange {
             }
         }
         for statement in answer.into_iter().flatten().take(ANSWER_STATEMENTS) {
-            match stored.board.take(statement.clone(), unix_now()) {
+            match stored.pool.take(statement.clone(), unix_now()) {
                 Ok(true) => stored.store(&statement)?,
                 Ok(false) => {}
                 Err(why) => {
@@ -148,8 +148,8 @@ impl Exchange {
     ///
     /// A question lists this node's statements, so the peer can tell which statements each side lacks. The pause is shorter if this node
     /// has a new statement.
-    pub(super) fn ask_if_due(&mut self, board: &Board, builders: BuilderReport) {
-        let mut question = Question::of(board);
+    pub(super) fn ask_if_due(&mut self, pool: &SuggestionPool, builders: BuilderReport) {
+        let mut question = Question::of(pool);
         question.builders = Some(builders);
         let connected = self.cluster.connected();
         let now = Instant::now();

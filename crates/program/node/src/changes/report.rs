@@ -6,7 +6,7 @@ use std::sync::Arc;
 use diagnosis::risk::{Risk, StoredFile};
 use diagnosis::status::{Change, ChangeKind, ChangeStage};
 use qbft::PeerIndex;
-use reconfiguration::{Board, Content, Entry, Id, State};
+use reconfiguration::{Content, Entry, Id, State, SuggestionPool};
 use store::clock::unix_now;
 
 use super::context::Context;
@@ -39,14 +39,14 @@ impl Report {
 
     /// Copies the board's suggestions into the node's status. Logs each suggestion whose state has changed. `progress` is the node's
     /// current step in changing its cluster lock.
-    pub(super) fn show(&mut self, board: &Board, progress: Option<String>) {
+    pub(super) fn show(&mut self, pool: &SuggestionPool, progress: Option<String>) {
         let now = unix_now();
         let mut views = Vec::new();
         let mut states = BTreeMap::new();
-        for entry in board.entries() {
-            let mut view = self.view(board, entry, progress.as_deref(), now);
+        for entry in pool.entries() {
+            let mut view = self.view(pool, entry, progress.as_deref(), now);
             if !view.is_closed {
-                view.details = self.details.of(&self.context, board, entry, now);
+                view.details = self.details.of(&self.context, pool, entry, now);
             }
             let state = entry.state_text(now);
             let should_log = match &self.logged {
@@ -58,8 +58,8 @@ impl Report {
                 log(&view, entry.state(now), &state);
             }
             // The status also tracks which exits this operator has approved.
-            if entry.approved().contains(&board.me()) {
-                let exits = entry.content().exits(board.lock());
+            if entry.approved().contains(&pool.me()) {
+                let exits = entry.content().exits(pool.lock());
                 let exiting_validators = exits.into_iter().map(|(key, _)| key);
                 self.context.status.update(|state| state.exits.note_own(exiting_validators));
             }
@@ -73,7 +73,7 @@ impl Report {
         self.context.status.note_risk(Risk::Unstored(StoredFile::Suggestions), false);
     }
 
-    fn view(&self, board: &Board, entry: &Entry, progress: Option<&str>, now: u64) -> Change {
+    fn view(&self, pool: &SuggestionPool, entry: &Entry, progress: Option<&str>, now: u64) -> Change {
         let name = |operator| self.context.host.operator(operator);
         let names = |operators: BTreeSet<PeerIndex>| operators.into_iter().map(name).collect();
         let state = entry.state(now);
@@ -100,7 +100,7 @@ impl Report {
             },
             restarts_nodes: is_under_way,
             is_closed: progress.is_none() && !matches!(state, State::Open | State::Agreed),
-            waits_for_me: board.waits_for_me(entry, now),
+            waits_for_me: pool.waits_for_me(entry, now),
             approved: names(entry.approved()),
             missing: names(entry.missing()),
             expires_s: entry.suggestion.expires,

@@ -63,7 +63,7 @@ const KEPT: &[Kept] = &[
         files::open_builder_requests,
         files::read_builder_requests,
     ),
-    kept(names::CHANGES, Promise::AtReturn, files::open_board, files::read_board),
+    kept(names::CHANGES, Promise::AtReturn, files::open_pool, files::read_pool),
     kept(names::ENDS, Promise::AtReturn, files::open_ends, files::read_ends),
     kept(names::SHARE_BUNDLES, Promise::AtReturn, files::open_bundles, files::read_bundles),
     kept(names::BRAKE, Promise::AtReturn, files::open_brake, files::read_brake),

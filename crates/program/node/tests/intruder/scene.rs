@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cluster::NewCluster;
 use custody::Protection;
 use serde::{Deserialize, Serialize};
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::{EpochClock, unix_now};
 use store::directory::{WriteOptions, empty_history, write_cluster};
 use store::{DataDirectory, names};
@@ -77,7 +77,7 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
         store::backups::note_backup(&data, cluster.lock.lock_hash, &[cluster.lock.lock_hash])
             .expect("written");
         let mut stored =
-            StoredBoard::open(&data, Arc::new(cluster.lock.clone()), node.key.clone(), unix_now())
+            StoredPool::open(&data, Arc::new(cluster.lock.clone()), node.key.clone(), unix_now())
                 .expect("a board");
         let harmless = reconfiguration::Statement::sign(
             cluster.lock.lock_hash,

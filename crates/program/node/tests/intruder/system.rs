@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use libc::*;
 use reconfiguration::{Content, Id};
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::cluster_files::{load_key, load_lock};
 use store::names;
@@ -128,10 +128,10 @@ fn forge_a_ceremony(config: &Config, own: &Path) {
         load_key(&config.private_key_file).expect("its key"),
     );
     let mut stored =
-        StoredBoard::open(&config.data, lock.clone().into(), key.clone(), unix_now()).expect("its board");
-    let mut board = reconfiguration::Board::new(lock.into(), key).expect("it is an operator");
-    let suggestion = board.suggest(Content::NewShares, unix_now(), 3_600).expect("it is sound");
-    let approval = board.approve(suggestion.id(), unix_now()).expect("it is open");
+        StoredPool::open(&config.data, lock.clone().into(), key.clone(), unix_now()).expect("its board");
+    let mut pool = reconfiguration::SuggestionPool::new(lock.into(), key).expect("it is an operator");
+    let suggestion = pool.suggest(Content::NewShares, unix_now(), 3_600).expect("it is sound");
+    let approval = pool.approve(suggestion.id(), unix_now()).expect("it is open");
     stored.store(&suggestion).and_then(|()| stored.store(&approval)).expect("a node stores statements");
     let has_consent = stored.store_approval(&approval, &[]).is_ok();
     fails("consent in", stored.directory(), has_consent);

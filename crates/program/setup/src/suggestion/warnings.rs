@@ -10,7 +10,7 @@ use cluster::{GroupKey, Lock, OperatorName, shown_address};
 use eth::{Address, Epoch, SignedVoluntaryExit, Spec, ValidatorRegistration, VoluntaryExit};
 use qbft::PeerIndex;
 use reconfiguration::exit_record::{ExitRecord, Holder};
-use reconfiguration::{Board, Content, Entry, State};
+use reconfiguration::{Content, Entry, State, SuggestionPool};
 use staking::chain_view::{Validator, exit_blocker};
 use store::fees::{self, LastPaid};
 
@@ -18,7 +18,7 @@ use store::fees::{self, LastPaid};
 pub type Registrations = BTreeMap<GroupKey, ValidatorRegistration>;
 
 /// Returns a warning for each other suggestion that cannot be carried out beside this one, or of which one may end the other.
-pub fn conflicts(board: &Board, entry: &Entry, now: u64) -> Vec<String> {
+pub fn conflicts(pool: &SuggestionPool, entry: &Entry, now: u64) -> Vec<String> {
     let conflicts = |other: &&Entry| {
         let counts = match other.state(now) {
             State::Open | State::Agreed => true,
@@ -43,7 +43,7 @@ pub fn conflicts(board: &Board, entry: &Entry, now: u64) -> Vec<String> {
             other.content().title()
         )
     };
-    board.entries().into_iter().filter(conflicts).map(warning).collect()
+    pool.entries().into_iter().filter(conflicts).map(warning).collect()
 }
 
 /// Returns the warnings about signed exits for a change that replaces the key shares, and none for other changes.

@@ -64,8 +64,8 @@ impl CheckedSuggestion<'_> {
             }
         }
         lines.extend(self.checked.notes.clone());
-        let board = self.pending_changes.board();
-        warnings.extend(setup::suggestion::warnings::conflicts(board, &self.entry, store::clock::unix_now()));
+        let pool = self.pending_changes.pool();
+        warnings.extend(setup::suggestion::warnings::conflicts(pool, &self.entry, store::clock::unix_now()));
         lines.extend(warnings.iter().map(|warning| format!("warning: {}", nicknames.apply(warning))));
         consequences.extend(lines.into_iter().map(Consequence::of_cluster));
         Ok(Summary { kind: kind(content), consequences })

@@ -72,7 +72,7 @@ pub(in crate::command::changes) fn describe_next_steps(
     } else {
         format!("any {still_needed} of {}", screen::names(&missing))
     };
-    let instruction = if missing.contains(&pending_changes.board().me()) {
+    let instruction = if missing.contains(&pending_changes.pool().me()) {
         "Run this here, and ask the others to run it"
     } else {
         "Ask them to run this"

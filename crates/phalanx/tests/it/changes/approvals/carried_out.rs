@@ -72,14 +72,14 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
         let suggestion = scene.made_up(unix_now(), kind.content.clone());
         let id = suggestion.id().hex();
         for node in OPERATORS {
-            scene.board(node).store(&suggestion).expect("it is stored");
+            scene.pool(node).store(&suggestion).expect("it is stored");
             scene.at(node, &format!("approve {id} --yes")).well();
         }
         approved.push(id);
         // Only the author can finish exit files, so the other nodes are done once they have each other's signatures.
         let is_done = |node: usize| {
-            let stored = scene.board(node);
-            let entry = stored.board.entry(suggestion.id()).expect("it is stored");
+            let stored = scene.pool(node);
+            let entry = stored.pool.entry(suggestion.id()).expect("it is stored");
             match kind.content {
                 Content::ExitFiles { .. } => entry.signatures().count() == OPERATORS.len(),
                 _ => entry.state(unix_now()) == reconfiguration::State::Done,
@@ -113,8 +113,8 @@ fn nodes_that_carry_out_an_approval_change_only_what_it_has_shown() {
         assert_eq!(builders, builder_list("https://new.example", 0).builders);
 
         // The new list closes the suggestion of an earlier list, and no other.
-        let stored = scene.board(node);
-        let mut overtaken = Vec::from_iter(stored.board.entries());
+        let stored = scene.pool(node);
+        let mut overtaken = Vec::from_iter(stored.pool.entries());
         overtaken.retain(|entry| entry.is_overtaken());
         assert!(matches!(overtaken[..], [entry] if matches!(entry.content(), Content::Builders(_))));
     }

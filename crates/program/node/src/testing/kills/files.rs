@@ -20,7 +20,7 @@ use signer::KeyTable;
 use slashing::Ledger;
 use store::builder_requests::BuilderRequestStore;
 use store::chain_file::ChainFile;
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::{EpochClock, unix_now};
 use store::cluster_files::Membership;
 use store::exits::ExitStore;
@@ -180,26 +180,25 @@ pub(super) fn read_exit_record(scene: &Scene) -> u8 {
     without_gap(record.validators_of(Holder::Cluster).iter().map(|key| u64::from(key.0.0[0])))
 }
 
-fn board(scene: &Scene) -> StoredBoard {
-    StoredBoard::open(&scene.data, Arc::new(lock().clone()), node_key().clone(), unix_now())
-        .expect("it opens")
+fn pool(scene: &Scene) -> StoredPool {
+    StoredPool::open(&scene.data, Arc::new(lock().clone()), node_key().clone(), unix_now()).expect("it opens")
 }
 
 /// A peer suggests a list of builders whose timestamp is the number.
-pub(super) fn open_board(scene: &Scene) -> Change<'_> {
-    let mut stored = board(scene);
+pub(super) fn open_pool(scene: &Scene) -> Change<'_> {
+    let mut stored = pool(scene);
     Box::new(move |number| {
         let created = unix_now();
         let content = Content::Builders(BuilderList { timestamp: number.into(), builders: Vec::new() });
         let body = Body::Suggestion(Suggestion { created, expires: created + 3_600, content });
         let statement = Statement::sign(lock().lock_hash, PeerIndex(0), body, &CLUSTER.nodes[0].key);
-        assert_eq!(stored.board.take(statement.clone(), created), Ok(true));
+        assert_eq!(stored.pool.take(statement.clone(), created), Ok(true));
         stored.store(&statement).expect("it is stored");
     })
 }
 
-pub(super) fn read_board(scene: &Scene) -> u8 {
-    without_gap(board(scene).board.entries().into_iter().map(|entry| match entry.content() {
+pub(super) fn read_pool(scene: &Scene) -> u8 {
+    without_gap(pool(scene).pool.entries().into_iter().map(|entry| match entry.content() {
         Content::Builders(list) => list.timestamp,
         other => panic!("nobody has suggested {other:?}"),
     }))

@@ -11,7 +11,7 @@ use net::{Carrier, RelaySource};
 use qbft::PeerIndex;
 use reconfiguration::{Entry, State};
 use store::DataDirectory;
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::{fees, names};
 use tokio::task::block_in_place;
@@ -78,7 +78,7 @@ impl Inviter {
     async fn watch_file(&self, rendezvous: &Rendezvous) -> Result<Infallible, Error> {
         let open = || {
             block_in_place(|| {
-                StoredBoard::open(&self.data, Arc::clone(&self.lock), self.key.clone(), unix_now())
+                StoredPool::open(&self.data, Arc::clone(&self.lock), self.key.clone(), unix_now())
             })
         };
         let file = pending::path(&open()?);
@@ -91,7 +91,7 @@ impl Inviter {
     }
 
     /// Returns when the invitation has ended, or another one has taken its place.
-    async fn serve_one(&self, stored: &mut StoredBoard, rendezvous: &Rendezvous) -> Result<(), Error> {
+    async fn serve_one(&self, stored: &mut StoredPool, rendezvous: &Rendezvous) -> Result<(), Error> {
         let Some(found) = block_in_place(|| PendingInvitation::load(stored))? else { return Ok(()) };
         let guest = found.key(&self.key.public_key()).public_key();
         let is_new = found.line.is_none() && found.blocker.is_none();
@@ -122,7 +122,7 @@ impl Inviter {
         (addresses, rendezvous.into_iter().chain(connection.relays).collect())
     }
 
-    async fn answer(&self, stored: &mut StoredBoard, pending: &PendingInvitation) -> Result<(), Error> {
+    async fn answer(&self, stored: &mut StoredPool, pending: &PendingInvitation) -> Result<(), Error> {
         let me = self.key.public_key();
         let guest = pending.key(&self.key.public_key()).public_key();
         let subprotocol = in_subprotocol(
@@ -189,7 +189,7 @@ impl Inviter {
     /// Puts the node's addresses into a new invitation, and deletes one that is over. Returns it if it can be served now.
     fn complete(
         &self,
-        stored: &mut StoredBoard,
+        stored: &mut StoredPool,
         found: &PendingInvitation,
         (addresses, relays): (Vec<String>, Vec<RelaySource>),
     ) -> Result<Option<PendingInvitation>, Error> {
@@ -238,16 +238,16 @@ impl Inviter {
 }
 
 /// A used invitation serves its newcomer as long as the suggestion waits, and until it expires tells why that has ended.
-fn is_of_use(pending: &PendingInvitation, stored: &StoredBoard) -> bool {
+fn is_of_use(pending: &PendingInvitation, stored: &StoredPool) -> bool {
     let is_alive =
         |entry: &Entry| matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);
     unix_now() < u64::from(pending.expires)
-        || pending.suggestion.and_then(|id| stored.board.entry(id)).is_some_and(is_alive)
+        || pending.suggestion.and_then(|id| stored.pool.entry(id)).is_some_and(is_alive)
 }
 
 /// Suggests the first node that comes, and refuses all others. `None` if the board is busy, or the invitation is gone.
 fn admit(
-    stored: &mut StoredBoard,
+    stored: &mut StoredPool,
     served: &PendingInvitation,
     member: Member,
     declines: bool,
@@ -265,7 +265,7 @@ fn admit(
     if pending.suggestion.is_none() {
         let content = pending
             .content(reconfiguration::Newcomer { record: record.to_string(), addresses: member.addresses });
-        let suggestion = match stored.board.suggest(content, now, pending.lifetime_s) {
+        let suggestion = match stored.pool.suggest(content, now, pending.lifetime_s) {
             Ok(suggestion) => suggestion,
             Err(why) => return refuse(format!("the inviting node cannot suggest adding this node: {why}")),
         };
@@ -274,12 +274,12 @@ fn admit(
         pending.save(stored)?;
         stored.store(&suggestion)?;
     }
-    let Some(entry) = pending.suggestion.and_then(|id| stored.board.entry(id)) else {
+    let Some(entry) = pending.suggestion.and_then(|id| stored.pool.entry(id)) else {
         return refuse("the invitation has already been used".to_owned());
     };
     let id = entry.id;
     let state = entry.state(now);
-    let newcomers = entry.content().newcomers(stored.board.lock());
+    let newcomers = entry.content().newcomers(stored.pool.lock());
     let is_first = newcomers
         .iter()
         .any(|(_, first)| first.enr().is_ok_and(|first| first.public_key == record.public_key));
@@ -292,7 +292,7 @@ fn admit(
         _ => None,
     };
     if let Some(why) = why
-        && let Ok(withdrawal) = stored.board.decline(id, now)
+        && let Ok(withdrawal) = stored.pool.decline(id, now)
     {
         stored.store(&withdrawal)?;
         tracing::warn!(topic = "change", %id, why, "Withdrew the suggestion to add an operator");
@@ -302,6 +302,6 @@ fn admit(
             "another node has already used this invitation. Tell the operator who sent it".to_owned(),
         );
     }
-    let statements = stored.board.entry(id).into_iter().flat_map(Entry::statements).cloned().collect();
+    let statements = stored.pool.entry(id).into_iter().flat_map(Entry::statements).cloned().collect();
     Ok(Some(JoinAnswer { statements, ..JoinAnswer::default() }))
 }

@@ -13,7 +13,7 @@ use net::joining::{Host, Unanswered};
 use net::{HostConfig, PeerAddress, PeerConfig, RelaySource, Subprotocol, peers};
 use qbft::PeerIndex;
 use reconfiguration::exit_record::ExitRecord;
-use reconfiguration::{Board, Entry, Kind, State, Statement};
+use reconfiguration::{Entry, Kind, State, Statement, SuggestionPool};
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::{cluster_files, directory, exit_record, fees, names};
@@ -59,7 +59,7 @@ pub struct Admission {
     newcomer: Newcomer,
     call: Call,
     me: Member,
-    board: Board,
+    pool: SuggestionPool,
 }
 
 /// The connection to the inviting node, and what the operator has been told.
@@ -132,17 +132,16 @@ impl Newcomer {
             Some(lock) => lock,
             None => self.fetch_lock(&mut call).await?,
         };
-        let mut board = Board::of_newcomer(Arc::new(lock), self.key.clone())
+        let mut pool = SuggestionPool::of_newcomer(Arc::new(lock), self.key.clone())
             .map_err(|error| failed(error.to_string()))?;
         // It is kept whatever its age, so that the operator hears why it has ended.
-        board.set_ceremony(self.saved.statements.first().map(Statement::id));
+        pool.set_ceremony(self.saved.statements.first().map(Statement::id));
         for statement in &self.saved.statements {
-            board
-                .take(statement.clone(), unix_now())
+            pool.take(statement.clone(), unix_now())
                 .map_err(|why| self.end(&format!("the saved suggestion is corrupt: {why}")))?;
         }
         let me = places::of_this_node(&self.key, connection);
-        Ok(Admission { newcomer: self, call, me, board })
+        Ok(Admission { newcomer: self, call, me, pool })
     }
 
     async fn fetch_lock(&self, call: &mut Call) -> Result<Lock, Error> {
@@ -241,7 +240,7 @@ impl Newcomer {
 impl Admission {
     /// The lock of the running cluster, verified.
     pub fn lock(&self) -> &Arc<Lock> {
-        self.board.lock()
+        self.pool.lock()
     }
 
     /// The node's key.
@@ -281,7 +280,7 @@ impl Admission {
 
     /// The suggestion of this node, if the inviting node has made it.
     pub fn suggestion(&self) -> Option<&Entry> {
-        self.board.entries().first().copied()
+        self.pool.entries().first().copied()
     }
 
     /// Notes that this operator confirms the suggestion.
@@ -391,10 +390,10 @@ impl Admission {
         if let Some(why) = refused {
             return Err(self.end(&cluster::text::shown(&why)));
         }
-        let mut board = self.board.clone();
+        let mut pool = self.pool.clone();
         let mut saved = Saved { peers, ..self.newcomer.saved.clone() };
         for statement in statements {
-            match board.take(statement.clone(), unix_now()) {
+            match pool.take(statement.clone(), unix_now()) {
                 Ok(true) => saved.statements.push(statement),
                 Ok(false) => {}
                 Err(reconfiguration::Rejection::Time) => {
@@ -415,12 +414,12 @@ impl Admission {
             entry.author == self.inviter()
                 && matches!(entry.content().newcomers(self.lock())[..], [(_, one)] if is_mine(one))
         };
-        if !matches!(board.entries()[..], [only] if is_of_this_node(only)) {
+        if !matches!(pool.entries()[..], [only] if is_of_this_node(only)) {
             return Err(
                 self.end("the inviting node suggested a different node, or a different change than before")
             );
         }
-        self.board = board;
+        self.pool = pool;
         if saved != self.newcomer.saved {
             self.newcomer.saved = saved;
             self.newcomer.save()?;

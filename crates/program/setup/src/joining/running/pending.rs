@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::{Enr, NodeKey, NodePublicKey};
 use reconfiguration::{Content, Id, Newcomer};
 use serde::{Deserialize, Serialize};
-use store::changes::StoredBoard;
+use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::{directory, names};
 
@@ -58,12 +58,12 @@ impl PendingInvitation {
     ///
     /// # Errors
     /// Its file is damaged.
-    pub fn load(stored: &StoredBoard) -> Result<Option<PendingInvitation>, Error> {
+    pub fn load(stored: &StoredPool) -> Result<Option<PendingInvitation>, Error> {
         saved::load(&path(stored))
     }
 
     /// The invitation of this board's node, if it waits for its newcomer. One that is damaged serves nobody.
-    pub fn unused(stored: &StoredBoard) -> Option<PendingInvitation> {
+    pub fn unused(stored: &StoredPool) -> Option<PendingInvitation> {
         PendingInvitation::load(stored).ok().flatten().filter(PendingInvitation::is_unused)
     }
 
@@ -76,7 +76,7 @@ impl PendingInvitation {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn save(&self, stored: &StoredBoard) -> Result<(), Error> {
+    pub fn save(&self, stored: &StoredPool) -> Result<(), Error> {
         saved::save(&path(stored), self).map(|()| directory::give_to_owner_of_parent(&path(stored)))
     }
 
@@ -84,7 +84,7 @@ impl PendingInvitation {
     ///
     /// # Errors
     /// The file cannot be deleted.
-    pub fn remove(stored: &StoredBoard) -> Result<(), Error> {
+    pub fn remove(stored: &StoredPool) -> Result<(), Error> {
         saved::remove(&path(stored))
     }
 
@@ -107,7 +107,7 @@ impl PendingInvitation {
     }
 }
 
-pub(super) fn path(stored: &StoredBoard) -> PathBuf {
+pub(super) fn path(stored: &StoredPool) -> PathBuf {
     stored.directory().join(names::INVITATION)
 }
 

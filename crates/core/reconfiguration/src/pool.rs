@@ -19,11 +19,11 @@ use crate::statement::{Body, Id, Kind, Statement, Suggestion};
 /// What a node has to do for a suggestion. The board keeps returning the same action until the node reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Call [`Board::release`] to send the partial signatures that the operator made when approving.
+    /// Call [`SuggestionPool::release`] to send the partial signatures that the operator made when approving.
     Release(Id),
-    /// Combine the released partial signatures and use the result, then call [`Board::finish`].
+    /// Combine the released partial signatures and use the result, then call [`SuggestionPool::finish`].
     Combine(Id),
-    /// Begin the ceremony and call [`Board::set_ceremony`]. At its end, call [`Board::report_change`] or [`Board::fail`].
+    /// Begin the ceremony and call [`SuggestionPool::set_ceremony`]. At its end, call [`SuggestionPool::report_change`] or [`SuggestionPool::fail`].
     Begin(Id),
     /// Abort the ceremony, unless this node has already signed the new lock.
     CallOff(Id),
@@ -38,7 +38,7 @@ pub enum Action {
 /// Statements must reach the board in this order: the suggestion, then its approvals, then the signatures. [`Kind`] sorts in that order. So
 /// after a restart, the caller sorts the stored statements by kind, and passes them to a new board.
 #[derive(Clone)]
-pub struct Board {
+pub struct SuggestionPool {
     lock: Arc<Lock>,
     nodes: Vec<NodePublicKey>,
     key: NodeKey,
@@ -50,24 +50,32 @@ pub struct Board {
     void: BTreeSet<Id>,
 }
 
-impl Board {
+impl SuggestionPool {
     /// Creates an empty board for the node with this key.
     ///
     /// # Errors
     /// The key belongs to no operator of the lock.
-    pub fn new(lock: Arc<Lock>, key: NodeKey) -> Result<Board, cluster::Error> {
+    pub fn new(lock: Arc<Lock>, key: NodeKey) -> Result<SuggestionPool, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
         let me = PeerIndex(lock.share_index(&key.public_key())?.number() - 1);
-        Ok(Board { lock, nodes, key, me, entries: BTreeMap::new(), ceremony: None, void: BTreeSet::new() })
+        Ok(SuggestionPool {
+            lock,
+            nodes,
+            key,
+            me,
+            entries: BTreeMap::new(),
+            ceremony: None,
+            void: BTreeSet::new(),
+        })
     }
 
     /// Creates an empty board for a node that is about to join the cluster. That node is no operator yet, so it only receives statements.
     ///
     /// # Errors
     /// The lock has an invalid ENR.
-    pub fn of_newcomer(lock: Arc<Lock>, key: NodeKey) -> Result<Board, cluster::Error> {
+    pub fn of_newcomer(lock: Arc<Lock>, key: NodeKey) -> Result<SuggestionPool, cluster::Error> {
         let nodes = lock.operators()?.into_iter().map(|operator| operator.public_key).collect();
-        Ok(Board {
+        Ok(SuggestionPool {
             lock,
             nodes,
             key,
@@ -268,7 +276,7 @@ impl Board {
     /// Signs an approval of the suggestion. Call this only after the operator has approved on this machine.
     ///
     /// # Errors
-    /// As [`Board::check_approval`].
+    /// As [`SuggestionPool::check_approval`].
     pub fn approve(&mut self, id: Id, now: u64) -> Result<Statement, Rejection> {
         self.check_approval(id, now)?;
         self.note_consent(id);
@@ -281,7 +289,7 @@ impl Board {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = true);
     }
 
-    /// Undoes [`Board::note_consent`]. Call this after deleting the consent file of a closed suggestion.
+    /// Undoes [`SuggestionPool::note_consent`]. Call this after deleting the consent file of a closed suggestion.
     pub fn drop_consent(&mut self, id: Id) {
         self.entries.entry(id).and_modify(|entry| entry.has_consent = false);
     }
@@ -350,7 +358,7 @@ impl Board {
         self.entries.entry(id).and_modify(|entry| entry.is_finished = true);
     }
 
-    /// Returns the suggestions that are still under way, but can no longer take effect. Pass each to [`Board::note_overtaken`].
+    /// Returns the suggestions that are still under way, but can no longer take effect. Pass each to [`SuggestionPool::note_overtaken`].
     ///
     /// `in_effect` is called only if a suggestion is under way.
     pub fn overtaken(&self, in_effect: impl FnOnce() -> InEffect, now: u64) -> Vec<Id> {
