@@ -12,7 +12,7 @@ const DOMAIN: (&str, &str) = ("Obol", "1");
 
 /// A statement about a cluster. The signer's wallet displays it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Statement<'a> {
+pub enum TypedMessage<'a> {
     /// The creator proposes this configuration (v1.4 and later).
     CreatorConfig(Root),
     /// An operator accepts this configuration (v1.4 and later).
@@ -23,7 +23,7 @@ pub enum Statement<'a> {
     Enr(&'a str),
 }
 
-impl Statement<'_> {
+impl TypedMessage<'_> {
     /// The digest that a wallet signs. `chain_id` is that of the execution layer.
     pub fn digest(&self, chain_id: u64) -> [u8; 32] {
         keccak(&[&[0x19, 0x01], &domain_separator(chain_id), &self.struct_hash()])
@@ -62,12 +62,14 @@ impl Statement<'_> {
     /// The statement's type, its only field, and that field's text.
     fn parts(&self) -> (&'static str, &'static str, String) {
         match self {
-            Statement::CreatorConfig(hash) => ("CreatorConfigHash", "creator_config_hash", hash.to_string()),
-            Statement::OperatorConfig(hash) => {
+            TypedMessage::CreatorConfig(hash) => {
+                ("CreatorConfigHash", "creator_config_hash", hash.to_string())
+            }
+            TypedMessage::OperatorConfig(hash) => {
                 ("OperatorConfigHash", "operator_config_hash", hash.to_string())
             }
-            Statement::LegacyConfig(hash) => ("ConfigHash", "config_hash", hash.to_string()),
-            Statement::Enr(text) => ("ENR", "enr", (*text).to_owned()),
+            TypedMessage::LegacyConfig(hash) => ("ConfigHash", "config_hash", hash.to_string()),
+            TypedMessage::Enr(text) => ("ENR", "enr", (*text).to_owned()),
         }
     }
 }

@@ -64,7 +64,7 @@ pub use deposit::{
     Balance, FULL_DEPOSIT, check_top_up, file_name as deposit_file_name, is_signed as is_deposit_signed,
     withdrawal_address, withdrawal_credentials,
 };
-pub use eip712::Statement;
+pub use eip712::TypedMessage;
 pub use encoding::AddressText;
 pub use enr::Enr;
 pub use error::{DepositProblem, EnrError, Error, RegistrationProblem, StoredHash, WalletSignature};

@@ -13,8 +13,8 @@ use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
 
 use crate::content::Content;
+use crate::message::{Body, Id, SignedMessage};
 use crate::rejection::Rejection;
-use crate::statement::{Body, Id, Statement};
 
 /// The most locks that a node asks about at once.
 const MAX_ASKED_LOCKS: usize = 32;
@@ -79,7 +79,7 @@ pub struct Ends {
     /// The changes that this node's operator has confirmed as abandoned.
     void: BTreeSet<Id>,
     /// The suggestions that have removed operators. A suggestion is stored only after its change is proven.
-    removals: BTreeMap<Id, Statement>,
+    removals: BTreeMap<Id, SignedMessage>,
 }
 
 /// Evidence that cluster locks were replaced. Nodes send it to each other.
@@ -87,17 +87,17 @@ pub struct Ends {
 #[serde(default)]
 pub struct Evidence {
     /// The operators' signed reports that a lock was replaced.
-    pub reports: Vec<Statement>,
+    pub reports: Vec<SignedMessage>,
     /// The suggestions to remove operators. `reports` shows that these suggestions were carried out. Each report identifies its suggestion
     /// by hash, so a sender cannot substitute another suggestion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub removals: Vec<Statement>,
+    pub removals: Vec<SignedMessage>,
 }
 
 /// The operators' verified reports that one lock was replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Reports {
-    by_key: BTreeMap<ReportKey, (End, Statement)>,
+    by_key: BTreeMap<ReportKey, (End, SignedMessage)>,
 }
 
 /// Identifies a report about one lock. An operator can report on a lock twice: once when validators are added, and once when the key shares
@@ -127,7 +127,7 @@ impl End {
 #[derive(Serialize, Deserialize)]
 struct StoredLock {
     lock: LockSummary,
-    reports: Vec<Statement>,
+    reports: Vec<SignedMessage>,
     /// All changes that the cluster has abandoned, whichever lock they were for. Only the `StoredLock` of the present lock holds this list.
     /// Release 0.3.0 ignores the field.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -135,7 +135,7 @@ struct StoredLock {
     /// All suggestions that have removed operators, across all locks. Only the `StoredLock` of the present lock holds this list. Release
     /// 0.4.0 ignores the field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    removals: Vec<Statement>,
+    removals: Vec<SignedMessage>,
 }
 
 /// Returns how many matching reports prove that the lock of a cluster of this size was replaced.
@@ -161,8 +161,8 @@ impl Reports {
         if end.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
     }
 
-    fn statements(&self) -> impl Iterator<Item = Statement> {
-        self.by_key.values().map(|(_, statement)| statement.clone())
+    fn messages(&self) -> impl Iterator<Item = SignedMessage> {
+        self.by_key.values().map(|(_, message)| message.clone())
     }
 
     /// Signs and adds this node's own report that `lock` was replaced. Returns whether a report was added.
@@ -182,7 +182,7 @@ impl Reports {
             return false;
         }
         let body = Body::Changed { id: end.id, last_epoch: end.last_epoch };
-        self.by_key.insert(report_key, (end, Statement::sign(lock.hash, me, body, node_key)));
+        self.by_key.insert(report_key, (end, SignedMessage::sign(lock.hash, me, body, node_key)));
         true
     }
 }
@@ -229,7 +229,7 @@ impl Ends {
     }
 
     /// Adds the report if it is valid. Reports are added one at a time, so that an invalid one does not discard the rest.
-    fn add_report_if_valid(&mut self, report: &Statement) {
+    fn add_report_if_valid(&mut self, report: &SignedMessage) {
         let _ = self.take(std::slice::from_ref(report));
     }
 
@@ -263,7 +263,7 @@ impl Ends {
         // leaves them empty for the other locks.
         let stored = self.locks.iter().map(|(lock, held_reports)| StoredLock {
             lock: lock.clone(),
-            reports: held_reports.statements().collect(),
+            reports: held_reports.messages().collect(),
             void: std::mem::take(&mut void),
             removals: std::mem::take(&mut removals),
         });
@@ -343,7 +343,7 @@ impl Ends {
     ///
     /// # Errors
     /// [`Rejection::Forged`] if any statement is not a report or lacks its operator's signature. On error, nothing is added.
-    pub fn take(&mut self, reports: &[Statement]) -> Result<bool, Rejection> {
+    pub fn take(&mut self, reports: &[SignedMessage]) -> Result<bool, Rejection> {
         let verified = self.verify_reports(reports)?;
         Ok(self.merge_reports(verified))
     }
@@ -351,7 +351,7 @@ impl Ends {
     /// Verifies the reports, and groups them by the index of their lock in `self.locks`.
     ///
     /// Skips a report if its lock is unknown, if its change was abandoned, or if its epoch is impossibly late.
-    fn verify_reports(&self, reports: &[Statement]) -> Result<BTreeMap<usize, Reports>, Rejection> {
+    fn verify_reports(&self, reports: &[SignedMessage]) -> Result<BTreeMap<usize, Reports>, Rejection> {
         let mut offered: BTreeMap<usize, Reports> = BTreeMap::new();
         for report in reports.iter().take(MAX_REPORTS_PER_MESSAGE) {
             let Some(lock_index) = self.locks.iter().position(|(lock, _)| lock.hash == report.lock) else {
@@ -400,12 +400,12 @@ impl Ends {
 
     /// Stores a suggestion that removes or replaces operators, but only if the operators' reports prove that it was carried out. Returns
     /// whether the suggestion is new.
-    pub fn add_removal(&mut self, statement: &Statement) -> bool {
-        let Body::Suggestion(suggestion) = &statement.body else { return false };
+    pub fn add_removal(&mut self, message: &SignedMessage) -> bool {
+        let Body::Suggestion(suggestion) = &message.body else { return false };
         if !matches!(suggestion.content, Content::RemoveOperators { .. } | Content::ReplaceOperator { .. }) {
             return false;
         }
-        let id = statement.id();
+        let id = message.id();
         if self.removals.contains_key(&id) {
             return false;
         }
@@ -415,13 +415,13 @@ impl Ends {
             .iter()
             .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
         let Some((replaced_lock, _)) = replaced else { return false };
-        let Some(author) = replaced_lock.nodes.get(usize::from(statement.operator)) else { return false };
+        let Some(author) = replaced_lock.nodes.get(usize::from(message.operator)) else { return false };
         // The reports prove only the statement's ID, and the ID does not cover the signature. So verify the signature too. Otherwise, a
         // peer could make this node store megabytes of junk as the signature.
-        if !statement.is_signed_by(author) {
+        if !message.is_signed_by(author) {
             return false;
         }
-        self.removals.insert(id, statement.clone());
+        self.removals.insert(id, message.clone());
         true
     }
 
@@ -446,7 +446,7 @@ impl Ends {
     /// operators, the result also holds the `Suggestion` for that change.
     pub fn evidence(&self, asked: &[Root]) -> Evidence {
         let reports = self.reports(asked);
-        let reported: BTreeSet<Id> = reports.iter().map(Statement::id).collect();
+        let reported: BTreeSet<Id> = reports.iter().map(SignedMessage::id).collect();
         let removals = reported.iter().filter_map(|id| self.removals.get(id)).cloned().collect();
         Evidence { reports, removals }
     }
@@ -525,11 +525,11 @@ impl Ends {
     }
 
     /// Returns the operators' signed reports that the `asked` locks were replaced, as many as fit in one message.
-    pub fn reports(&self, asked: &[Root]) -> Vec<Statement> {
+    pub fn reports(&self, asked: &[Root]) -> Vec<SignedMessage> {
         let find_lock = |hash: &Root| self.locks.iter().find(|(lock, _)| lock.hash == *hash);
         let known_locks = asked.iter().take(MAX_ASKED_LOCKS).filter_map(find_lock);
         known_locks
-            .flat_map(|(_, held_reports)| held_reports.statements())
+            .flat_map(|(_, held_reports)| held_reports.messages())
             .take(MAX_REPORTS_PER_MESSAGE)
             .collect()
     }

@@ -6,7 +6,7 @@ use eth::{Epoch, SignatureBytes};
 use qbft::PeerIndex;
 
 use crate::content::{Content, Needed};
-use crate::statement::{Body, Id, Kind, Statement, Suggestion};
+use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 
 /// The state of a suggestion at this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub struct Entry {
     pub suggestion: Suggestion,
     /// The operators that have to approve the suggestion.
     pub needed: Needed,
-    pub(crate) statements: BTreeMap<(Kind, PeerIndex), Statement>,
+    pub(crate) messages: BTreeMap<(Kind, PeerIndex), SignedMessage>,
     /// How many matching reports prove that the change has made a new lock.
     pub(crate) reports_needed: usize,
     /// Whether this node's operator approved the suggestion on this machine. A signed approval that arrives from a peer does not count.
@@ -61,8 +61,8 @@ impl Entry {
     }
 
     /// Returns the suggestion and all statements about it. Another board can add them in the returned order.
-    pub fn statements(&self) -> impl Iterator<Item = &Statement> {
-        self.statements.values()
+    pub fn messages(&self) -> impl Iterator<Item = &SignedMessage> {
+        self.messages.values()
     }
 
     /// Returns the operators that have made a statement of this kind.
@@ -148,7 +148,7 @@ impl Entry {
     }
 
     pub(crate) fn has(&self, kind: Kind, operator: PeerIndex) -> bool {
-        self.statements.contains_key(&(kind, operator))
+        self.messages.contains_key(&(kind, operator))
     }
 
     /// Whether enough operators have approved the suggestion. An approval counts even if the operator declined later.
@@ -174,7 +174,7 @@ impl Entry {
     }
 
     fn of_kind(&self, kind: Kind) -> impl Iterator<Item = (PeerIndex, &Body)> {
-        let all = self.statements.range((kind, PeerIndex(0))..=(kind, PeerIndex(u8::MAX)));
-        all.map(|((_, operator), statement)| (*operator, &statement.body))
+        let all = self.messages.range((kind, PeerIndex(0))..=(kind, PeerIndex(u8::MAX)));
+        all.map(|((_, operator), message)| (*operator, &message.body))
     }
 }

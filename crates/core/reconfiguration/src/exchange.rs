@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::builders::BuilderReport;
 use crate::content::Content;
 use crate::entry::Entry;
-use crate::limits::{ANSWER_STATEMENTS, PER_AUTHOR, STATEMENT_BYTES};
+use crate::limits::{ANSWER_STATEMENTS, MESSAGE_BYTES, PER_AUTHOR};
+use crate::message::{Id, Kind, SignedMessage};
 use crate::pool::SuggestionPool;
-use crate::statement::{Id, Kind, Statement};
 
 /// Asks a peer for missing statements. The question lists the statements that the sender already has. A statement is identified by its
 /// suggestion, kind and operator.
@@ -37,16 +37,16 @@ pub struct Question {
 impl Question {
     /// Creates a question that lists the statements on this board.
     pub fn of(pool: &SuggestionPool) -> Question {
-        let list_statements = |entry: &Entry| {
+        let list_messages = |entry: &Entry| {
             let mut operators_by_kind: BTreeMap<Kind, BTreeSet<u8>> = BTreeMap::new();
-            for (kind, operator) in entry.statements.keys() {
+            for (kind, operator) in entry.messages.keys() {
                 operators_by_kind.entry(*kind).or_default().insert(operator.0);
             }
             (entry.id, operators_by_kind)
         };
         Question {
             lock: pool.lock().lock_hash,
-            has: pool.entries().into_iter().map(list_statements).collect(),
+            has: pool.entries().into_iter().map(list_messages).collect(),
             knows_exit_files: true,
             knows_builders: true,
             builders: None,
@@ -62,7 +62,7 @@ impl Question {
         }
         for (id, operators_by_kind) in &self.has {
             for (kind, operators) in operators_by_kind {
-                if operators.iter().any(|operator| !other.has_statement(*id, *kind, *operator)) {
+                if operators.iter().any(|operator| !other.has_message(*id, *kind, *operator)) {
                     return true;
                 }
             }
@@ -72,25 +72,25 @@ impl Question {
 
     /// Returns the statements from `pool` that the asking node lacks, up to the size limit of one answer. The asking node can add them to
     /// its own board in the returned order.
-    pub fn answer<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a Statement> {
+    pub fn answer<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a SignedMessage> {
         if self.lock != pool.lock().lock_hash {
             return Vec::new();
         }
         let mut answer = Vec::new();
         let mut bytes = 0;
         for entry in self.entries_by_priority(pool) {
-            for ((kind, operator), statement) in &entry.statements {
-                if self.has_statement(entry.id, *kind, operator.0) {
+            for ((kind, operator), message) in &entry.messages {
+                if self.has_message(entry.id, *kind, operator.0) {
                     continue;
                 }
-                // Stop once the answer reaches `STATEMENT_BYTES`. No single statement exceeds that size, so the answer stays below
+                // Stop once the answer reaches `MESSAGE_BYTES`. No single statement exceeds that size, so the answer stays below
                 // `2 * STATEMENT_BYTES`.
-                if answer.len() >= ANSWER_STATEMENTS || bytes >= STATEMENT_BYTES {
+                if answer.len() >= ANSWER_STATEMENTS || bytes >= MESSAGE_BYTES {
                     return answer;
                 }
                 // The extra byte allows for a separator between statements.
-                bytes += statement.to_json().len() + 1;
-                answer.push(statement);
+                bytes += message.to_json().len() + 1;
+                answer.push(message);
             }
         }
         answer
@@ -134,7 +134,7 @@ impl Question {
     }
 
     /// Whether the asking node already has this operator's statement of this kind about the suggestion `id`.
-    fn has_statement(&self, id: Id, kind: Kind, operator: u8) -> bool {
+    fn has_message(&self, id: Id, kind: Kind, operator: u8) -> bool {
         self.has
             .get(&id)
             .and_then(|operators_by_kind| operators_by_kind.get(&kind))

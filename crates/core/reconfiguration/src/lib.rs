@@ -36,9 +36,9 @@ mod end;
 mod entry;
 mod exchange;
 mod in_effect;
+mod message;
 mod pool;
 mod rejection;
-mod statement;
 mod words;
 
 pub use backup_need::BackupNeed;
@@ -47,6 +47,6 @@ pub use end::{End, Ends, Evidence, LockSummary, SharesTag};
 pub use entry::{Entry, State};
 pub use exchange::Question;
 pub use in_effect::InEffect;
+pub use message::{Body, Id, Kind, SignedMessage, Suggestion};
 pub use pool::{Action, SuggestionPool};
 pub use rejection::Rejection;
-pub use statement::{Body, Id, Kind, Statement, Suggestion};

@@ -38,13 +38,13 @@ pub const ADDRESS_CHARACTERS: usize = 200;
 pub const RECIPIENT_CHARACTERS: usize = 2_048;
 
 /// The most bytes in one statement. The signatures of [`VALIDATORS`] validators take about half of this.
-pub const STATEMENT_BYTES: usize = 4 << 20;
+pub const MESSAGE_BYTES: usize = 4 << 20;
 
 /// The most statements in one answer to a peer.
 pub const ANSWER_STATEMENTS: usize = 64;
 
 /// The most bytes in one answer to a peer.
-pub const ANSWER_BYTES: usize = 2 * STATEMENT_BYTES;
+pub const ANSWER_BYTES: usize = 2 * MESSAGE_BYTES;
 
 /// The most bytes in one question to a peer.
 pub const QUESTION_BYTES: usize = 1 << 20;

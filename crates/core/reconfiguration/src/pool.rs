@@ -13,8 +13,8 @@ use crate::end::{Ends, reports_needed};
 use crate::entry::{Entry, State};
 use crate::in_effect::InEffect;
 use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
+use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 use crate::rejection::Rejection;
-use crate::statement::{Body, Id, Kind, Statement, Suggestion};
 
 /// What a node has to do for a suggestion. The board keeps returning the same action until the node reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,22 +107,22 @@ impl SuggestionPool {
     /// change with the most reports comes last.
     ///
     /// The order matters if an operator has reported several changes, because [`Ends`] keeps only that operator's last report.
-    pub fn reports(&self) -> Vec<Statement> {
+    pub fn reports(&self) -> Vec<SignedMessage> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
         entries
             .into_iter()
-            .flat_map(Entry::statements)
-            .filter(|statement| statement.kind() == Kind::Changed)
+            .flat_map(Entry::messages)
+            .filter(|message| message.kind() == Kind::Changed)
             .cloned()
             .collect()
     }
 
     /// Returns the suggestions that have led to new key shares.
-    pub fn suggestions_with_new_shares(&self) -> impl Iterator<Item = &Statement> {
+    pub fn suggestions_with_new_shares(&self) -> impl Iterator<Item = &SignedMessage> {
         // Only a change that made new key shares has a `last_epoch`: the last epoch in which the old shares may sign.
         let with_new_shares = self.entries.values().filter(|entry| entry.last_epoch().is_some());
-        with_new_shares.flat_map(Entry::statements).filter(|statement| statement.kind() == Kind::Suggestion)
+        with_new_shares.flat_map(Entry::messages).filter(|message| message.kind() == Kind::Suggestion)
     }
 
     /// Returns the suggestion with this ID, together with its statements.
@@ -177,37 +177,42 @@ impl SuggestionPool {
     ///
     /// # Errors
     /// The statement is invalid, exceeds a limit, or is about a suggestion that this node does not have.
-    pub fn take(&mut self, statement: Statement, now: u64) -> Result<bool, Rejection> {
-        let id = statement.id();
-        let kind = statement.kind();
-        let operator = PeerIndex(statement.operator);
+    pub fn take(&mut self, message: SignedMessage, now: u64) -> Result<bool, Rejection> {
+        let id = message.id();
+        let kind = message.kind();
+        let operator = PeerIndex(message.operator);
         if self.entries.get(&id).is_some_and(|entry| entry.has(kind, operator)) {
             return Ok(false);
         }
-        if !self.is_authentic(&statement) {
+        if !self.is_authentic(&message) {
             return Err(Rejection::Forged);
         }
-        if let Body::Suggestion(suggestion) = &statement.body {
+        if let Body::Suggestion(suggestion) = &message.body {
             let entry = self.new_entry(id, operator, suggestion, now)?;
             self.entries.insert(id, entry);
         }
         let entry = self.entries.get_mut(&id).ok_or(Rejection::Unknown)?;
-        check_statement_allowed(entry, operator, &statement.body)?;
-        entry.statements.insert((kind, operator), statement);
+        check_message_allowed(entry, operator, &message.body)?;
+        entry.messages.insert((kind, operator), message);
         Ok(true)
     }
 
     /// Whether the operator that the statement names has signed it for this lock.
-    pub fn is_authentic(&self, statement: &Statement) -> bool {
-        let node = self.nodes.get(usize::from(statement.operator));
-        statement.lock == self.lock.lock_hash && node.is_some_and(|node| statement.is_signed_by(node))
+    pub fn is_authentic(&self, message: &SignedMessage) -> bool {
+        let node = self.nodes.get(usize::from(message.operator));
+        message.lock == self.lock.lock_hash && node.is_some_and(|node| message.is_signed_by(node))
     }
 
     /// Signs a suggestion that expires after `lifetime_s` seconds. Signing it does not count as the author's approval.
     ///
     /// # Errors
     /// The change is impossible, or exceeds a limit.
-    pub fn suggest(&mut self, content: Content, now: u64, lifetime_s: u64) -> Result<Statement, Rejection> {
+    pub fn suggest(
+        &mut self,
+        content: Content,
+        now: u64,
+        lifetime_s: u64,
+    ) -> Result<SignedMessage, Rejection> {
         let expires = now.saturating_add(lifetime_s);
         self.sign_and_add(Body::Suggestion(Suggestion { created: now, expires, content }), now)
     }
@@ -277,7 +282,7 @@ impl SuggestionPool {
     ///
     /// # Errors
     /// As [`SuggestionPool::check_approval`].
-    pub fn approve(&mut self, id: Id, now: u64) -> Result<Statement, Rejection> {
+    pub fn approve(&mut self, id: Id, now: u64) -> Result<SignedMessage, Rejection> {
         self.check_approval(id, now)?;
         self.note_consent(id);
         self.sign_and_add(Body::Approval(id), now)
@@ -301,7 +306,7 @@ impl SuggestionPool {
     /// - [`Rejection::Closed`]: the suggestion has ended in another way.
     /// - [`Rejection::Unknown`]: the board lacks the suggestion.
     /// - [`Rejection::NotAsked`]: this operator has no say in the change.
-    pub fn decline(&mut self, id: Id, now: u64) -> Result<Statement, Rejection> {
+    pub fn decline(&mut self, id: Id, now: u64) -> Result<SignedMessage, Rejection> {
         let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
         let has_acted = entry.has(Kind::Signatures, self.me) || entry.has(Kind::Changed, self.me);
         let state = entry.state(now);
@@ -318,7 +323,7 @@ impl SuggestionPool {
     ///
     /// # Errors
     /// The suggestion is unknown, or does not need this operator.
-    pub fn fail(&mut self, id: Id, now: u64) -> Result<Statement, Rejection> {
+    pub fn fail(&mut self, id: Id, now: u64) -> Result<SignedMessage, Rejection> {
         self.sign_and_add(Body::Failure(id), now)
     }
 
@@ -332,7 +337,7 @@ impl SuggestionPool {
         id: Id,
         signatures: Vec<SignatureBytes>,
         now: u64,
-    ) -> Result<Statement, Rejection> {
+    ) -> Result<SignedMessage, Rejection> {
         if !self.entries.get(&id).is_some_and(|entry| self.may_act(entry, now)) {
             return Err(Rejection::Closed);
         }
@@ -348,7 +353,7 @@ impl SuggestionPool {
         id: Id,
         last_epoch: Option<Epoch>,
         now: u64,
-    ) -> Result<Statement, Rejection> {
+    ) -> Result<SignedMessage, Rejection> {
         self.finish(id);
         self.sign_and_add(Body::Changed { id, last_epoch }, now)
     }
@@ -476,10 +481,10 @@ impl SuggestionPool {
     }
 
     /// Signs a statement for this node's operator, and adds it to the board.
-    fn sign_and_add(&mut self, body: Body, now: u64) -> Result<Statement, Rejection> {
-        let statement = Statement::sign(self.lock.lock_hash, self.me, body, &self.key);
-        let _was_newly_added = self.take(statement.clone(), now)?;
-        Ok(statement)
+    fn sign_and_add(&mut self, body: Body, now: u64) -> Result<SignedMessage, Rejection> {
+        let message = SignedMessage::sign(self.lock.lock_hash, self.me, body, &self.key);
+        let _was_newly_added = self.take(message.clone(), now)?;
+        Ok(message)
     }
 
     /// Checks a new suggestion, and returns an entry for it. The checks cover the times, the author's quota and the content.
@@ -510,7 +515,7 @@ impl SuggestionPool {
             author,
             needed: content.check(&self.lock, *created)?,
             suggestion: suggestion.clone(),
-            statements: BTreeMap::new(),
+            messages: BTreeMap::new(),
             reports_needed: reports_needed(self.nodes.len()),
             has_consent: false,
             is_finished: false,
@@ -543,7 +548,7 @@ fn is_past_retention(suggestion: &Suggestion, now: u64) -> bool {
 /// Checks that the operator may make this statement about the suggestion.
 ///
 /// A `Signatures` statement is large, so it is allowed only after enough operators have approved. The same rule applies to `Changed`.
-fn check_statement_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Rejection> {
+fn check_message_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Result<(), Rejection> {
     // An author does not have to be a required approver to suggest or withdraw their own change.
     let is_author_suggesting_or_withdrawing =
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));

@@ -320,8 +320,8 @@ impl State<'_> {
         let delete_attestations = "DELETE FROM attestations WHERE EXISTS (SELECT 1 FROM validators WHERE validators.id = validator \
                      AND source_epoch <= floor_source AND target_epoch < floor_target) \
                      RETURNING id, validator, source_epoch, target_epoch, signing_root";
-        let mut statement = connection.prepare_cached(delete_attestations)?;
-        let mut rows = statement.query([])?;
+        let mut message = connection.prepare_cached(delete_attestations)?;
+        let mut rows = message.query([])?;
         while let Some(row) = rows.next()? {
             let root = root_of(row, 4)?;
             let id = row.get(0)?;
@@ -334,8 +334,8 @@ impl State<'_> {
         let delete_blocks = "DELETE FROM blocks WHERE slot < \
                       (SELECT floor_slot FROM validators WHERE validators.id = validator) \
                       RETURNING id, validator, slot, signing_root";
-        let mut statement = connection.prepare_cached(delete_blocks)?;
-        let mut rows = statement.query([])?;
+        let mut message = connection.prepare_cached(delete_blocks)?;
+        let mut rows = message.query([])?;
         while let Some(row) = rows.next()? {
             let root = root_of(row, 3)?;
             let id = row.get(0)?;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use eth::{Epoch, ValidatorIndex};
 use qbft::PeerIndex;
-use reconfiguration::{Body, Content, Exiting, Statement, Suggestion};
+use reconfiguration::{Body, Content, Exiting, SignedMessage, Suggestion};
 use serde_json::{Value, json};
 use store::changes::StoredPool;
 use store::clock::unix_now;
@@ -72,16 +72,16 @@ impl Scene {
     fn exchange(&self) {
         let mut pools: Vec<StoredPool> = (0..4).map(|node| self.pool(node)).collect();
         let entries = pools.iter().flat_map(|stored| stored.pool.entries());
-        let all: Vec<Statement> = entries.flat_map(reconfiguration::Entry::statements).cloned().collect();
+        let all: Vec<SignedMessage> = entries.flat_map(reconfiguration::Entry::messages).cloned().collect();
         pools
             .iter_mut()
             .for_each(|stored| all.iter().for_each(|one| stored.store(one).expect("it is stored")));
     }
 
     /// A suggestion of operator 3 that no command would make.
-    fn made_up(&self, created: u64, content: Content) -> Statement {
+    fn made_up(&self, created: u64, content: Content) -> SignedMessage {
         let body = Body::Suggestion(Suggestion { created, expires: created + 3_600, content });
-        Statement::sign(self.pool(3).pool.lock().lock_hash, PeerIndex(3), body, &self.key(3))
+        SignedMessage::sign(self.pool(3).pool.lock().lock_hash, PeerIndex(3), body, &self.key(3))
     }
 
     fn listed(&self, node: usize) -> Vec<Value> {
@@ -259,7 +259,7 @@ fn digits_that_two_suggestions_begin_with_name_neither() {
             expires: now + lifetime,
             content: Content::NewShares,
         });
-        let one = Statement::sign(lock, PeerIndex(3), body, &key);
+        let one = SignedMessage::sign(lock, PeerIndex(3), body, &key);
         seen.insert(one.id().hex()[..4].to_owned(), one.clone()).map(|other| [one, other])
     });
     let twins = twins.expect("there are only so many beginnings");

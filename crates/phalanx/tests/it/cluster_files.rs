@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cluster::{Definition, NodeKey, Statement};
+use cluster::{Definition, NodeKey, TypedMessage};
 use eth::Address;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -115,8 +115,8 @@ fn another_wallet_signs_the_printed_documents() {
 
     let hash = definition["config_hash"].as_str().and_then(|hash| hash.parse().ok()).expect("a hash");
     let record = definition["operators"][1]["enr"].as_str().expect("a record");
-    let signatures = [Statement::Enr(record), Statement::OperatorConfig(hash)]
-        .map(|statement| const_hex::encode_prefixed(statement.sign(CHAIN_ID, &key(12))));
+    let signatures = [TypedMessage::Enr(record), TypedMessage::OperatorConfig(hash)]
+        .map(|message| const_hex::encode_prefixed(message.sign(CHAIN_ID, &key(12))));
     let given = ["--signature", &signatures[0], "--signature", &signatures[1]];
     let said = cluster("sign", &scene.file(), &given).well();
     let placed = "operators[1].enr_signature, operators[1].config_signature";
@@ -130,7 +130,7 @@ fn signatures_of_strangers_change_nothing() {
     let before = fs::read(scene.file()).expect("a file");
     let stranger = wallet(99).to_string();
     scene.sign(&scene.file(), &key(99)).refused(&[&stranger, "must be signed by", &wallet(11).to_string()]);
-    let foreign = Statement::Enr("enr:-other").sign(CHAIN_ID, &key(11));
+    let foreign = TypedMessage::Enr("enr:-other").sign(CHAIN_ID, &key(11));
     let foreign = format!("--signature={}", const_hex::encode(foreign));
     cluster("sign", &scene.file(), &[&foreign])
         .refused(&["does not match any message", "--execution-client-rpc-endpoint"]);

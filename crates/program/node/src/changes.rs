@@ -42,7 +42,7 @@ use eth::Epoch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use reconfiguration::exit_record::{ExitRecord, Holder};
-use reconfiguration::{Action, Content, Id, Kind, State, Statement};
+use reconfiguration::{Action, Content, Id, Kind, SignedMessage, State};
 use store::changes::StoredPool;
 use store::clock::unix_now;
 use tokio::sync::{mpsc, watch};
@@ -292,12 +292,12 @@ impl Changes<'_> {
     /// has held them back until now. If the signatures are unusable, the node announces that it has failed to carry out the change.
     fn release_signatures(&mut self, id: Id, now: u64) -> Result<(), store::Error> {
         let held = self.stored.held_signatures(id).ok();
-        let mut statement = held.and_then(|signatures| self.stored.pool.release(id, signatures, now).ok());
-        if statement.is_none() {
+        let mut message = held.and_then(|signatures| self.stored.pool.release(id, signatures, now).ok());
+        if message.is_none() {
             tracing::error!(topic = "change", %id, "Signatures saved by `phalanx approve` are corrupt");
-            statement = self.stored.pool.fail(id, now).ok();
+            message = self.stored.pool.fail(id, now).ok();
         }
-        self.store(statement)
+        self.store(message)
     }
 
     /// Puts a change into effect after enough operators have released their signatures.
@@ -377,8 +377,8 @@ impl Changes<'_> {
         // already shows why.
         let is_agreed = self.stored.pool.entry(id).is_some_and(|entry| entry.state(now) == State::Agreed);
         if is_agreed {
-            let statement = self.stored.pool.fail(id, now).ok();
-            self.store(statement)?;
+            let message = self.stored.pool.fail(id, now).ok();
+            self.store(message)?;
         }
         self.ceremony.forget()?;
         self.stored.pool.set_ceremony(None);
@@ -390,9 +390,9 @@ impl Changes<'_> {
         self.recovery.context.waiting.lock().clone().or_else(|| self.ceremony.text())
     }
 
-    /// Writes `statement` to disk. Does nothing for `None`.
-    fn store(&mut self, statement: Option<Statement>) -> Result<(), store::Error> {
-        let Some(statement) = statement else { return Ok(()) };
-        self.stored.store(&statement)
+    /// Writes `message` to disk. Does nothing for `None`.
+    fn store(&mut self, message: Option<SignedMessage>) -> Result<(), store::Error> {
+        let Some(message) = message else { return Ok(()) };
+        self.stored.store(&message)
     }
 }

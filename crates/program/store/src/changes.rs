@@ -12,8 +12,8 @@ use std::sync::Arc;
 use cluster::{Lock, NodeKey};
 use error_help::Explain;
 use eth::{Root, SignatureBytes};
-use reconfiguration::limits::{AFTER_EXPIRY_S, LIFETIME_S, STATEMENT_BYTES};
-use reconfiguration::{Body, Id, Kind, Rejection, Statement, SuggestionPool};
+use reconfiguration::limits::{AFTER_EXPIRY_S, LIFETIME_S, MESSAGE_BYTES};
+use reconfiguration::{Body, Id, Kind, Rejection, SignedMessage, SuggestionPool};
 
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
@@ -84,34 +84,34 @@ impl StoredPool {
     pub fn refresh(&mut self, now: u64) -> Result<bool, Error> {
         let new_files: Vec<String> =
             self.files()?.into_iter().filter(|name| !self.handled_files.contains(name)).collect();
-        let read_result = self.load_statements(&new_files, now);
+        let read_result = self.load_messages(&new_files, now);
         self.load_markers(&new_files);
         read_result?;
         Ok(new_files.iter().any(|name| self.handled_files.contains(name)))
     }
 
     /// Adds the statements among these files to the board. If a file cannot be read, loads the others and then returns the error.
-    fn load_statements(&mut self, file_names: &[String], now: u64) -> Result<(), Error> {
-        let mut statements = Vec::new();
+    fn load_messages(&mut self, file_names: &[String], now: u64) -> Result<(), Error> {
+        let mut messages = Vec::new();
         let mut read_result = Ok(());
         for name in file_names {
             let is_marker = [CONSENT, DONE, OVERTAKEN].iter().any(|ending| name.ends_with(ending));
             if is_marker {
                 continue;
             }
-            let read = self.read(name).map(|json| serde_json::from_slice::<Statement>(&json).ok());
+            let read = self.read(name).map(|json| serde_json::from_slice::<SignedMessage>(&json).ok());
             self.heed_damaged_decline(name, read.as_ref().ok().and_then(Option::as_ref));
             match read {
-                Ok(parsed) => statements.push((parsed, name)),
+                Ok(parsed) => messages.push((parsed, name)),
                 Err(error) => read_result = Err(error),
             }
         }
         // The board needs a suggestion before its approvals, and the approvals before the signatures. The kinds sort in that order.
-        statements.sort_by_key(|(statement, _)| statement.as_ref().map(Statement::kind));
-        for (parsed, name) in statements {
+        messages.sort_by_key(|(message, _)| message.as_ref().map(SignedMessage::kind));
+        for (parsed, name) in messages {
             let is_handled = match parsed {
-                Some(statement) if self.is_withdrawn_approval(&statement) => true,
-                Some(statement) => self.offer_to_pool(statement, now),
+                Some(message) if self.is_withdrawn_approval(&message) => true,
+                Some(message) => self.offer_to_pool(message, now),
                 // Mark a damaged file as handled, so that it is not read again. A peer will resend the statement.
                 None => true,
             };
@@ -123,12 +123,12 @@ impl StoredPool {
     }
 
     /// The operator's own decline may have reached no peer yet. So its name alone withdraws the consent.
-    fn heed_damaged_decline(&mut self, name: &str, content: Option<&Statement>) {
+    fn heed_damaged_decline(&mut self, name: &str, content: Option<&SignedMessage>) {
         let Some((id, ending)) = parse_file_name(name) else { return };
         if ending != format!("decline-{}.json", self.pool.me().0) {
             return;
         }
-        let is_intact = content.is_some_and(|statement| self.pool.is_authentic(statement));
+        let is_intact = content.is_some_and(|message| self.pool.is_authentic(message));
         if is_intact || !self.declined.insert(id) {
             return;
         }
@@ -139,10 +139,10 @@ impl StoredPool {
         self.pool.drop_consent(id);
     }
 
-    fn is_withdrawn_approval(&self, statement: &Statement) -> bool {
-        statement.kind() == Kind::Approval
-            && statement.operator == self.pool.me().0
-            && self.declined.contains(&statement.id())
+    fn is_withdrawn_approval(&self, message: &SignedMessage) -> bool {
+        message.kind() == Kind::Approval
+            && message.operator == self.pool.me().0
+            && self.declined.contains(&message.id())
     }
 
     /// Loads the marker files in `file_names` into the board. Each marker means either that the operator has approved a suggestion, or that
@@ -168,10 +168,10 @@ impl StoredPool {
 
     /// Tries to add a stored statement to the board. Returns true if the outcome is final, whether the board accepts or refuses the
     /// statement. Returns false if the statement has to be offered again later.
-    fn offer_to_pool(&mut self, statement: Statement, now: u64) -> bool {
+    fn offer_to_pool(&mut self, message: SignedMessage, now: u64) -> bool {
         let is_dated_ahead =
-            matches!(&statement.body, Body::Suggestion(suggestion) if suggestion.created > now);
-        match self.pool.take(statement, now) {
+            matches!(&message.body, Body::Suggestion(suggestion) if suggestion.created > now);
+        match self.pool.take(message, now) {
             Ok(_) => true,
             // `Unknown`: the statement is about a suggestion that the board lacks. `Misplaced`: the suggestion may not have enough
             // approvals yet for signatures or a report. Retry later, because the suggestion or the approvals may still arrive.
@@ -212,8 +212,8 @@ impl StoredPool {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn store(&mut self, statement: &Statement) -> Result<(), Error> {
-        let kind = match statement.kind() {
+    pub fn store(&mut self, message: &SignedMessage) -> Result<(), Error> {
+        let kind = match message.kind() {
             Kind::Suggestion => "suggestion",
             Kind::Decline => "decline",
             Kind::Failure => "failure",
@@ -221,7 +221,7 @@ impl StoredPool {
             Kind::Signatures => "signatures",
             Kind::Changed => "changed",
         };
-        self.write(statement.id(), &format!("{kind}-{}.json", statement.operator), &statement.to_json())
+        self.write(message.id(), &format!("{kind}-{}.json", message.operator), &message.to_json())
     }
 
     /// Stores the `approval` statement.
@@ -233,7 +233,7 @@ impl StoredPool {
     /// A file cannot be written.
     pub fn store_approval(
         &mut self,
-        approval: &Statement,
+        approval: &SignedMessage,
         signatures: &[SignatureBytes],
     ) -> Result<(), Error> {
         let json = serde_json::to_vec(signatures).expect("signatures always make JSON");
@@ -331,7 +331,7 @@ impl StoredPool {
 
     fn read(&self, name: &str) -> Result<Vec<u8>, Error> {
         let advice_if_not_found = "Approve the suggestion again";
-        cluster_files::read("statement", &self.directory.join(name), advice_if_not_found, STATEMENT_BYTES)
+        cluster_files::read("statement", &self.directory.join(name), advice_if_not_found, MESSAGE_BYTES)
     }
 
     fn write(&mut self, id: Id, ending: &str, json: &[u8]) -> Result<(), Error> {
@@ -399,11 +399,11 @@ fn has_approved_ceremony_in(directory: &Path, now: u64) -> bool {
 
 /// Whether the file holds the suggestion `approved_id`, and that suggestion is unexpired and needs a ceremony.
 fn is_unexpired_ceremony(approved_id: Id, path: &Path, now: u64) -> bool {
-    let Ok(json) = cluster_files::read("statement", path, "", STATEMENT_BYTES) else { return false };
-    let Ok(statement) = serde_json::from_slice::<Statement>(&json) else { return false };
-    let Body::Suggestion(suggestion) = &statement.body else { return false };
+    let Ok(json) = cluster_files::read("statement", path, "", MESSAGE_BYTES) else { return false };
+    let Ok(message) = serde_json::from_slice::<SignedMessage>(&json) else { return false };
+    let Body::Suggestion(suggestion) = &message.body else { return false };
     // The ID is the suggestion's hash, so only the approved suggestion matches.
-    let is_approved_suggestion = statement.id() == approved_id;
+    let is_approved_suggestion = message.id() == approved_id;
     let is_unexpired = now < suggestion.expires;
     let needs_ceremony = || suggestion.content.ceremony().is_ok_and(|change| change.is_some());
     is_approved_suggestion && is_unexpired && needs_ceremony()

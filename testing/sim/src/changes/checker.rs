@@ -6,7 +6,7 @@ use std::fmt;
 use eth::Epoch;
 use qbft::{PeerIndex, faults};
 use reconfiguration::limits::{AFTER_EXPIRY_S, PER_AUTHOR};
-use reconfiguration::{Body, Content, Entry, Id, Kind, State, Statement, Suggestion, SuggestionPool};
+use reconfiguration::{Body, Content, Entry, Id, Kind, SignedMessage, State, Suggestion, SuggestionPool};
 
 use super::contents;
 use crate::ceremony;
@@ -85,10 +85,10 @@ impl Checker {
     }
 
     /// An operator has signed a statement with its own key, for this lock.
-    pub(super) fn says(&mut self, statement: &Statement) {
-        let id = statement.id();
-        self.said.insert((id, statement.kind(), PeerIndex(statement.operator)));
-        if let Body::Suggestion(suggestion) = &statement.body {
+    pub(super) fn says(&mut self, message: &SignedMessage) {
+        let id = message.id();
+        self.said.insert((id, message.kind(), PeerIndex(message.operator)));
+        if let Body::Suggestion(suggestion) = &message.body {
             self.suggestions.insert(id, suggestion.clone());
         }
     }
@@ -109,10 +109,10 @@ impl Checker {
     }
 
     /// A board has taken a statement from a peer.
-    pub(super) fn takes(&mut self, pool: &SuggestionPool, statement: &Statement) {
-        let is_said = self.said.contains(&(statement.id(), statement.kind(), PeerIndex(statement.operator)));
-        let is_genuine = is_said && statement.lock == pool.lock().lock_hash;
-        self.require(is_genuine, Invariant::NoForgery, || format!("node {} took {statement:?}", pool.me()));
+    pub(super) fn takes(&mut self, pool: &SuggestionPool, message: &SignedMessage) {
+        let is_said = self.said.contains(&(message.id(), message.kind(), PeerIndex(message.operator)));
+        let is_genuine = is_said && message.lock == pool.lock().lock_hash;
+        self.require(is_genuine, Invariant::NoForgery, || format!("node {} took {message:?}", pool.me()));
     }
 
     /// A node releases signatures or begins a ceremony, at this time of its clock.

@@ -4,7 +4,7 @@ use cluster::NewCluster;
 use eth::{Epoch, Root, SignatureBytes};
 use qbft::PeerIndex;
 use reconfiguration::limits::{LIFETIME_S, PER_AUTHOR};
-use reconfiguration::{Body, Content, Id, Statement, Suggestion};
+use reconfiguration::{Body, Content, Id, SignedMessage, Suggestion};
 
 use super::checker::Checker;
 use super::contents;
@@ -50,7 +50,7 @@ pub(super) struct Liar<'a> {
     pub(super) cluster: &'a NewCluster,
     pub(super) now: u64,
     /// Statements that have travelled, the oldest first.
-    pub(super) overheard: &'a [Statement],
+    pub(super) overheard: &'a [SignedMessage],
     /// The suggestions that operators talk about, the oldest first.
     pub(super) topics: &'a mut Vec<Id>,
     pub(super) checker: &'a mut Checker,
@@ -59,7 +59,7 @@ pub(super) struct Liar<'a> {
 
 impl Liar<'_> {
     /// An answer for each of so many nodes.
-    pub(super) fn tell(&mut self, lie: Lie, nodes: usize) -> Vec<Vec<Statement>> {
+    pub(super) fn tell(&mut self, lie: Lie, nodes: usize) -> Vec<Vec<SignedMessage>> {
         match lie {
             Lie::Suggests | Lie::ApprovesAll => vec![self.answer(lie); nodes],
             _ => (0..nodes)
@@ -68,7 +68,7 @@ impl Liar<'_> {
         }
     }
 
-    fn answer(&mut self, lie: Lie) -> Vec<Statement> {
+    fn answer(&mut self, lie: Lie) -> Vec<SignedMessage> {
         let recent: Vec<Id> = self.topics.iter().rev().take(4).copied().collect();
         let id = recent.get(self.random.below(4)).or(recent.first()).copied().unwrap_or(Id(Root([0; 32])));
         let nodes = self.cluster.nodes.len() as u8;
@@ -93,7 +93,7 @@ impl Liar<'_> {
                     (self.cluster.lock.lock_hash, &self.cluster.nodes[usize::from(self.me.0)].key);
                 let others = (0..=nodes).map(PeerIndex).filter(|other| *other != self.me);
                 let mut forged: Vec<_> =
-                    others.map(|other| Statement::sign(lock, other, Body::Approval(id), key)).collect();
+                    others.map(|other| SignedMessage::sign(lock, other, Body::Approval(id), key)).collect();
                 for mut changed in self.any_overheard(2) {
                     changed.body = Body::Approval(id);
                     forged.push(changed);
@@ -105,7 +105,7 @@ impl Liar<'_> {
                 let other = self.random.below(nodes.into());
                 let key = &self.cluster.nodes[other].key;
                 let previous =
-                    Statement::sign(Root([9; 32]), PeerIndex(other as u8), Body::Approval(id), key);
+                    SignedMessage::sign(Root([9; 32]), PeerIndex(other as u8), Body::Approval(id), key);
                 let mut relabelled = previous.clone();
                 relabelled.lock = self.cluster.lock.lock_hash;
                 vec![previous, relabelled]
@@ -129,20 +129,20 @@ impl Liar<'_> {
         Body::Suggestion(Suggestion { created: self.now, expires: self.now + lifetime_s, content })
     }
 
-    fn suggest(&mut self, content: Content, lifetime_s: u64) -> [Statement; 2] {
+    fn suggest(&mut self, content: Content, lifetime_s: u64) -> [SignedMessage; 2] {
         let suggestion = self.say(self.suggestion(content, lifetime_s));
         let approval = self.say(Body::Approval(suggestion.id()));
         [suggestion, approval]
     }
 
-    fn say(&mut self, body: Body) -> Statement {
+    fn say(&mut self, body: Body) -> SignedMessage {
         let key = &self.cluster.nodes[usize::from(self.me.0)].key;
-        let statement = Statement::sign(self.cluster.lock.lock_hash, self.me, body, key);
-        self.checker.says(&statement);
-        statement
+        let message = SignedMessage::sign(self.cluster.lock.lock_hash, self.me, body, key);
+        self.checker.says(&message);
+        message
     }
 
-    fn any_overheard(&mut self, most: usize) -> Vec<Statement> {
+    fn any_overheard(&mut self, most: usize) -> Vec<SignedMessage> {
         let known = self.overheard.len();
         (0..most.min(known)).map(|_| self.overheard[self.random.below(known)].clone()).collect()
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cluster::{Lock, NodeKey};
 use qbft::PeerIndex;
-use reconfiguration::{Action, Content, Id, InEffect, Kind, Rejection, State, Statement, SuggestionPool};
+use reconfiguration::{Action, Content, Id, InEffect, Kind, Rejection, SignedMessage, State, SuggestionPool};
 
 use super::checker::Checker;
 use super::contents;
@@ -29,7 +29,7 @@ pub enum Flaw {
 
 #[derive(Default)]
 struct Disk {
-    statements: Vec<(Id, Statement)>,
+    messages: Vec<(Id, SignedMessage)>,
     consents: BTreeSet<Id>,
     finished: BTreeSet<Id>,
     overtaken: BTreeSet<Id>,
@@ -69,8 +69,8 @@ impl Node {
     pub(super) fn restart(&mut self) {
         (self.pool, self.is_up) = (self.empty.clone(), true);
         self.pool.set_ceremony(self.ceremony());
-        self.disk.statements.sort_by_key(|(_, statement)| statement.kind());
-        self.disk.statements.retain(|(_, statement)| self.pool.take(statement.clone(), self.now) == Ok(true));
+        self.disk.messages.sort_by_key(|(_, message)| message.kind());
+        self.disk.messages.retain(|(_, message)| self.pool.take(message.clone(), self.now) == Ok(true));
         self.disk.consents.iter().for_each(|id| self.pool.note_consent(*id));
         self.disk.finished.iter().for_each(|id| self.pool.finish(*id));
         self.disk.overtaken.iter().for_each(|id| self.pool.note_overtaken(*id));
@@ -84,15 +84,15 @@ impl Node {
     }
 
     /// Takes an answer. Returns how many of its statements are refused.
-    pub(super) fn receive(&mut self, statements: Vec<Statement>, checker: &mut Checker) -> u64 {
+    pub(super) fn receive(&mut self, messages: Vec<SignedMessage>, checker: &mut Checker) -> u64 {
         let mut refused = 0;
-        for statement in statements {
-            let (id, is_approval) = (statement.id(), statement.kind() == Kind::Approval);
+        for message in messages {
+            let (id, is_approval) = (message.id(), message.kind() == Kind::Approval);
             if self.forgotten == Some(id) || (is_approval && self.flaw == Some(Flaw::IgnoresApprovals)) {
                 continue;
             }
-            match self.pool.take(statement.clone(), self.now) {
-                Ok(true) => checker.takes(&self.pool, &statement),
+            match self.pool.take(message.clone(), self.now) {
+                Ok(true) => checker.takes(&self.pool, &message),
                 Ok(false) => continue,
                 Err(_) => {
                     refused += 1;
@@ -101,20 +101,24 @@ impl Node {
             }
             if self.flaw == Some(Flaw::TrustsRelayedApproval)
                 && is_approval
-                && statement.operator == self.me().0
+                && message.operator == self.me().0
             {
                 self.pool.note_consent(id);
             }
-            self.disk.statements.push((id, statement));
+            self.disk.messages.push((id, message));
         }
         refused
     }
 
-    fn store(&mut self, said: Result<Statement, Rejection>, checker: &mut Checker) -> Result<Id, Rejection> {
-        let statement = said?;
-        let id = statement.id();
-        checker.says(&statement);
-        self.disk.statements.push((id, statement));
+    fn store(
+        &mut self,
+        said: Result<SignedMessage, Rejection>,
+        checker: &mut Checker,
+    ) -> Result<Id, Rejection> {
+        let message = said?;
+        let id = message.id();
+        checker.says(&message);
+        self.disk.messages.push((id, message));
         Ok(id)
     }
 
@@ -178,7 +182,7 @@ impl Node {
             self.pool.sweep(self.now);
         }
         let is_kept = |id: &Id| self.pool.entry(*id).is_some();
-        self.disk.statements.retain(|(id, _)| is_kept(id));
+        self.disk.messages.retain(|(id, _)| is_kept(id));
         self.disk.consents.retain(is_kept);
         self.disk.finished.retain(is_kept);
         self.disk.overtaken.retain(is_kept);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cluster::NewCluster;
 use qbft::{PeerIndex, faults};
 use reconfiguration::limits::{LIFETIME_S, USUAL_LIFETIME_S};
-use reconfiguration::{Content, Id, Question, Rejection, Statement};
+use reconfiguration::{Content, Id, Question, Rejection, SignedMessage};
 
 use super::checker::{Checker, Invariant};
 use super::contents;
@@ -24,8 +24,8 @@ pub(super) struct World<'a> {
     /// The honest nodes.
     nodes: BTreeMap<PeerIndex, Node>,
     /// Answers on their way, with who gets them.
-    in_flight: Vec<(PeerIndex, Vec<Statement>)>,
-    overheard: Vec<Statement>,
+    in_flight: Vec<(PeerIndex, Vec<SignedMessage>)>,
+    overheard: Vec<SignedMessage>,
     topics: Vec<Id>,
     now: u64,
     random: Random,
@@ -175,10 +175,10 @@ impl World<'_> {
         }
     }
 
-    fn deliver(&mut self, (to, statements): (PeerIndex, Vec<Statement>)) {
+    fn deliver(&mut self, (to, messages): (PeerIndex, Vec<SignedMessage>)) {
         if self.nodes[&to].is_up {
-            let what = format!("gets {} statements and refuses", statements.len());
-            self.refused += self.at(to, &what, |node, checker| node.receive(statements, checker));
+            let what = format!("gets {} statements and refuses", messages.len());
+            self.refused += self.at(to, &what, |node, checker| node.receive(messages, checker));
         }
     }
 

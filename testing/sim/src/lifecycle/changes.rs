@@ -3,7 +3,7 @@
 use eth::Epoch;
 use qbft::PeerIndex;
 use reconfiguration::share_bundle::Generation;
-use reconfiguration::{Body, Content, End, Ends, Evidence, Id, Statement, Suggestion};
+use reconfiguration::{Body, Content, End, Ends, Evidence, Id, SignedMessage, Suggestion};
 
 use super::disk::{Disk, Journal, NextDirectory, hash};
 use super::world::{GivenUp, KEYS, Lock, Machine, World};
@@ -72,7 +72,7 @@ impl World {
             .for_each(|leaver| leaver.disk.leaves_after = last_epoch.filter(|_| reads_pool));
         let removal = self.removal(present, &operators);
         let mut lock = Lock::new(generation, operators);
-        lock.id = removal.as_ref().map_or(lock.id, Statement::id);
+        lock.id = removal.as_ref().map_or(lock.id, SignedMessage::id);
         if lock.operators.contains(&newcomer) {
             let mut disk = Disk::new(newcomer, next, lock.new_ledger());
             disk.unused = last_epoch.map(|last| (next, last));
@@ -95,16 +95,16 @@ impl World {
     }
 
     /// The suggestion of a change that leaves only these operators, if it removes any.
-    fn removal(&self, lock: usize, operators: &[usize]) -> Option<Statement> {
+    fn removal(&self, lock: usize, operators: &[usize]) -> Option<SignedMessage> {
         let (leaving, _) =
             self.locks[lock].positions().find(|(_, operator)| !operators.contains(operator))?;
         let content =
             Content::RemoveOperators { leaving: vec![leaving.0], helping: Vec::new(), threshold: None };
         let body = Body::Suggestion(Suggestion { created: self.epoch.0, expires: self.epoch.0 + 1, content });
-        Some(Statement::sign(hash(lock), PeerIndex(0), body, &KEYS[self.locks[lock].operators[0]].0))
+        Some(SignedMessage::sign(hash(lock), PeerIndex(0), body, &KEYS[self.locks[lock].operators[0]].0))
     }
 
-    fn hold_ceremony(&mut self, machines: &[usize], end: End, removal: Option<Statement>) {
+    fn hold_ceremony(&mut self, machines: &[usize], end: End, removal: Option<SignedMessage>) {
         let (next, mut reports) = (self.latest(), Vec::new());
         // One node may miss the last signatures.
         let is_rough = end.last_epoch.is_some() && self.random.one_in(6);
@@ -193,14 +193,14 @@ impl World {
             return;
         };
         let report = |(position, operator): (_, usize)| {
-            Statement::sign(
+            SignedMessage::sign(
                 hash(lock),
                 position,
                 Body::Changed { id, last_epoch: Some(last_epoch) },
                 &KEYS[operator].0,
             )
         };
-        let reports: Vec<Statement> = self.locks[lock]
+        let reports: Vec<SignedMessage> = self.locks[lock]
             .positions()
             .take(self.locks[lock].operators.len().div_ceil(3).max(2))
             .map(report)

@@ -2,7 +2,7 @@
 
 use eth::Epoch;
 use reconfiguration::share_bundle::{Label, ShareBundle};
-use reconfiguration::{Body, Evidence, Id, Statement};
+use reconfiguration::{Body, Evidence, Id, SignedMessage};
 
 use super::disk::{NextDirectory, hash};
 use super::world::{Flaw, KEYS, Machine, World};
@@ -100,7 +100,7 @@ impl World {
     }
 
     /// The liar withholds the newest parcels and damages others. Now and then it reports an early end, also in the names of others.
-    fn lie(&mut self, liar: usize, lock: usize, offered: &mut Vec<ShareBundle>) -> Vec<Statement> {
+    fn lie(&mut self, liar: usize, lock: usize, offered: &mut Vec<ShareBundle>) -> Vec<SignedMessage> {
         offered.truncate(if self.is_quiet { 0 } else { self.random.below(offered.len() + 1) });
         if let Some(last) = offered.pop_if(|_| self.random.one_in(40)) {
             let damaged =
@@ -112,7 +112,7 @@ impl World {
             self.locks[lock].positions().filter(|(_, operator)| lies && (forges || *operator == liar));
         let body = Body::Changed { id: Id(hash(lock + 1)), last_epoch: Some(Epoch(1)) };
         named
-            .map(|(position, _)| Statement::sign(hash(lock), position, body.clone(), &KEYS[liar].0))
+            .map(|(position, _)| SignedMessage::sign(hash(lock), position, body.clone(), &KEYS[liar].0))
             .collect()
     }
 

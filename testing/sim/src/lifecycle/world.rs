@@ -10,7 +10,7 @@ use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, ValidatorIndex, Version};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::{Lifecycle, OwnLock, Remedy, SharesState};
 use reconfiguration::share_bundle::Generation;
-use reconfiguration::{Ends, Id, LockSummary, Statement};
+use reconfiguration::{Ends, Id, LockSummary, SignedMessage};
 
 use super::disk::{Disk, hash};
 use super::homes::Homes;
@@ -153,7 +153,7 @@ pub(super) struct GivenUp {
     pub(super) id: Id,
     pub(super) lock: usize,
     pub(super) last_epoch: Epoch,
-    pub(super) reports: Vec<Statement>,
+    pub(super) reports: Vec<SignedMessage>,
 }
 
 pub(super) struct World {

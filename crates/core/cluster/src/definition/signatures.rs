@@ -3,7 +3,7 @@
 use eth::{Address, Root};
 
 use super::{Definition, OperatorEntry};
-use crate::eip712::Statement;
+use crate::eip712::TypedMessage;
 use crate::{Error, FormatVersion, Network, NodeKey, WalletSignature};
 
 /// A signature that a definition must have: the expected signer, the signed statement, and the signature found.
@@ -14,7 +14,7 @@ pub struct WalletClaim<'a> {
     /// The wallet that must sign. `None` if the definition names no wallet, which is an error.
     pub wallet: Option<Address>,
     /// The statement to sign.
-    pub statement: Statement<'a>,
+    pub message: TypedMessage<'a>,
     /// The signature in the file; empty if the wallet has not signed yet.
     pub signature: &'a [u8],
 }
@@ -23,7 +23,7 @@ impl WalletClaim<'_> {
     /// Whether the wallet's own key made the signature. Only the contract of a smart-contract wallet can verify that
     /// wallet's signatures.
     pub fn is_by_key(&self, chain_id: u64) -> bool {
-        let is_by = |wallet| self.statement.is_signed_by(wallet, chain_id, self.signature);
+        let is_by = |wallet| self.message.is_signed_by(wallet, chain_id, self.signature);
         self.wallet.is_some_and(is_by)
     }
 }
@@ -69,7 +69,7 @@ impl Definition {
             claims.push(WalletClaim {
                 what: WalletSignature::Creator,
                 wallet: self.creator.address.address(),
-                statement: Statement::CreatorConfig(self.config_hash),
+                message: TypedMessage::CreatorConfig(self.config_hash),
                 signature: &self.creator.config_signature,
             });
         }
@@ -98,7 +98,7 @@ impl Definition {
         let claims = self.wallet_claims();
         let own = claims.iter().filter(|claim| claim.wallet == Some(address));
         let signed: Vec<_> =
-            own.map(|claim| (claim.what, claim.statement.sign(network.chain_id, wallet))).collect();
+            own.map(|claim| (claim.what, claim.message.sign(network.chain_id, wallet))).collect();
         signed.iter().for_each(|(what, signature)| self.put_signature(*what, signature.to_vec()));
         signed.into_iter().map(|(what, _)| what).collect()
     }
@@ -138,11 +138,11 @@ impl Definition {
         Definition { definition_hash: Root::ZERO, ..definition }
     }
 
-    fn operator_statement(&self) -> Statement<'static> {
+    fn operator_message(&self) -> TypedMessage<'static> {
         if self.version <= FormatVersion::V1_3 {
-            Statement::LegacyConfig(self.config_hash)
+            TypedMessage::LegacyConfig(self.config_hash)
         } else {
-            Statement::OperatorConfig(self.config_hash)
+            TypedMessage::OperatorConfig(self.config_hash)
         }
     }
 
@@ -151,13 +151,13 @@ impl Definition {
         let config = WalletClaim {
             what: WalletSignature::OperatorConfig(position),
             wallet,
-            statement: self.operator_statement(),
+            message: self.operator_message(),
             signature: &operator.config_signature,
         };
         let enr = WalletClaim {
             what: WalletSignature::OperatorEnr(position),
             wallet,
-            statement: Statement::Enr(&operator.enr),
+            message: TypedMessage::Enr(&operator.enr),
             signature: &operator.enr_signature,
         };
         [config, enr]

@@ -1,6 +1,8 @@
 //! Signatures of operators' and creators' wallets.
 
-use cluster::{AddressText, Definition, Error, FormatVersion, Network, NodeKey, Statement, WalletSignature};
+use cluster::{
+    AddressText, Definition, Error, FormatVersion, Network, NodeKey, TypedMessage, WalletSignature,
+};
 use eth::{Address, Root};
 
 use crate::sample;
@@ -98,12 +100,12 @@ fn a_creator_may_sign_for_operators_without_wallets() {
 
 #[test]
 fn signatures_hold_on_one_chain_only() {
-    let statement = Statement::OperatorConfig(Root([7; 32]));
+    let message = TypedMessage::OperatorConfig(Root([7; 32]));
     let address = wallet(1).public_key().address();
-    let signature = statement.sign(1, &wallet(1));
-    assert!(statement.is_signed_by(address, 1, &signature));
-    assert!(!statement.is_signed_by(address, 5, &signature));
-    assert!(!Statement::CreatorConfig(Root([7; 32])).is_signed_by(address, 1, &signature));
+    let signature = message.sign(1, &wallet(1));
+    assert!(message.is_signed_by(address, 1, &signature));
+    assert!(!message.is_signed_by(address, 5, &signature));
+    assert!(!TypedMessage::CreatorConfig(Root([7; 32])).is_signed_by(address, 1, &signature));
 }
 
 #[test]
@@ -117,13 +119,13 @@ fn signatures_for_an_unknown_network_are_refused() {
 #[test]
 fn digests_are_frozen() {
     let root = Root([0xab; 32]);
-    let statements = [
-        Statement::CreatorConfig(root),
-        Statement::OperatorConfig(root),
-        Statement::LegacyConfig(root),
-        Statement::Enr("enr:-x"),
+    let messages = [
+        TypedMessage::CreatorConfig(root),
+        TypedMessage::OperatorConfig(root),
+        TypedMessage::LegacyConfig(root),
+        TypedMessage::Enr("enr:-x"),
     ];
-    let digests = statements.map(|statement| const_hex::encode(statement.digest(560_048)));
+    let digests = messages.map(|message| const_hex::encode(message.digest(560_048)));
     assert_eq!(
         digests,
         [
@@ -138,7 +140,7 @@ fn digests_are_frozen() {
 /// What wallets are shown: the digest above is that of this document.
 #[test]
 fn documents_for_wallets_are_frozen() {
-    let config = Statement::OperatorConfig(Root([0xab; 32])).typed_data(560_048);
+    let config = TypedMessage::OperatorConfig(Root([0xab; 32])).typed_data(560_048);
     let expected = format!(
         r#"{{"domain":{{"chainId":560048,"name":"Obol","version":"1"}},"message":{{"operator_config_hash":"0x{}"}},"#,
         "ab".repeat(32)
@@ -250,13 +252,13 @@ fn wallets_sign_what_they_are_shown() {
     let expected = "be609aee343fb3c4b28e1df9e632fca64fcfaede20f02e86244efddf30957bd2";
     assert_eq!(wallet_software::digest(&mail), expected, "EIP-712, example");
     let root = Root([0xab; 32]);
-    for statement in [
-        Statement::CreatorConfig(root),
-        Statement::OperatorConfig(root),
-        Statement::LegacyConfig(root),
-        Statement::Enr("enr:-x"),
+    for message in [
+        TypedMessage::CreatorConfig(root),
+        TypedMessage::OperatorConfig(root),
+        TypedMessage::LegacyConfig(root),
+        TypedMessage::Enr("enr:-x"),
     ] {
-        let shown = serde_json::from_str(&statement.typed_data(560_048)).expect("JSON");
-        assert_eq!(wallet_software::digest(&shown), const_hex::encode(statement.digest(560_048)));
+        let shown = serde_json::from_str(&message.typed_data(560_048)).expect("JSON");
+        assert_eq!(wallet_software::digest(&shown), const_hex::encode(message.digest(560_048)));
     }
 }

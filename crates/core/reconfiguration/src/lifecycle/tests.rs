@@ -6,7 +6,7 @@ use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, ValidatorIndex, Version, 
 use super::*;
 use crate::node_state::{Markers, NodeState};
 use crate::share_bundle::{Generation, Label, RecoveryKey, RecoveryKeys, recipients_hash};
-use crate::{Body, Content, Ends, Evidence, Id, LockSummary, Statement, Suggestion};
+use crate::{Body, Content, Ends, Evidence, Id, LockSummary, SignedMessage, Suggestion};
 
 const SLOT_NS: i64 = 12_000_000_000;
 const SWITCH: Action = Action::Keys(KeyAction::Switch);
@@ -110,7 +110,7 @@ impl Node {
 
     fn learn_end(&mut self, last_epoch: Option<Epoch>) {
         let report = |at| {
-            Statement::sign(
+            SignedMessage::sign(
                 Root([1; 32]),
                 PeerIndex(at),
                 Body::Changed { id: Id(Root::ZERO), last_epoch },
@@ -387,7 +387,7 @@ fn a_promise_without_a_lock_gets_its_remedy_eight_epochs_before_the_stop() {
 /// The proof that operator 1 has had these operators removed after epoch 9.
 fn removal_of(leaving: Vec<u8>) -> Evidence {
     let content = Content::RemoveOperators { leaving, helping: Vec::new(), threshold: None };
-    let sign = |at, body| Statement::sign(Root([1; 32]), PeerIndex(at), body, &key(at));
+    let sign = |at, body| SignedMessage::sign(Root([1; 32]), PeerIndex(at), body, &key(at));
     let suggestion = sign(1, Body::Suggestion(Suggestion { created: 0, expires: 1, content }));
     let report = |at| sign(at, Body::Changed { id: suggestion.id(), last_epoch: Some(Epoch(9)) });
     Evidence { reports: vec![report(1), report(2)], removals: vec![suggestion] }

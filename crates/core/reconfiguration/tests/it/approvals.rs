@@ -141,12 +141,12 @@ fn an_operator_leaves_on_the_word_of_more_operators_than_may_lie() {
     assert_eq!(scene.pools[3].take(lie.clone(), NOW), Err(Rejection::Misplaced));
     assert_eq!(scene.pools[3].approve(id, NOW), Err(Rejection::NotAsked));
     scene.approve(&[0, 1, 2], id);
-    for (statement, due) in [
+    for (message, due) in [
         (lie, vec![]),
         (changed(&scene, 1, 20), vec![]),
         (changed(&scene, 2, 20), vec![Action::Leave(Epoch(20))]),
     ] {
-        scene.pools[3].take(statement, NOW).expect("it is signed");
+        scene.pools[3].take(message, NOW).expect("it is signed");
         assert_eq!(scene.pools[3].actions(NOW), due);
     }
 }

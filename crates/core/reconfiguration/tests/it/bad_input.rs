@@ -4,7 +4,7 @@ use eth::{Address, Root, SignatureBytes};
 use qbft::PeerIndex;
 use reconfiguration::limits::{LIFETIME_S, NEW_VALIDATORS, PER_AUTHOR};
 use reconfiguration::{
-    Body, Content, NewValidators, Newcomer, Question, Rejection, State, Statement, Suggestion,
+    Body, Content, NewValidators, Newcomer, Question, Rejection, SignedMessage, State, Suggestion,
 };
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
@@ -17,18 +17,18 @@ fn suggestion(content: Content) -> Body {
 fn a_statement_holds_only_for_its_lock_its_operator_and_its_content() {
     let mut scene = Scene::new();
     let good = scene.signed(1, suggestion(exit()));
-    let previous = Statement::sign(Root([7; 32]), PeerIndex(1), suggestion(exit()), &scene.keys[1]);
-    let changed = |mut statement: Statement, change: &dyn Fn(&mut Statement)| {
-        change(&mut statement);
-        statement
+    let previous = SignedMessage::sign(Root([7; 32]), PeerIndex(1), suggestion(exit()), &scene.keys[1]);
+    let changed = |mut message: SignedMessage, change: &dyn Fn(&mut SignedMessage)| {
+        change(&mut message);
+        message
     };
     let lock = scene.lock.lock_hash;
     for forged in [
         previous.clone(),
-        changed(previous, &|statement| statement.lock = lock),
-        changed(good.clone(), &|statement| statement.operator = 2),
-        changed(good.clone(), &|statement| statement.operator = 200),
-        changed(good.clone(), &|statement| statement.body = suggestion(fees(5, &[0]))),
+        changed(previous, &|message| message.lock = lock),
+        changed(good.clone(), &|message| message.operator = 2),
+        changed(good.clone(), &|message| message.operator = 200),
+        changed(good.clone(), &|message| message.body = suggestion(fees(5, &[0]))),
     ] {
         assert_eq!(scene.pools[0].take(forged, NOW), Err(Rejection::Forged));
     }
@@ -39,23 +39,23 @@ fn a_statement_holds_only_for_its_lock_its_operator_and_its_content() {
 fn approvals_of_different_contents_of_one_author_do_not_add_up() {
     let mut scene = Scene::new();
     let shown = [fees(5, &[0]), fees(6, &[0])].map(|content| scene.signed(3, suggestion(content)));
-    for (node, statement) in shown.iter().enumerate() {
-        scene.pools[node].take(statement.clone(), NOW).expect("it is valid");
-        scene.pools[node].approve(statement.id(), NOW).expect("it waits");
-        let approval = scene.signed(3, Body::Approval(statement.id()));
+    for (node, message) in shown.iter().enumerate() {
+        scene.pools[node].take(message.clone(), NOW).expect("it is valid");
+        scene.pools[node].approve(message.id(), NOW).expect("it waits");
+        let approval = scene.signed(3, Body::Approval(message.id()));
         scene.pools[node].take(approval, NOW).expect("it is valid");
     }
     scene.spread();
-    assert_eq!(shown.map(|statement| scene.state(2, statement.id())), [State::Open; 2]);
+    assert_eq!(shown.map(|message| scene.state(2, message.id())), [State::Open; 2]);
 }
 
 #[test]
 fn a_flood_fills_only_its_authors_room() {
     let mut scene = Scene::new();
     for number in 1..=200 {
-        let (statement, node) = (scene.signed(3, suggestion(fees(number, &[0]))), usize::from(number % 2));
+        let (message, node) = (scene.signed(3, suggestion(fees(number, &[0]))), usize::from(number % 2));
         let expected = if usize::from(number) <= 2 * PER_AUTHOR { Ok(true) } else { Err(Rejection::TooMany) };
-        assert_eq!(scene.pools[node].take(statement, NOW), expected);
+        assert_eq!(scene.pools[node].take(message, NOW), expected);
     }
     let honest = scene.pools[1].suggest(exit(), NOW + 1, 60).expect("its room is free");
     assert_eq!(Question::of(&scene.pools[0]).answer(&scene.pools[1]), [&honest]);
@@ -71,7 +71,7 @@ fn signatures_are_not_kept_before_the_approvals_or_in_another_number() {
     assert_eq!(scene.pools[0].take(one.clone(), NOW), Err(Rejection::Misplaced));
     scene.approve(&[1, 2, 3], id);
     assert_eq!(
-        [two, one].map(|statement| scene.pools[0].take(statement, NOW)),
+        [two, one].map(|message| scene.pools[0].take(message, NOW)),
         [Err(Rejection::Misplaced), Ok(true)]
     );
 }
@@ -109,12 +109,12 @@ fn an_impossible_change_or_time_is_refused() {
         Content::RemoveOperators { leaving: vec![3], helping: vec![], threshold: Some(1) },
         Content::RemoveOperators { leaving: vec![0, 1, 2, 3], helping: vec![0, 1, 2], threshold: None },
     ] {
-        let statement = scene.signed(3, suggestion(content.clone()));
-        assert!(matches!(scene.pools[0].take(statement, NOW), Err(Rejection::Impossible(_))), "{content:?}");
+        let message = scene.signed(3, suggestion(content.clone()));
+        assert!(matches!(scene.pools[0].take(message, NOW), Err(Rejection::Impossible(_))), "{content:?}");
     }
     for (created, expires) in [(NOW + 3_600, NOW + 7_200), (NOW, NOW), (NOW, NOW + LIFETIME_S + 1), (NOW, 0)]
     {
-        let statement = scene.signed(3, Body::Suggestion(Suggestion { created, expires, content: exit() }));
-        assert_eq!(scene.pools[0].take(statement, NOW), Err(Rejection::Time));
+        let message = scene.signed(3, Body::Suggestion(Suggestion { created, expires, content: exit() }));
+        assert_eq!(scene.pools[0].take(message, NOW), Err(Rejection::Time));
     }
 }

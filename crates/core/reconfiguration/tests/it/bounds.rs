@@ -5,7 +5,7 @@ use qbft::PeerIndex;
 use reconfiguration::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
 use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 use reconfiguration::{
-    Body, Content, End, Ends, Id, NewValidators, Question, Rejection, Statement, Suggestion,
+    Body, Content, End, Ends, Id, NewValidators, Question, Rejection, SignedMessage, Suggestion,
 };
 
 use crate::ends::{key, lock};
@@ -17,7 +17,7 @@ fn around(limit: usize) -> [usize; 4] {
     [limit - 1, limit, limit + 1, 3 * limit]
 }
 
-fn suggestion(scene: &Scene, author: u8, number: usize, created: u64) -> Statement {
+fn suggestion(scene: &Scene, author: u8, number: usize, created: u64) -> SignedMessage {
     let content = fees(number as u8 + 1, &[0]);
     scene.signed(author, Body::Suggestion(Suggestion { created, expires: created + 60, content }))
 }
@@ -60,9 +60,9 @@ fn an_authors_room_keeps_its_first_suggestions_and_is_free_again_when_they_are_f
         for now in [NOW, NOW + 60 + AFTER_EXPIRY_S] {
             scene.pools[0].sweep(now);
             for number in 0..count {
-                let statement = suggestion(&scene, 3, number, now);
+                let message = suggestion(&scene, 3, number, now);
                 let expected = if number < PER_AUTHOR { Ok(true) } else { Err(Rejection::TooMany) };
-                assert_eq!(scene.pools[0].take(statement, now), expected, "{number} of {count}");
+                assert_eq!(scene.pools[0].take(message, now), expected, "{number} of {count}");
             }
             assert_eq!(scene.pools[0].entries().len(), count.min(PER_AUTHOR));
         }
@@ -74,13 +74,13 @@ fn what_does_not_fit_into_one_answer_comes_with_the_next() {
     for count in [0, 1, ANSWER_STATEMENTS - 1, ANSWER_STATEMENTS, ANSWER_STATEMENTS + 1, 3 * PER_AUTHOR] {
         let mut scene = Scene::new();
         for number in 0..count {
-            let statement = suggestion(&scene, 1 + number as u8 % 3, number, NOW);
-            scene.pools[1].take(statement, NOW).expect("its author has room");
+            let message = suggestion(&scene, 1 + number as u8 % 3, number, NOW);
+            scene.pools[1].take(message, NOW).expect("its author has room");
         }
         let first = count.min(ANSWER_STATEMENTS);
         for expected in [first, count - first, 0] {
             let answer = Question::of(&scene.pools[0]).answer(&scene.pools[1]);
-            let answer: Vec<Statement> = answer.into_iter().cloned().collect();
+            let answer: Vec<SignedMessage> = answer.into_iter().cloned().collect();
             assert_eq!(answer.len(), expected, "of {count}");
             answer.into_iter().for_each(|one| assert_eq!(scene.pools[0].take(one, NOW), Ok(true)));
         }
@@ -117,7 +117,7 @@ fn of_any_number_of_locks_a_node_asks_about_the_latest_32_that_are_not_settled()
 fn a_report_beyond_the_512_of_one_message_counts_only_with_the_next_message() {
     let [first, second] = [0, 1].map(|operator| {
         let body = Body::Changed { id: END.id, last_epoch: END.last_epoch };
-        Statement::sign(Root([1; 32]), PeerIndex(operator), body, &key(operator))
+        SignedMessage::sign(Root([1; 32]), PeerIndex(operator), body, &key(operator))
     });
     for count in around(512) {
         let mut ends = Ends::open(lock(1, 1), key(3), b"");

@@ -3,7 +3,7 @@
 use cluster::NodeKey;
 use eth::{Epoch, Root};
 use qbft::PeerIndex;
-use reconfiguration::{Body, End, Ends, Id, LockSummary, Rejection, Statement};
+use reconfiguration::{Body, End, Ends, Id, LockSummary, Rejection, SignedMessage};
 
 const ID: Id = Id(Root([7; 32]));
 
@@ -16,14 +16,14 @@ pub(crate) fn lock(number: u8, shares: u8) -> LockSummary {
     LockSummary { hash: Root([number; 32]), shares: Root([shares; 32]), nodes }
 }
 
-fn report(lock: u8, operator: u8, signer: u8, last: u64) -> Statement {
+fn report(lock: u8, operator: u8, signer: u8, last: u64) -> SignedMessage {
     let body = Body::Changed { id: ID, last_epoch: Some(Epoch(last)) };
-    Statement::sign(Root([lock; 32]), PeerIndex(operator), body, &key(signer))
+    SignedMessage::sign(Root([lock; 32]), PeerIndex(operator), body, &key(signer))
 }
 
 #[test]
 fn only_two_operators_of_four_with_the_same_epoch_prove_an_end() {
-    let approval = Statement::sign(Root([1; 32]), PeerIndex(1), Body::Approval(ID), &key(1));
+    let approval = SignedMessage::sign(Root([1; 32]), PeerIndex(1), Body::Approval(ID), &key(1));
     for (second, taken, last) in [
         (report(1, 1, 1, 9), Ok(true), Some(Epoch(9))),
         (report(1, 1, 1, 8), Ok(true), None),

@@ -3,14 +3,14 @@
 use cluster::NodeKey;
 use eth::{Address, Epoch, Root, SignatureBytes};
 use qbft::PeerIndex;
-use reconfiguration::{Body, Content, NewValidators, Question, Statement, Suggestion};
+use reconfiguration::{Body, Content, NewValidators, Question, SignedMessage, Suggestion};
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 
 #[test]
 fn statements_never_change() {
     let key = NodeKey::from_bytes(&[3; 32]).expect("a key");
-    let signed = |body| Statement::sign(Root([7; 32]), PeerIndex(1), body, &key);
+    let signed = |body| SignedMessage::sign(Root([7; 32]), PeerIndex(1), body, &key);
     let suggested = [
         fees(5, &[0, 1]),
         exit(),
@@ -33,12 +33,12 @@ fn statements_never_change() {
         Body::Signatures { id, signatures: vec![SignatureBytes([1; 96])] },
         Body::Changed { id, last_epoch: Some(Epoch(20)) },
     ];
-    let all: Vec<Statement> = suggested.into_iter().chain(about.map(signed)).collect();
+    let all: Vec<SignedMessage> = suggested.into_iter().chain(about.map(signed)).collect();
     let written: Vec<String> =
         all.iter().map(|one| String::from_utf8(one.to_json()).expect("JSON is text")).collect();
     let sample: Vec<&str> = include_str!("statements.jsonl").lines().collect();
     assert_eq!(written, sample);
-    let read: Vec<Statement> =
+    let read: Vec<SignedMessage> =
         sample.iter().map(|line| serde_json::from_str(line).expect("a statement")).collect();
     assert_eq!(read, all);
 }

@@ -7,7 +7,7 @@ use eth::{Address, Epoch, ValidatorIndex};
 use qbft::PeerIndex;
 use reconfiguration::limits::USUAL_LIFETIME_S;
 use reconfiguration::{
-    Body, Content, Exiting, FeeGroup, Id, Newcomer, Question, State, Statement, SuggestionPool,
+    Body, Content, Exiting, FeeGroup, Id, Newcomer, Question, SignedMessage, State, SuggestionPool,
 };
 
 pub(crate) const NOW: u64 = 1_800_000_000;
@@ -53,15 +53,15 @@ impl Scene {
         let nodes = self.pools.len();
         for (asking, asked) in (0..nodes).flat_map(|asking| (0..nodes).map(move |asked| (asking, asked))) {
             let question = Question::of(&self.pools[asking]);
-            for statement in question.answer(&self.pools[asked]).into_iter().cloned().collect::<Vec<_>>() {
-                self.pools[asking].take(statement, NOW).expect("an honest node sends what can be taken");
+            for message in question.answer(&self.pools[asked]).into_iter().cloned().collect::<Vec<_>>() {
+                self.pools[asking].take(message, NOW).expect("an honest node sends what can be taken");
             }
         }
     }
 
     /// A statement that an operator signs past its board.
-    pub(crate) fn signed(&self, operator: u8, body: Body) -> Statement {
-        Statement::sign(self.lock.lock_hash, PeerIndex(operator), body, &self.keys[usize::from(operator)])
+    pub(crate) fn signed(&self, operator: u8, body: Body) -> SignedMessage {
+        SignedMessage::sign(self.lock.lock_hash, PeerIndex(operator), body, &self.keys[usize::from(operator)])
     }
 
     pub(crate) fn state(&self, node: usize, id: Id) -> State {

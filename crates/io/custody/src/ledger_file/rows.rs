@@ -66,8 +66,8 @@ impl SqliteStore {
     /// Reads each validator with its *floor*, the lower bound below which nothing is signed. Adds each row to `digest`.
     fn read_validators(&self, digest: &mut Digest) -> rusqlite::Result<BTreeMap<GroupKey, Validator>> {
         let query = "SELECT id, group_key, floor_source, floor_target, floor_slot FROM validators";
-        let mut statement = self.connection.prepare(query)?;
-        let mut rows = statement.query([])?;
+        let mut message = self.connection.prepare(query)?;
+        let mut rows = message.query([])?;
         let mut validators = BTreeMap::new();
         while let Some(row) = rows.next()? {
             let key = GroupKey(PublicKeyBytes(row.get(1)?));
@@ -86,8 +86,8 @@ impl SqliteStore {
     ) -> rusqlite::Result<Vec<(GroupKey, Record)>> {
         let query =
             "SELECT id, validator, source_epoch, target_epoch, signing_root FROM attestations ORDER BY id";
-        let mut statement = self.connection.prepare(query)?;
-        let mut rows = statement.query([])?;
+        let mut message = self.connection.prepare(query)?;
+        let mut rows = message.query([])?;
         let mut records = vec![];
         while let Some(row) = rows.next()? {
             let id = row.get(0)?;
@@ -112,8 +112,8 @@ impl SqliteStore {
         key_of: &BTreeMap<i64, GroupKey>,
     ) -> rusqlite::Result<Vec<(GroupKey, Record)>> {
         let query = "SELECT id, validator, slot, signing_root FROM blocks ORDER BY id";
-        let mut statement = self.connection.prepare(query)?;
-        let mut rows = statement.query([])?;
+        let mut message = self.connection.prepare(query)?;
+        let mut rows = message.query([])?;
         let mut records = vec![];
         while let Some(row) = rows.next()? {
             let id = row.get(0)?;

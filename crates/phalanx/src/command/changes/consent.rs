@@ -13,7 +13,7 @@ use diagnosis::lido;
 use error_help::Explanation;
 use eth::{SignatureBytes, Spec, ValidatorRegistration};
 use reconfiguration::exit_record::Holder;
-use reconfiguration::{Content, Entry, NewValidators, Statement};
+use reconfiguration::{Content, Entry, NewValidators, SignedMessage};
 use setup::suggestion::warnings::{conflicts, signed_exits};
 use signer::ShareSigner;
 use staking::burn;
@@ -63,7 +63,7 @@ pub(in crate::command) struct CheckedSuggestion<'a> {
     pub(super) pending_changes: PendingChanges<'a>,
     pub(super) entry: Entry,
     /// The suggestion's signed statement, if the suggestion is new and not yet stored.
-    pub(super) new: Option<Statement>,
+    pub(super) new: Option<SignedMessage>,
     pub(super) checked: CheckedChange,
 }
 
@@ -367,7 +367,7 @@ impl CheckedChange {
     pub(super) fn approve(
         self,
         pending_changes: &mut PendingChanges<'_>,
-        (entry, new_suggestion): (&Entry, Option<Statement>),
+        (entry, new_suggestion): (&Entry, Option<SignedMessage>),
         answers: FlagAnswers<'_>,
     ) -> anyhow::Result<()> {
         let will_ask = !answers.yes;
@@ -407,7 +407,7 @@ impl CheckedChange {
         &self,
         pending_changes: &mut PendingChanges<'_>,
         entry: &Entry,
-        new_suggestion: Option<Statement>,
+        new_suggestion: Option<SignedMessage>,
     ) -> anyhow::Result<()> {
         let needs_our_approval = entry.needed.operators.contains(&pending_changes.pool().me());
         let signatures = self.sign(pending_changes, entry.content())?;

@@ -35,7 +35,7 @@ pub(crate) fn typed_data(arguments: &ClusterTypedData) -> anyhow::Result<ExitCod
     let claims = definition.wallet_claims();
     let mut documents: Vec<String> = Vec::new();
     for claim in &claims {
-        let document = claim.statement.typed_data(network.chain_id);
+        let document = claim.message.typed_data(network.chain_id);
         let is_wanted = arguments.address.is_none() || claim.wallet == arguments.address;
         // All operators sign the same configuration.
         if is_wanted && !documents.contains(&document) {

@@ -38,7 +38,7 @@ impl WalletVerifier {
             return Ok(!claim.signature.is_empty());
         }
         let Some(node) = &self.contracts else { return Ok(false) };
-        let digest = claim.statement.digest(self.network.chain_id);
+        let digest = claim.message.digest(self.network.chain_id);
         Ok(node.is_signed_by_contract(wallet, &digest, claim.signature).await?)
     }
 

@@ -8,7 +8,7 @@ use net::joining::{self, QuestionLimits};
 use qbft::PeerIndex;
 use reconfiguration::builders::{BuilderReport, PeerReports};
 use reconfiguration::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUESTION_BYTES};
-use reconfiguration::{Question, Rejection, Statement, SuggestionPool};
+use reconfiguration::{Question, Rejection, SignedMessage, SuggestionPool};
 use store::changes::StoredPool;
 use store::clock::unix_now;
 use tokio::sync::mpsc;
@@ -32,7 +32,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
     Asked(joining::Question),
-    Answered(PeerIndex, Option<Vec<Statement>>),
+    Answered(PeerIndex, Option<Vec<SignedMessage>>),
 }
 
 pub(super) struct Exchange {
@@ -108,8 +108,8 @@ impl Exchange {
             self.peers.entry(request.from).and_modify(|peer| peer.interval = MIN_INTERVAL);
         }
         self.builder_reports.note(request.from, question.builders.clone());
-        let missing_statements = question.answer(pool);
-        let response = serde_json::to_vec(&missing_statements).expect("statements always make JSON");
+        let missing_messages = question.answer(pool);
+        let response = serde_json::to_vec(&missing_messages).expect("statements always make JSON");
         request.answer(response);
     }
 
@@ -117,7 +117,7 @@ impl Exchange {
     fn store_answer(
         &mut self,
         from: PeerIndex,
-        answer: Option<Vec<Statement>>,
+        answer: Option<Vec<SignedMessage>>,
         stored: &mut StoredPool,
     ) -> Result<(), store::Error> {
         if let Some(peer) = self.peers.get_mut(&from) {
@@ -127,9 +127,9 @@ impl Exchange {
                 peer.interval = peer.interval.min(RETRY_DELAY);
             }
         }
-        for statement in answer.into_iter().flatten().take(ANSWER_STATEMENTS) {
-            match stored.pool.take(statement.clone(), unix_now()) {
-                Ok(true) => stored.store(&statement)?,
+        for message in answer.into_iter().flatten().take(ANSWER_STATEMENTS) {
+            match stored.pool.take(message.clone(), unix_now()) {
+                Ok(true) => stored.store(&message)?,
                 Ok(false) => {}
                 Err(why) => {
                     tracing::debug!(topic = "change", peer = %from, %why, "Rejected a peer's message about a suggested cluster change");
@@ -181,13 +181,13 @@ impl Exchange {
         let request = serde_json::to_vec(question).expect("a list always makes JSON");
         self.asking.spawn(async move {
             let response = host.ask(peer, &request).await.ok();
-            Event::Answered(peer, response.and_then(|json| parse_statements(&json)))
+            Event::Answered(peer, response.and_then(|json| parse_messages(&json)))
         });
     }
 }
 
 /// Parses the statements of an answer. Skips any statement that cannot be parsed, because it may come from a later release.
-fn parse_statements(answer: &[u8]) -> Option<Vec<Statement>> {
+fn parse_messages(answer: &[u8]) -> Option<Vec<SignedMessage>> {
     let items: Vec<&serde_json::value::RawValue> = serde_json::from_slice(answer).ok()?;
     let parsed =
         items.into_iter().take(ANSWER_STATEMENTS).filter_map(|item| serde_json::from_str(item.get()).ok());

@@ -79,7 +79,7 @@ pub(crate) fn write(place: &Path, cluster: &NewCluster) -> Vec<PathBuf> {
         let mut stored =
             StoredPool::open(&data, Arc::new(cluster.lock.clone()), node.key.clone(), unix_now())
                 .expect("a board");
-        let harmless = reconfiguration::Statement::sign(
+        let harmless = reconfiguration::SignedMessage::sign(
             cluster.lock.lock_hash,
             qbft::PeerIndex(position as u8),
             reconfiguration::Body::Approval(reconfiguration::Id(eth::Root([5; 32]))),

@@ -15,7 +15,7 @@ use fixtures::{cluster, registration, signed, spec};
 use qbft::PeerIndex;
 use reconfiguration::exit_record::{ExitRecord, Holder};
 use reconfiguration::share_bundle::{Generation, Label, ShareBundle};
-use reconfiguration::{Body, Content, Id, Statement, Suggestion};
+use reconfiguration::{Body, Content, Id, SignedMessage, Suggestion};
 use signer::KeyTable;
 use slashing::Ledger;
 use store::builder_requests::BuilderRequestStore;
@@ -191,9 +191,9 @@ pub(super) fn open_pool(scene: &Scene) -> Change<'_> {
         let created = unix_now();
         let content = Content::Builders(BuilderList { timestamp: number.into(), builders: Vec::new() });
         let body = Body::Suggestion(Suggestion { created, expires: created + 3_600, content });
-        let statement = Statement::sign(lock().lock_hash, PeerIndex(0), body, &CLUSTER.nodes[0].key);
-        assert_eq!(stored.pool.take(statement.clone(), created), Ok(true));
-        stored.store(&statement).expect("it is stored");
+        let message = SignedMessage::sign(lock().lock_hash, PeerIndex(0), body, &CLUSTER.nodes[0].key);
+        assert_eq!(stored.pool.take(message.clone(), created), Ok(true));
+        stored.store(&message).expect("it is stored");
     })
 }
 

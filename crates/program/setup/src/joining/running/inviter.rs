@@ -302,6 +302,6 @@ fn admit(
             "another node has already used this invitation. Tell the operator who sent it".to_owned(),
         );
     }
-    let statements = stored.pool.entry(id).into_iter().flat_map(Entry::statements).cloned().collect();
-    Ok(Some(JoinAnswer { statements, ..JoinAnswer::default() }))
+    let messages = stored.pool.entry(id).into_iter().flat_map(Entry::messages).cloned().collect();
+    Ok(Some(JoinAnswer { messages, ..JoinAnswer::default() }))
 }

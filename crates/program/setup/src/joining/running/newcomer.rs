@@ -13,7 +13,7 @@ use net::joining::{Host, Unanswered};
 use net::{HostConfig, PeerAddress, PeerConfig, RelaySource, Subprotocol, peers};
 use qbft::PeerIndex;
 use reconfiguration::exit_record::ExitRecord;
-use reconfiguration::{Entry, Kind, State, Statement, SuggestionPool};
+use reconfiguration::{Entry, Kind, SignedMessage, State, SuggestionPool};
 use serde::{Deserialize, Serialize};
 use store::clock::unix_now;
 use store::{cluster_files, directory, exit_record, fees, names};
@@ -47,7 +47,8 @@ pub struct Newcomer {
 struct Saved {
     invitation: String,
     /// The suggestion, and then all that was said about it.
-    statements: Vec<Statement>,
+    #[serde(rename = "statements")]
+    messages: Vec<SignedMessage>,
     /// Addresses, each with the position of its operator.
     peers: Vec<(u8, String)>,
     /// Whether this operator has confirmed that suggestion.
@@ -135,9 +136,9 @@ impl Newcomer {
         let mut pool = SuggestionPool::of_newcomer(Arc::new(lock), self.key.clone())
             .map_err(|error| failed(error.to_string()))?;
         // It is kept whatever its age, so that the operator hears why it has ended.
-        pool.set_ceremony(self.saved.statements.first().map(Statement::id));
-        for statement in &self.saved.statements {
-            pool.take(statement.clone(), unix_now())
+        pool.set_ceremony(self.saved.messages.first().map(SignedMessage::id));
+        for message in &self.saved.messages {
+            pool.take(message.clone(), unix_now())
                 .map_err(|why| self.end(&format!("the saved suggestion is corrupt: {why}")))?;
         }
         let me = places::of_this_node(&self.key, connection);
@@ -386,15 +387,15 @@ impl Admission {
         PeerIndex(share.map_or(u8::MAX, |share| share.number() - 1))
     }
 
-    fn take(&mut self, JoinAnswer { statements, peers, refused, .. }: JoinAnswer) -> Result<(), Error> {
+    fn take(&mut self, JoinAnswer { messages, peers, refused, .. }: JoinAnswer) -> Result<(), Error> {
         if let Some(why) = refused {
             return Err(self.end(&cluster::text::shown(&why)));
         }
         let mut pool = self.pool.clone();
         let mut saved = Saved { peers, ..self.newcomer.saved.clone() };
-        for statement in statements {
-            match pool.take(statement.clone(), unix_now()) {
-                Ok(true) => saved.statements.push(statement),
+        for message in messages {
+            match pool.take(message.clone(), unix_now()) {
+                Ok(true) => saved.messages.push(message),
                 Ok(false) => {}
                 Err(reconfiguration::Rejection::Time) => {
                     return Err(failed(

@@ -3,7 +3,7 @@
 use cluster::NodePublicKey;
 use net::joining::QuestionLimits;
 use qbft::PeerIndex;
-use reconfiguration::Statement;
+use reconfiguration::SignedMessage;
 use serde::{Deserialize, Serialize};
 
 use crate::joining::message::Member;
@@ -46,7 +46,8 @@ pub(super) enum Request {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct JoinAnswer {
     /// The suggestion, and then all that was said about it.
-    pub(super) statements: Vec<Statement>,
+    #[serde(rename = "statements")]
+    pub(super) messages: Vec<SignedMessage>,
     /// Addresses, each with the position of its operator.
     pub(super) peers: Vec<(u8, String)>,
     /// Why this node cannot join.

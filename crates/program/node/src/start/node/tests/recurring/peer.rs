@@ -9,7 +9,7 @@ use net::joining::{self, QuestionLimits};
 use net::peers::PeerAddress;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
-use reconfiguration::{Body, Content, Statement, Suggestion};
+use reconfiguration::{Body, Content, SignedMessage, Suggestion};
 use store::cluster_files::Membership;
 
 use crate::Config;
@@ -99,6 +99,6 @@ impl Peer {
 fn response_with_update(lock_hash: Root, key: &NodeKey, number: u64) -> Vec<u8> {
     let created = store::clock::unix_now();
     let suggestion = Suggestion { created, expires: created + 3_600 + number, content: Content::NewShares };
-    let statement = Statement::sign(lock_hash, ME, Body::Suggestion(suggestion), key);
-    serde_json::to_vec(&[statement]).expect("statements always make JSON")
+    let message = SignedMessage::sign(lock_hash, ME, Body::Suggestion(suggestion), key);
+    serde_json::to_vec(&[message]).expect("statements always make JSON")
 }

@@ -88,7 +88,7 @@ pub enum Kind {
 /// A signed statement. Its JSON is the same on the wire and on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Statement {
+pub struct SignedMessage {
     /// The hash of the cluster lock that the statement applies to.
     pub lock: Root,
     /// The signing operator's position in the lock.
@@ -99,11 +99,11 @@ pub struct Statement {
     signature: Vec<u8>,
 }
 
-impl Statement {
+impl SignedMessage {
     /// Signs a statement without checking any rule. Use [`SuggestionPool`](crate::SuggestionPool) to make only the statements that the rules allow.
-    pub fn sign(lock: Root, operator: PeerIndex, body: Body, key: &NodeKey) -> Statement {
-        let unsigned = Statement { lock, operator: operator.0, body, signature: Vec::new() };
-        Statement { signature: key.sign(&unsigned.digest()).to_vec(), ..unsigned }
+    pub fn sign(lock: Root, operator: PeerIndex, body: Body, key: &NodeKey) -> SignedMessage {
+        let unsigned = SignedMessage { lock, operator: operator.0, body, signature: Vec::new() };
+        SignedMessage { signature: key.sign(&unsigned.digest()).to_vec(), ..unsigned }
     }
 
     /// Returns the ID of the suggestion that the statement is about.
