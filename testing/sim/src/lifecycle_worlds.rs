@@ -37,7 +37,7 @@ pub(crate) fn sweep(range: &Range) -> bool {
         sum(|counts| counts.restores),
         sum(|counts| counts.snapshots),
         sum(|counts| counts.share_bundles),
-        sum(|counts| counts.ends),
+        sum(|counts| counts.replacements),
         sum(|counts| counts.deletions),
         sum(|counts| counts.kills),
         sum(|counts| counts.slashings),

@@ -32,21 +32,21 @@ pub mod switch;
 
 mod backup_need;
 mod content;
-mod end;
 mod entry;
 mod exchange;
 mod in_effect;
 mod message;
 mod pool;
 mod rejection;
+mod replacement;
 mod words;
 
 pub use backup_need::BackupNeed;
 pub use content::{Content, Exiting, FeeGroup, Needed, NewValidators, Newcomer};
-pub use end::{End, Ends, Evidence, LockSummary, SharesTag};
 pub use entry::{Entry, State};
 pub use exchange::Question;
 pub use in_effect::InEffect;
 pub use message::{Body, Id, Kind, SignedMessage, Suggestion};
 pub use pool::{Action, SuggestionPool};
 pub use rejection::Rejection;
+pub use replacement::{Evidence, LockSummary, Replacement, ReplacementProofs, SharesTag};

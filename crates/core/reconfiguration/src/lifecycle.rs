@@ -28,8 +28,8 @@ pub use self::assessment::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, Restored
 pub use self::facts::{Disk, Exit, Facts, Next, Operator, OwnLock, StoredBrake};
 pub use self::shares::{Remedy, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
-use crate::end::SharesTag;
 use crate::node_state::Phase;
+use crate::replacement::SharesTag;
 use crate::switch::{self, MAX_POSTPONEMENTS};
 
 /// The delay before the node tells its operator that peers have other key shares, in milliseconds. The peers must keep reporting those
@@ -131,7 +131,7 @@ impl Lifecycle {
     /// The last epoch has two sources. One is the operators' proof that the shares were replaced. The other is the next cluster lock, if it
     /// was recovered from a backup or a peer. The ledger is told only when a source gives a new value.
     fn expire_replaced_shares(&mut self, facts: &Facts<'_>, step: &mut Step) {
-        let proven_expiry = facts.ends.last_epoch();
+        let proven_expiry = facts.proofs.last_epoch();
         if let Some(last_epoch) = proven_expiry
             && proven_expiry != self.sent_proven_expiry
         {
@@ -180,7 +180,7 @@ impl Lifecycle {
         if let Some(peer_shares) = differing_shares(operator, facts.disk) {
             // `facts.ends` lists this node's earlier locks. A match with the key shares of one of those locks is enough. No proof of a
             // replacement is needed.
-            if facts.ends.are_old_shares(peer_shares) {
+            if facts.proofs.are_old_shares(peer_shares) {
                 return PeerLock::OldShares;
             }
             return PeerLock::OtherShares;
@@ -236,7 +236,7 @@ impl Lifecycle {
     /// resume until the ledger has stored that expiry.
     fn stop_or_resume_engine(&mut self, facts: &Facts<'_>, step: &mut Step) {
         let do_peers_announce_unknown_shares = step.findings.shares.stops_signing();
-        let is_expiry_proven = facts.ends.last_epoch().is_some();
+        let is_expiry_proven = facts.proofs.last_epoch().is_some();
         // The ledger stores the expiry as a promise: the key shares sign no block or attestation after their last epoch.
         let is_expiry_stored = facts.disk.promised.is_some();
         let must_stay_stopped = self.is_engine_stopped && is_expiry_proven && !is_expiry_stored;
@@ -485,7 +485,7 @@ fn assess_shares(facts: &Facts<'_>, step: &mut Step) {
         promised: facts.disk.promised,
         handover: handover_epoch(facts),
         leaves_after: facts.leaves_after,
-        ends: facts.ends,
+        proofs: facts.proofs,
         peers: &step.findings.locks,
     });
 }
@@ -515,9 +515,9 @@ fn is_next_lock_unreadable(disk: &Disk) -> bool {
 /// Returns the epoch after which the next key shares take over. Returns `None` if the node has no next key shares.
 fn handover_epoch(facts: &Facts<'_>) -> Option<Epoch> {
     if is_next_lock_unreadable(facts.disk) {
-        // The next lock cannot be read, so take the old shares' last epoch from the operators' reports (`ends`). If the reports give no
+        // The next lock cannot be read, so take the old shares' last epoch from the operators' reports (`proofs`). If the reports give no
         // epoch, use the last epoch that the ledger has stored (`promised`).
-        return facts.ends.last_epoch().or(facts.disk.promised);
+        return facts.proofs.last_epoch().or(facts.disk.promised);
     }
     facts.disk.next.as_ref()?.last_epoch
 }

@@ -9,12 +9,12 @@ use eth::{Epoch, SignatureBytes};
 use qbft::PeerIndex;
 
 use crate::content::Content;
-use crate::end::{Ends, reports_needed};
 use crate::entry::{Entry, State};
 use crate::in_effect::InEffect;
 use crate::limits::{AFTER_EXPIRY_S, CLOCK_TOLERANCE_S, LIFETIME_S, PER_AUTHOR};
 use crate::message::{Body, Id, Kind, SignedMessage, Suggestion};
 use crate::rejection::Rejection;
+use crate::replacement::{ReplacementProofs, reports_needed};
 
 /// What a node has to do for a suggestion. The board keeps returning the same action until the node reports the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +106,7 @@ impl SuggestionPool {
     /// Returns the operators' reports. Each report says that a change has produced a new lock. The reports are grouped by change, and the
     /// change with the most reports comes last.
     ///
-    /// The order matters if an operator has reported several changes, because [`Ends`] keeps only that operator's last report.
+    /// The order matters if an operator has reported several changes, because [`ReplacementProofs`] keeps only that operator's last report.
     pub fn reports(&self) -> Vec<SignedMessage> {
         let mut entries = self.entries();
         entries.sort_by_key(|entry| entry.said(Kind::Changed).len());
@@ -412,11 +412,11 @@ impl SuggestionPool {
         self.ceremony = id;
     }
 
-    /// Tells the board which changes the cluster has abandoned. Such a change is [void](Ends::mark_abandoned), and counts as failed.
+    /// Tells the board which changes the cluster has abandoned. Such a change is [void](ReplacementProofs::mark_abandoned), and counts as failed.
     ///
     /// Call this before loading the stored statements, because the call affects only suggestions that are added later.
-    pub fn set_void(&mut self, ends: &Ends) {
-        self.void = ends.void_changes().clone();
+    pub fn set_void(&mut self, proofs: &ReplacementProofs) {
+        self.void = proofs.void_changes().clone();
     }
 
     /// Returns what this node has to do now for the suggestions: begin or abort a ceremony, send or combine partial signatures, or leave

@@ -9,7 +9,7 @@ use cluster::{Lock, NodeKey, NodePublicKey};
 use eth::{Epoch, Root};
 use serde::{Deserialize, Serialize};
 
-use crate::end::{Ends, LockSummary};
+use crate::replacement::{LockSummary, ReplacementProofs};
 
 /// The domain separator of a parcel's signature.
 const DOMAIN: &[u8] = b"phalanx parcel 1";
@@ -71,11 +71,15 @@ impl Generation {
     ///
     /// # Errors
     /// The reason why this peer's parcels cannot be used.
-    pub fn choose(&self, offered: &[Label], ends: &Ends) -> Result<Option<Generation>, &'static str> {
+    pub fn choose(
+        &self,
+        offered: &[Label],
+        proofs: &ReplacementProofs,
+    ) -> Result<Option<Generation>, &'static str> {
         let generations = offered.iter().map(|label| label.generation);
-        let usable = generations.filter(|generation| generation.replaces(self, ends.last_epoch()));
+        let usable = generations.filter(|generation| generation.replaces(self, proofs.last_epoch()));
         let newest = usable.max_by_key(|generation| (generation.last_old_epoch, generation.validators));
-        let proven_change = ends.end();
+        let proven_change = proofs.replacement();
         if proven_change.is_none() {
             // A newer parcel alone proves nothing. Its key shares may come from an abandoned ceremony. The cluster would then still sign
             // with the restored shares.

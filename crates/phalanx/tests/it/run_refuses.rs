@@ -301,7 +301,7 @@ fn files_that_the_node_reads_when_a_beacon_node_has_answered() {
         run_with(place.path(), &url, &[]).refused(&[part]);
     }
     let place = node_directory();
-    fs::create_dir(place.path().join(store::names::ENDS)).expect("a directory");
+    fs::create_dir(place.path().join(store::names::REPLACEMENT_PROOFS)).expect("a directory");
     run_with(place.path(), &url, &[]).refused(&["list of replaced cluster locks"]);
 }
 

@@ -23,12 +23,12 @@ mod builders;
 mod ceremony;
 mod context;
 mod details;
-mod ends;
 mod exchange;
 mod invitations;
 mod lifecycle;
 mod locks;
 mod recovery;
+mod replacement_proofs;
 mod report;
 mod signatures;
 pub(crate) mod switch;
@@ -50,9 +50,9 @@ use tokio::task::block_in_place;
 
 use self::ceremony::{Ceremony, Ended};
 pub(crate) use self::context::Context;
-pub(crate) use self::ends::KnownEnds;
 use self::exchange::Exchange;
 use self::recovery::RecoveryProtocol;
+pub(crate) use self::replacement_proofs::KnownProofs;
 use self::report::Report;
 use self::signatures::Combining;
 use crate::directory_watch::DirectoryWatch;
@@ -150,7 +150,7 @@ async fn run(
                 if files.should_read() || has_work || changes.is_active() {
                     block_in_place(|| {
                         has_work = !changes.start_due_actions()? || changes.is_active();
-                        context.ends.add_reports_from(&changes.stored.pool);
+                        context.proofs.add_reports_from(&changes.stored.pool);
                         builders::follow_peers(context, exchange.builder_reports())?;
                         report.show(&changes.stored.pool, changes.progress());
                         Ok::<_, store::Error>(())

@@ -305,13 +305,13 @@ impl Keeper {
         // If a change has replaced this lock, the key shares have a last signing epoch. The `ends` file records that epoch, but an old copy
         // of the ledger may lack it. So write the epoch into the ledger. This must happen before any permit is requested, so that old and
         // new shares never sign in the same epoch.
-        let ends = store::ends::read(data, &lock, &member.key)?;
-        if let Some(last) = ends.last_epoch() {
+        let proofs = store::replacement_proofs::read(data, &lock, &member.key)?;
+        if let Some(last) = proofs.last_epoch() {
             custody.expire(last).await;
         }
         // `ends` also lists the abandoned (*void*) changes. After a downgrade, an older release would know of them only through marker
         // files. So write those files. If writing fails, the node tries again at its next start.
-        let _ = store::ends::note_void_for_older_releases(data, &ends);
+        let _ = store::replacement_proofs::note_void_for_older_releases(data, &proofs);
         ChainFile::of(data).write_at_start(&chain)?;
         // The control socket lets a ceremony in another process reach this node's ledger. The node can run without it.
         let server =

@@ -16,7 +16,7 @@ use reconfiguration::limits::{AFTER_EXPIRY_S, LIFETIME_S, MESSAGE_BYTES};
 use reconfiguration::{Body, Id, Kind, Rejection, SignedMessage, SuggestionPool};
 
 use crate::lock_rotation::LockRotation;
-use crate::{DataDirectory, Error, cluster_files, directory, ends, names};
+use crate::{DataDirectory, Error, cluster_files, directory, names, replacement_proofs};
 
 /// The name suffix of a *consent file*. This file shows that the operator has approved a suggestion on this machine. If the change needs
 /// the operator's partial signatures, the file also holds these signatures until enough operators have approved.
@@ -59,7 +59,7 @@ impl StoredPool {
         let invalid =
             |error: cluster::Error| Error::Setting { flag: "--private-key-file", why: error.explain() };
         // The history of the node's locks also lists the changes that the cluster has abandoned ("void" changes).
-        let lock_history = ends::read(data, &lock, &key)?;
+        let lock_history = replacement_proofs::read(data, &lock, &key)?;
         let mut pool = SuggestionPool::new(lock, key).map_err(invalid)?;
         // Tell the board which changes were abandoned, and which ceremony has begun. This must happen before `refresh` loads the
         // statements.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::de::IgnoredAny;
 
 use crate::row::{Row, Shape};
-use crate::{DataDirectory, Error, cluster_files, ends, fees, names, prohibitions};
+use crate::{DataDirectory, Error, cluster_files, fees, names, prohibitions, replacement_proofs};
 
 /// The maximum size of a file that is checked for damage.
 const MAX_BYTES: usize = 16 << 20;
@@ -39,7 +39,7 @@ pub fn find_damaged_files(data: &DataDirectory, fee_overrides: &Path) -> Vec<Str
 
 /// Returns a message for each damaged file with which the node does not start.
 pub fn find_blockers(data: &DataDirectory) -> Vec<String> {
-    let errors = [prohibitions::left_lock(data).err(), ends::checked_json(data).err()];
+    let errors = [prohibitions::left_lock(data).err(), replacement_proofs::checked_json(data).err()];
     errors.iter().flatten().map(Error::to_string).collect()
 }
 

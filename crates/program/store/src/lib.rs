@@ -38,7 +38,6 @@ pub mod damage;
 mod data_directory;
 pub mod directory;
 pub mod disk;
-pub mod ends;
 mod error;
 pub mod exit_record;
 pub mod exits;
@@ -57,6 +56,7 @@ pub mod proposer_config;
 #[cfg(test)]
 mod read_back;
 pub mod recovery;
+pub mod replacement_proofs;
 pub mod row;
 pub mod selections;
 pub mod share_bundles;

@@ -286,7 +286,7 @@ impl LockRotation {
         if self.directory.exists() {
             return Ok(false);
         }
-        for (_, directory) in crate::ends::abandoned(data) {
+        for (_, directory) in crate::replacement_proofs::abandoned(data) {
             let archived = LockRotation { directory };
             // An abandoned ceremony has made no lock.
             if archived.next_lock()?.is_none() {

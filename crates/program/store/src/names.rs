@@ -81,7 +81,7 @@ table! {
     pub PREVIOUS_LOCKS = "former-locks":
         place: Ledger, shape: Directory, writer: Both, backup: Omitted, switch: Replaced, access: Parts;
     /// Proof that one of this node's cluster locks was replaced. The proof consists of reports signed by the operators.
-    pub ENDS = "lock-ends.json":
+    pub REPLACEMENT_PROOFS = "lock-ends.json":
         place: Ledger, shape: File, writer: Both, backup: Copied(since_format: 3), switch: Replaced, access: Write;
     /// Marks that the operator has left the cluster.
     pub LEFT = "left-cluster":

@@ -3,7 +3,9 @@
 use eth::Epoch;
 use qbft::PeerIndex;
 use reconfiguration::share_bundle::Generation;
-use reconfiguration::{Body, Content, End, Ends, Evidence, Id, SignedMessage, Suggestion};
+use reconfiguration::{
+    Body, Content, Evidence, Id, Replacement, ReplacementProofs, SignedMessage, Suggestion,
+};
 
 use super::disk::{Disk, Journal, NextDirectory, hash};
 use super::world::{GivenUp, KEYS, Lock, Machine, World};
@@ -29,7 +31,7 @@ impl World {
                 && !is_failing
                 && process
                     .as_ref()
-                    .is_some_and(|process| process.check.is_none() && process.ends.end().is_none())
+                    .is_some_and(|process| process.check.is_none() && process.proofs.replacement().is_none())
         };
         (own.len() == operators.len() && own.iter().all(is_ready)).then_some(own)
     }
@@ -76,16 +78,16 @@ impl World {
         if lock.operators.contains(&newcomer) {
             let mut disk = Disk::new(newcomer, next, lock.new_ledger());
             disk.unused = last_epoch.map(|last| (next, last));
-            disk.store_ends(&Ends::open(
+            disk.store_proofs(&ReplacementProofs::open(
                 self.locks[present].own.summary.clone(),
                 KEYS[newcomer].0.clone(),
                 &[],
             ));
             self.machines.push(Machine::new(disk));
         }
-        let end = End { last_epoch, id: lock.id };
+        let replacement = Replacement { last_epoch, id: lock.id };
         self.locks.push(lock);
-        self.hold_ceremony(&machines, end, removal);
+        self.hold_ceremony(&machines, replacement, removal);
         if last_epoch.is_some() {
             self.trace_lock(next);
             machines.iter().for_each(|at| self.trace(*at, "endorse", &[next as i64]));
@@ -104,17 +106,24 @@ impl World {
         Some(SignedMessage::sign(hash(lock), PeerIndex(0), body, &KEYS[self.locks[lock].operators[0]].0))
     }
 
-    fn hold_ceremony(&mut self, machines: &[usize], end: End, removal: Option<SignedMessage>) {
+    fn hold_ceremony(
+        &mut self,
+        machines: &[usize],
+        replacement: Replacement,
+        removal: Option<SignedMessage>,
+    ) {
         let (next, mut reports) = (self.latest(), Vec::new());
         // One node may miss the last signatures.
-        let is_rough = end.last_epoch.is_some() && self.random.one_in(6);
+        let is_rough = replacement.last_epoch.is_some() && self.random.one_in(6);
         let lacking = machines[self.random.below(machines.len())];
         let ended: Vec<usize> = (0..next)
-            .filter(|lock| end.last_epoch.is_some() && self.last_epoch(*lock) == end.last_epoch)
+            .filter(|lock| {
+                replacement.last_epoch.is_some() && self.last_epoch(*lock) == replacement.last_epoch
+            })
             .collect();
         for at in machines {
             let Machine { disk, process: Some(process), .. } = &mut self.machines[*at] else { continue };
-            if let Some(last) = end.last_epoch {
+            if let Some(last) = replacement.last_epoch {
                 assert!(matches!(disk.signer.promise_handover(last), Ok(Ok(()))), "nobody signs ahead");
             }
             if is_rough && *at == lacking {
@@ -128,10 +137,10 @@ impl World {
                 ..NextDirectory::default()
             });
             if Some(disk.operator) != self.liar {
-                let unsettled = process.ends.unsettled();
-                process.ends.report(end);
-                disk.store_ends(&process.ends);
-                reports.extend(process.ends.reports(&unsettled));
+                let unsettled = process.proofs.unsettled();
+                process.proofs.report(replacement);
+                disk.store_proofs(&process.proofs);
+                reports.extend(process.proofs.reports(&unsettled));
                 disk.past.witnessed.extend(ended.iter().filter(|lock| unsettled.contains(&hash(**lock))));
             }
         }
@@ -178,7 +187,7 @@ impl World {
                 let operator = disk.operator;
                 self.note(format!("operator {operator} copies lock {lock}"));
             }
-            Some(Journal { lock: None }) => self.void_ends(at),
+            Some(Journal { lock: None }) => self.void_replacements(at),
             None => {}
         }
     }
@@ -212,18 +221,18 @@ impl World {
         ));
         for at in machines {
             self.learn(at, &Evidence { reports: reports.clone(), removals: Vec::new() });
-            self.void_ends(at);
+            self.void_replacements(at);
         }
     }
 
     /// `phalanx slashing resume --no-new-shares`, for every change that was given up.
-    pub(super) fn void_ends(&mut self, at: usize) {
-        let mut ends = self.stored_ends(&self.machines[at].disk);
+    pub(super) fn void_replacements(&mut self, at: usize) {
+        let mut proofs = self.stored_proofs(&self.machines[at].disk);
         let Machine { disk, process, .. } = &mut self.machines[at];
         let promised = disk.signer.promised();
         disk.journal.take_if(|journal| journal.lock.is_none());
         for given_up in &self.given_up {
-            ends.mark_abandoned(given_up.id);
+            proofs.mark_abandoned(given_up.id);
             disk.past.voided.insert(given_up.id);
             if disk.signer.promised() == Some(given_up.last_epoch) && disk.next.is_none() {
                 disk.signer.withdraw_handover().expect("the disk works");
@@ -232,7 +241,7 @@ impl World {
         if disk.next.is_none() && disk.journal.is_none() {
             disk.next = disk.archived_next.take_if(|archived| archived.previous == disk.lock);
         }
-        disk.store_ends(&ends);
+        disk.store_proofs(&proofs);
         *process = None;
         if disk.signer.promised() != promised {
             self.trace(at, "withdraw", &[]);

@@ -19,7 +19,7 @@ impl World {
     }
 
     /// The ends of given-up changes that this machine may still believe.
-    fn false_ends(&self, machine: &Machine) -> impl Iterator<Item = Epoch> {
+    fn false_last_epochs(&self, machine: &Machine) -> impl Iterator<Item = Epoch> {
         let of_shares = self
             .given_up
             .iter()
@@ -131,10 +131,10 @@ impl World {
             let disk = &machine.disk;
             // A parcel may come from several changes ahead, and tells only when its own shares begin.
             let mut ends =
-                self.false_ends(machine).chain(self.last_epoch(disk.lock)).chain(self.handover(disk));
+                self.false_last_epochs(machine).chain(self.last_epoch(disk.lock)).chain(self.handover(disk));
             disk.signer.promised().is_none_or(|last| ends.any(|end| end == last))
         };
-        require(self.honest().all(is_true), Invariant::TrueEnd)?;
+        require(self.honest().all(is_true), Invariant::TrueReplacement)?;
         let mut paid =
             (0..self.locks.len()).rev().filter(|lock| self.generation(*lock).validators >= self.paid);
         require(paid.any(|lock| self.has_threshold(lock)), Invariant::KeysExist)
@@ -163,8 +163,9 @@ impl World {
     }
 
     pub(super) fn check_nodes_have_learned(&self) -> Result<(), Invariant> {
-        let running = || self.honest().filter_map(|machine| Some((machine, &machine.process.as_ref()?.ends)));
-        for (own, ends) in running().filter(|(machine, _)| machine.disk.lock != self.latest()) {
+        let running =
+            || self.honest().filter_map(|machine| Some((machine, &machine.process.as_ref()?.proofs)));
+        for (own, proofs) in running().filter(|(machine, _)| machine.disk.lock != self.latest()) {
             let (operator, lock) = (own.disk.operator, own.disk.lock);
             let can_ask = |peer: &&Machine| self.can_dial(own, peer) || self.are_linked(own, peer);
             let peers = running().map(|(peer, _)| peer).filter(can_ask).map(|peer| &peer.disk);
@@ -172,11 +173,11 @@ impl World {
                 peer.operator != operator && self.locks[lock].operators.contains(&peer.operator)
             }) {
                 require(
-                    !peer.past.witnessed.contains(&lock) || ends.last_epoch().is_some(),
-                    Invariant::EndIsLearned,
+                    !peer.past.witnessed.contains(&lock) || proofs.last_epoch().is_some(),
+                    Invariant::ReplacementIsLearned,
                 )?;
-                let is_looking = ends.end().is_some()
-                    && self.false_ends(own).next().is_none()
+                let is_looking = proofs.replacement().is_some()
+                    && self.false_last_epochs(own).next().is_none()
                     && own.disk.journal.is_none();
                 let secret = own.disk.secret.filter(|_| is_looking);
                 let bundle = peer.share_bundles.get(&(operator, self.latest())).zip(secret);

@@ -7,7 +7,7 @@ use reconfiguration::exits::Dropped;
 use reconfiguration::lifecycle::StoredBrake;
 use reconfiguration::node_state::{Markers, NodeState};
 use reconfiguration::share_bundle::{RecoveryKeys, ShareBundle};
-use reconfiguration::{Ends, Id};
+use reconfiguration::{Id, ReplacementProofs};
 
 use crate::ceremony::Signer;
 
@@ -53,8 +53,8 @@ pub(super) struct Disk {
     pub(super) unused: Option<(usize, Epoch)>,
     pub(super) is_after_charon: bool,
     pub(super) journal: Option<Journal>,
-    /// What [`Ends::to_json`] has made.
-    pub(super) ends: Vec<u8>,
+    /// What [`ReplacementProofs::to_json`] has made.
+    pub(super) proofs: Vec<u8>,
     pub(super) next: Option<NextDirectory>,
     /// A next lock with added validators that a switch has archived, because the key shares seemed to be replaced.
     pub(super) archived_next: Option<NextDirectory>,
@@ -113,7 +113,7 @@ impl Disk {
             unused: None,
             is_after_charon: false,
             journal: None,
-            ends: Vec::new(),
+            proofs: Vec::new(),
             next: None,
             archived_next: None,
             old_shares: BTreeMap::new(),
@@ -184,7 +184,7 @@ impl Disk {
         }
     }
 
-    pub(super) fn store_ends(&mut self, ends: &Ends) {
-        self.ends = ends.to_json();
+    pub(super) fn store_proofs(&mut self, proofs: &ReplacementProofs) {
+        self.proofs = proofs.to_json();
     }
 }

@@ -122,7 +122,7 @@ impl World {
         }
         let appears = |operator: &Operator| operator.lock == Some(hash(disk.lock));
         let is_revived =
-            is_quiet && is_ended && operators.values().all(appears) && process.ends.last_epoch().is_none();
+            is_quiet && is_ended && operators.values().all(appears) && process.proofs.last_epoch().is_none();
         if !do_peers_sign && !is_quiet {
             return;
         }

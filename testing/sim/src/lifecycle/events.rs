@@ -90,7 +90,7 @@ impl World {
         });
         for machine in &mut self.machines {
             if let Some(process) = machine.process.as_ref().filter(|_| machine.is_failing) {
-                machine.disk.store_ends(&process.ends);
+                machine.disk.store_proofs(&process.proofs);
             }
             (machine.is_on, machine.side, machine.is_failing) = (true, false, false);
         }

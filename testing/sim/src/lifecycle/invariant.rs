@@ -13,7 +13,7 @@ pub enum Invariant {
     /// A node runs only with the keystores and the ledger of its lock.
     SwitchIsWhole,
     /// No honest ledger has another end than the true one, or one that its operator has not declared void yet.
-    TrueEnd,
+    TrueReplacement,
     /// Of some lock with all paid validators, a threshold of shares can be had. They are enough for an exit.
     KeysExist,
     /// As many operators have signed a published exit as each of them expected, and the publishing one has not dropped it.
@@ -23,7 +23,7 @@ pub enum Invariant {
     /// After the faults, every running node switches to its next lock.
     SwitchHappens,
     /// After the faults, a node with ended shares knows that if one of its peers was there.
-    EndIsLearned,
+    ReplacementIsLearned,
     /// After the faults, a restored node that knows its end has the latest lock if one of its peers has the parcel.
     NodeCatchesUp,
     /// After the operators have followed their nodes' remedies, every node that still runs has the latest lock and knows of no end.

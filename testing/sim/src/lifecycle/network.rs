@@ -37,11 +37,14 @@ impl World {
         let is_peer = self.locks[own.disk.lock].operators.contains(&other.disk.operator);
         let is_removed = || {
             !only_fetches
-                && own_process.ends.recently_removed_nodes(self.epoch).contains(&KEYS[other.disk.operator].1)
+                && own_process
+                    .proofs
+                    .recently_removed_nodes(self.epoch)
+                    .contains(&KEYS[other.disk.operator].1)
         };
         self.can_dial(own, other)
             && (is_peer || is_removed())
-            && other_process.ends.nodes().contains(&KEYS[own.disk.operator].1)
+            && other_process.proofs.nodes().contains(&KEYS[own.disk.operator].1)
     }
 
     fn talk(&mut self, asking: usize, asked: usize) {
@@ -52,7 +55,7 @@ impl World {
         let (own, other) = (&self.machines[asking], &self.machines[asked]);
         let (Some(own_process), Some(other_process)) = (&own.process, &other.process) else { return };
         let (operator, lock, peer) = (own.disk.operator, own.disk.lock, other.disk.operator);
-        let mut evidence = other_process.ends.evidence(&own_process.ends.questions());
+        let mut evidence = other_process.proofs.evidence(&own_process.proofs.questions());
         // A removed operator gets no parcel, and gives none.
         if !self.locks[lock].operators.contains(&peer) {
             return self.learn(asking, &evidence);
@@ -81,7 +84,7 @@ impl World {
             (self.generation(lock), offered.iter().map(ShareBundle::label).collect::<Vec<Label>>());
         let Some(process) = &mut self.machines[asking].process else { return };
         process.has_bundle_at_peer |= !offered.is_empty();
-        let chosen = generation.choose(&labels, &process.ends).ok().flatten();
+        let chosen = generation.choose(&labels, &process.proofs).ok().flatten();
         offered
             .iter()
             .filter(|bundle| Some(bundle.label().generation) == chosen)
@@ -94,7 +97,7 @@ impl World {
         if Some(own.disk.operator) == self.liar || self.flaw == Some(Flaw::OnlyFetches) {
             return;
         }
-        if let Some(proofs) = own_process.ends.proofs_for(&other_process.ends.questions()) {
+        if let Some(proofs) = own_process.proofs.proofs_for(&other_process.proofs.questions()) {
             self.learn(asked, &proofs);
         }
     }
@@ -119,8 +122,8 @@ impl World {
     pub(super) fn learn(&mut self, at: usize, evidence: &Evidence) {
         let machine = &mut self.machines[at];
         let Some(process) = &mut machine.process else { return };
-        if process.ends.take_evidence(evidence) == Ok(true) && !machine.is_failing {
-            machine.disk.store_ends(&process.ends);
+        if process.proofs.take_evidence(evidence) == Ok(true) && !machine.is_failing {
+            machine.disk.store_proofs(&process.proofs);
         }
     }
 
@@ -134,7 +137,7 @@ impl World {
         let opens = is_settled && disk.secret.is_some_and(|secret| bundle.content().contains(&secret));
         if opens
             && !machine.is_failing
-            && offered.replaces(&self.locks[disk.lock].own.generation, process.ends.last_epoch())
+            && offered.replaces(&self.locks[disk.lock].own.generation, process.proofs.last_epoch())
         {
             let (operator, lock) = (disk.operator, offered.lock.0[0].into());
             disk.next = Some(NextDirectory {

@@ -39,7 +39,7 @@ impl World {
         let Some(process) = machine.process.as_mut().filter(|_| !machine.is_failing) else { return };
         machine.disk.past.braked.extend(process.brake.record().open());
         if let Some(last) = process.expiry.take() {
-            self.counts.ends += u64::from(machine.disk.signer.promised().is_none());
+            self.counts.replacements += u64::from(machine.disk.signer.promised().is_none());
             machine.disk.signer.expire(last);
             self.trace(at, "expire", &[last.0 as i64]);
         }
@@ -60,12 +60,12 @@ impl World {
         let confirming = self.confirming_disks(at);
         let machine = &mut self.machines[at];
         let process = machine.process.as_mut()?;
-        let Process { lifecycle, ends, brake, .. } = process;
+        let Process { lifecycle, proofs, brake, .. } = process;
         let step = lifecycle.step(&Facts {
             now,
             unix_s: now.0.unsigned_abs() / 1_000_000_000,
             disk: &disk,
-            ends,
+            proofs,
             operators: &operators,
             is_idle: false,
             proposals: &Default::default(),

@@ -41,7 +41,7 @@ impl World {
             Remedy::CopyLock | Remedy::RunNewNode | Remedy::Restore | Remedy::AskPeers if has_changed => {
                 self.restore_or_stop(at);
             }
-            Remedy::CopyLock | Remedy::RunNewNode | Remedy::Restore => self.void_ends(at),
+            Remedy::CopyLock | Remedy::RunNewNode | Remedy::Restore => self.void_replacements(at),
             Remedy::AskPeers => self.machines[at].process = None,
         }
     }

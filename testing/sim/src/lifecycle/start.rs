@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use duty::BrakeRecord;
 use duty::waits::{Brake, DoppelgangerCheck};
 use eth::Epoch;
-use reconfiguration::End;
+use reconfiguration::Replacement;
 use reconfiguration::lifecycle::{Lifecycle, SharesState};
 use reconfiguration::node_state::Watch;
 use reconfiguration::start::{self, Circumstances, FirstAction, FirstUse, PendingLock, Precautions};
@@ -98,7 +98,7 @@ impl World {
         });
         Process {
             lifecycle: Lifecycle::new(me, lock.own.clone(), self.spec.clone(), precautions.is_restored),
-            ends: self.stored_ends(disk),
+            proofs: self.stored_proofs(disk),
             brake,
             check: DoppelgangerCheck::begin(watched_epochs, self.begin_of(self.epoch), &self.window),
             expiry: None,
@@ -120,7 +120,7 @@ impl World {
             has_begun: next.is_switching,
             is_recovered: next.is_recovered,
             last_epoch: self.handover(disk),
-            have_shares_ended: self.stored_ends(disk).last_epoch().is_some(),
+            have_shares_ended: self.stored_proofs(disk).last_epoch().is_some(),
             carries_exits: switch::carries_exits(
                 self.locks[next.previous].own.threshold,
                 self.locks[next.lock].own.threshold,
@@ -152,7 +152,7 @@ impl World {
     fn operate(&mut self, at: usize, operation: Operation) {
         let last_epoch = self.handover(&self.machines[at].disk);
         if let Operation::StoreReplacementProofs { add_own_report } = operation {
-            return self.store_ends_at_switch(at, add_own_report);
+            return self.store_proofs_at_switch(at, add_own_report);
         }
         let disk = &mut self.machines[at].disk;
         let next = disk.next.as_mut().expect("only the last operation removes the directory");
@@ -191,13 +191,13 @@ impl World {
         }
     }
 
-    fn store_ends_at_switch(&mut self, at: usize, reports: bool) {
+    fn store_proofs_at_switch(&mut self, at: usize, reports: bool) {
         let disk = &self.machines[at].disk;
-        let mut ends = self.stored_ends(disk);
+        let mut proofs = self.stored_proofs(disk);
         if reports && let Some(next) = &disk.next {
-            ends.report(End { last_epoch: self.handover(disk), id: self.locks[next.lock].id });
+            proofs.report(Replacement { last_epoch: self.handover(disk), id: self.locks[next.lock].id });
         }
-        self.machines[at].disk.store_ends(&ends);
+        self.machines[at].disk.store_proofs(&proofs);
     }
 
     fn end_switch(&mut self, at: usize) {

@@ -10,7 +10,7 @@ use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, ValidatorIndex, Version};
 use qbft::{PeerIndex, Time};
 use reconfiguration::lifecycle::{Lifecycle, OwnLock, Remedy, SharesState};
 use reconfiguration::share_bundle::Generation;
-use reconfiguration::{Ends, Id, LockSummary, SignedMessage};
+use reconfiguration::{Id, LockSummary, ReplacementProofs, SignedMessage};
 
 use super::disk::{Disk, hash};
 use super::homes::Homes;
@@ -55,7 +55,7 @@ pub struct Counts {
     /// Parcels that restored nodes have taken.
     pub share_bundles: u64,
     /// Ends that nodes without a promise have learned.
-    pub ends: u64,
+    pub replacements: u64,
     /// Deletions of former shares.
     pub deletions: u64,
     /// Kills between two actions, or within a switch.
@@ -125,7 +125,7 @@ pub(super) struct Machine {
 /// What a kill takes from a node.
 pub(super) struct Process {
     pub(super) lifecycle: Lifecycle,
-    pub(super) ends: Ends,
+    pub(super) proofs: ReplacementProofs,
     pub(super) brake: Brake,
     pub(super) check: Option<DoppelgangerCheck>,
     /// The end that the ledger stores as soon as the disk allows it.
@@ -308,9 +308,13 @@ impl World {
         self.generation(next.lock).last_old_epoch
     }
 
-    pub(super) fn stored_ends(&self, disk: &Disk) -> Ends {
+    pub(super) fn stored_proofs(&self, disk: &Disk) -> ReplacementProofs {
         let lock = disk.next.as_ref().map_or(disk.lock, |next| next.previous);
-        Ends::open(self.locks[lock].own.summary.clone(), KEYS[disk.operator].0.clone(), &disk.ends)
+        ReplacementProofs::open(
+            self.locks[lock].own.summary.clone(),
+            KEYS[disk.operator].0.clone(),
+            &disk.proofs,
+        )
     }
 
     /// The places of the machines whose nodes run.

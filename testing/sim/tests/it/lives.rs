@@ -11,7 +11,7 @@ fn clusters_live_through_changes_and_restores() {
         outcomes
             .iter()
             .map(|outcome| outcome.counts)
-            .any(|it| it.changes > 2 && it.share_bundles > 0 && it.ends > 0 && it.deletions > 0)
+            .any(|it| it.changes > 2 && it.share_bundles > 0 && it.replacements > 0 && it.deletions > 0)
     );
     assert_eq!(run(7, None), outcomes[7]);
 }
@@ -44,7 +44,7 @@ fn worlds_notice_each_missing_rule() {
     for (flaw, invariant, first) in [
         (Flaw::TrustsQuietChain, Invariant::OneThreshold, 44),
         (Flaw::DeletesEarly, Invariant::KeysExist, 9),
-        (Flaw::NeverVisits, Invariant::EndIsLearned, 1),
+        (Flaw::NeverVisits, Invariant::ReplacementIsLearned, 1),
         (Flaw::OnlyFetches, Invariant::OneThreshold, 94),
         (Flaw::IgnoresOtherShares, Invariant::WarnedNodeStops, 159),
         (Flaw::KeepsNoteOfUnusedShares, Invariant::TrustIsEarned, 12),

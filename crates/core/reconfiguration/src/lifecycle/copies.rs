@@ -71,7 +71,7 @@ impl Lifecycle {
         // This node runs the lock too.
         let nodes_with_same_lock = peers_with_same_lock + 1;
         let Disk { node_state, has_secret, .. } = facts.disk;
-        let is_lock_replaced = facts.ends.end().is_some();
+        let is_lock_replaced = facts.proofs.replacement().is_some();
         let is_lock_current = node_state.phase == Phase::Settled && !is_lock_replaced;
         // A node counts as restored only until it has passed the checks that follow a restore.
         let are_checks_pending = node_state.is_restored();

@@ -6,8 +6,8 @@ use cluster::GroupKey;
 use eth::{Epoch, Root, ValidatorIndex, VoluntaryExit};
 use qbft::{PeerIndex, Time};
 
-use crate::end::{Ends, LockSummary, SharesTag};
 use crate::node_state::NodeState;
+use crate::replacement::{LockSummary, ReplacementProofs, SharesTag};
 use crate::share_bundle::{Generation, Label, RecoveryKeys};
 
 /// All inputs of one step of the node lifecycle.
@@ -20,7 +20,7 @@ pub struct Facts<'a> {
     /// What the node's directory held at the last reading.
     pub disk: &'a Disk,
     /// Proofs that this node's locks were replaced. Includes proofs that are not yet on disk.
-    pub ends: &'a Ends,
+    pub proofs: &'a ReplacementProofs,
     /// All operators of the present lock, including this node's operator.
     pub operators: &'a BTreeMap<PeerIndex, Operator>,
     /// Whether a beacon node has reported that no validator is active.

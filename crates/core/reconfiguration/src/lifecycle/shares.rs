@@ -6,8 +6,8 @@ use eth::Epoch;
 use qbft::PeerIndex;
 
 use super::assessment::PeerLock;
-use crate::end::Ends;
 use crate::node_state::Phase;
+use crate::replacement::ReplacementProofs;
 
 /// Warn the operator of an unfinished ceremony this many epochs before the old key shares expire.
 ///
@@ -73,7 +73,7 @@ pub struct SharesFacts<'a> {
     /// The last epoch of this operator's key shares, if a completed suggestion has removed this operator from the cluster.
     pub leaves_after: Option<Epoch>,
     /// The proofs that locks of this node were replaced.
-    pub ends: &'a Ends,
+    pub proofs: &'a ReplacementProofs,
     /// The lock of every other operator.
     pub peers: &'a BTreeMap<PeerIndex, PeerLock>,
 }
@@ -91,9 +91,9 @@ impl SharesState {
             return SharesState::HandingOver(last);
         }
         let is_in_ceremony = facts.phase == Phase::InCeremony;
-        // The operators' reports (`ends`) prove that the cluster has new key shares. But this node has no handover scheduled.
-        if let Some(last) = facts.ends.last_epoch() {
-            if facts.ends.is_removed() {
+        // The operators' reports (`proofs`) prove that the cluster has new key shares. But this node has no handover scheduled.
+        if let Some(last) = facts.proofs.last_epoch() {
+            if facts.proofs.is_removed() {
                 return SharesState::Removed(last);
             }
             // A node that is still in the ceremony already holds its new shares, and lacks only the new cluster lock.

@@ -6,7 +6,7 @@ use eth::{Fork, Genesis, Preset, PublicKeyBytes, Root, ValidatorIndex, Version, 
 use super::*;
 use crate::node_state::{Markers, NodeState};
 use crate::share_bundle::{Generation, Label, RecoveryKey, RecoveryKeys, recipients_hash};
-use crate::{Body, Content, Ends, Evidence, Id, LockSummary, SignedMessage, Suggestion};
+use crate::{Body, Content, Evidence, Id, LockSummary, ReplacementProofs, SignedMessage, Suggestion};
 
 const SLOT_NS: i64 = 12_000_000_000;
 const SWITCH: Action = Action::Keys(KeyAction::Switch);
@@ -24,7 +24,7 @@ fn lock(number: u8, threshold: u64) -> OwnLock {
 struct Node {
     lifecycle: Lifecycle,
     disk: Disk,
-    ends: Ends,
+    proofs: ReplacementProofs,
     operators: BTreeMap<PeerIndex, Operator>,
     slashed: BTreeSet<ValidatorIndex>,
     proposals: BTreeSet<Slot>,
@@ -68,7 +68,7 @@ impl Node {
                 uncarried_exits: BTreeSet::new(),
                 brake: Some(StoredBrake::default()),
             },
-            ends: Ends::open(lock(1, 3).summary, key(0), &[]),
+            proofs: ReplacementProofs::open(lock(1, 3).summary, key(0), &[]),
             operators: (0..4)
                 .map(|at| (PeerIndex(at), if at == 0 { Operator::default() } else { peer }))
                 .collect(),
@@ -90,12 +90,12 @@ impl Node {
     }
 
     fn step(&mut self, now: Time) -> Step {
-        let Node { lifecycle, disk, ends, operators, slashed, proposals, leaves_after } = self;
+        let Node { lifecycle, disk, proofs, operators, slashed, proposals, leaves_after } = self;
         lifecycle.step(&Facts {
             now,
             unix_s: 0,
             disk,
-            ends,
+            proofs,
             operators,
             is_idle: false,
             proposals,
@@ -108,7 +108,7 @@ impl Node {
         self.step(Time(epoch * 32 * SLOT_NS)).actions
     }
 
-    fn learn_end(&mut self, last_epoch: Option<Epoch>) {
+    fn learn_replacement(&mut self, last_epoch: Option<Epoch>) {
         let report = |at| {
             SignedMessage::sign(
                 Root([1; 32]),
@@ -117,7 +117,7 @@ impl Node {
                 &key(at),
             )
         };
-        self.ends.take(&[report(1), report(2)]).expect("they are signed");
+        self.proofs.take(&[report(1), report(2)]).expect("they are signed");
     }
 }
 
@@ -141,7 +141,7 @@ fn the_ledger_gets_a_proven_end_and_that_of_a_recovered_lock_once() {
     let expire = |last| [Action::Keys(KeyAction::Expire(Epoch(last)))];
     let mut node = Node::with_next(Some(9), 3, true);
     assert_eq!(node.actions(1), expire(9));
-    node.learn_end(Some(Epoch(7)));
+    node.learn_replacement(Some(Epoch(7)));
     assert_eq!((node.actions(1), node.actions(1)), (expire(7).to_vec(), vec![]));
 }
 
@@ -240,7 +240,7 @@ fn the_secret_stays_while_a_newer_parcel_may_be_needed() {
         node.actions(0).contains(&Action::Keys(KeyAction::ForgetSecret))
     };
     let (mut ended, mut alone) = (Node::new(Markers::default()), Node::new(Markers::default()));
-    ended.learn_end(None);
+    ended.learn_replacement(None);
     (1..3).for_each(|at| alone.operator(at).lock = Some(Root([2; 32])));
     let restored = Node::new(Markers { is_restored: true, ..Markers::default() });
     assert_eq!([ended, alone, restored, Node::with_next(Some(9), 3, true)].map(with_secret), [false; 4]);
@@ -334,7 +334,7 @@ fn the_stop_lasts_until_the_ledger_has_the_proven_end() {
     let mut node = Node::new(Markers::default());
     (1..3).for_each(|at| node.operator(at).other_shares = Some([2; 8]));
     assert_eq!(node.actions(20), [Action::SetEngineStopped(true)]);
-    node.learn_end(Some(Epoch(9)));
+    node.learn_replacement(Some(Epoch(9)));
     assert_eq!(node.actions(20), [Action::Keys(KeyAction::Expire(Epoch(9)))]);
     node.disk.promised = Some(Epoch(9));
     assert_eq!(node.actions(20), [Action::SetEngineStopped(false)]);
@@ -343,8 +343,8 @@ fn the_stop_lasts_until_the_ledger_has_the_proven_end() {
 #[test]
 fn peers_that_are_behind_or_that_switch_early_stop_nobody() {
     let mut ahead = Node::new(Markers::default());
-    ahead.ends = Ends::open(lock(7, 3).summary, key(0), &[]);
-    ahead.ends.begin(lock(1, 3).summary);
+    ahead.proofs = ReplacementProofs::open(lock(7, 3).summary, key(0), &[]);
+    ahead.proofs.begin(lock(1, 3).summary);
     let mut promised = Node::new(Markers::default());
     promised.disk.promised = Some(Epoch(9));
     for mut node in [ahead, promised] {
@@ -380,7 +380,7 @@ fn a_promise_without_a_lock_gets_its_remedy_eight_epochs_before_the_stop() {
     let shares = node.step(Time(0)).findings.shares;
     assert_eq!(shares, SharesState::Promised(Epoch(20)));
     assert_eq!([11, 12].map(|now| shares.remedy(Epoch(now))), [None, Some(Remedy::SettleCeremony)]);
-    node.learn_end(Some(Epoch(20)));
+    node.learn_replacement(Some(Epoch(20)));
     assert_eq!(node.step(Time(0)).findings.shares, SharesState::LacksLock(Epoch(20)));
 }
 
@@ -405,8 +405,8 @@ fn only_the_suggestion_that_the_reports_name_makes_a_node_leave() {
         (unproven, SharesState::Current),
     ] {
         let mut node = Node::new(Markers::default());
-        node.ends.take_evidence(&evidence).expect("they are signed");
-        node.ends = Ends::open(lock(1, 3).summary, key(0), &node.ends.to_json());
+        node.proofs.take_evidence(&evidence).expect("they are signed");
+        node.proofs = ReplacementProofs::open(lock(1, 3).summary, key(0), &node.proofs.to_json());
         let step = node.step(quiet(400));
         assert_eq!(
             step.actions.contains(&Action::Keys(KeyAction::Leave)),
@@ -418,8 +418,8 @@ fn only_the_suggestion_that_the_reports_name_makes_a_node_leave() {
 
 #[test]
 fn a_node_offers_the_whole_proof_until_the_other_node_has_it() {
-    let mut knowing = Ends::open(lock(1, 3).summary, key(1), &[]);
-    let mut removed = Ends::open(lock(1, 3).summary, key(0), &[]);
+    let mut knowing = ReplacementProofs::open(lock(1, 3).summary, key(1), &[]);
+    let mut removed = ReplacementProofs::open(lock(1, 3).summary, key(0), &[]);
     assert_eq!(knowing.proofs_for(&removed.unsettled()), None);
     knowing.take_evidence(&removal_of(vec![0])).expect("they are signed");
     let mut next = lock(2, 2).summary;
@@ -447,28 +447,29 @@ fn an_old_node_beside_a_new_one_does_not_hide_the_change_from_a_node_without_the
 #[test]
 fn a_node_whose_next_lock_cannot_be_read_is_not_told_to_restore() {
     let mut node = Node::new(Markers { has_next_lock: true, ..Markers::default() });
-    node.learn_end(Some(Epoch(9)));
+    node.learn_replacement(Some(Epoch(9)));
     assert_eq!(node.step(Time(0)).findings.shares, SharesState::HandingOver(Epoch(9)));
 }
 
 #[test]
 fn a_node_that_has_only_the_reports_goes_on_asking_who_has_left() {
-    let (mut ends, removal) = (Ends::open(lock(1, 3).summary, key(0), &[]), removal_of(vec![0]));
-    ends.take(&removal.reports).expect("they are signed");
-    assert_eq!((ends.unsettled(), ends.questions()), (vec![], vec![Root([1; 32])]));
-    ends.take_evidence(&removal).expect("they are signed");
-    assert_eq!(ends.questions(), []);
+    let (mut proofs, removal) =
+        (ReplacementProofs::open(lock(1, 3).summary, key(0), &[]), removal_of(vec![0]));
+    proofs.take(&removal.reports).expect("they are signed");
+    assert_eq!((proofs.unsettled(), proofs.questions()), (vec![], vec![Root([1; 32])]));
+    proofs.take_evidence(&removal).expect("they are signed");
+    assert_eq!(proofs.questions(), []);
 }
 
 #[test]
 fn a_node_asks_about_a_lock_until_its_key_shares_have_ended() {
     let mut node = Node::new(Markers::default());
-    node.learn_end(None);
-    assert_eq!(node.ends.unsettled(), [Root([1; 32])], "added validators leave the key shares valid");
-    node.ends.begin(LockSummary { shares: Root([1; 32]), ..lock(2, 3).summary });
-    assert_eq!(node.ends.questions(), [Root([2; 32]), Root([1; 32])]);
-    node.learn_end(Some(Epoch(9)));
-    assert_eq!(node.ends.unsettled(), [Root([2; 32])]);
+    node.learn_replacement(None);
+    assert_eq!(node.proofs.unsettled(), [Root([1; 32])], "added validators leave the key shares valid");
+    node.proofs.begin(LockSummary { shares: Root([1; 32]), ..lock(2, 3).summary });
+    assert_eq!(node.proofs.questions(), [Root([2; 32]), Root([1; 32])]);
+    node.learn_replacement(Some(Epoch(9)));
+    assert_eq!(node.proofs.unsettled(), [Root([2; 32])]);
 }
 
 #[test]

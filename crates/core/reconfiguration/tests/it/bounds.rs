@@ -5,13 +5,14 @@ use qbft::PeerIndex;
 use reconfiguration::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
 use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 use reconfiguration::{
-    Body, Content, End, Ends, Id, NewValidators, Question, Rejection, SignedMessage, Suggestion,
+    Body, Content, Id, NewValidators, Question, Rejection, Replacement, ReplacementProofs, SignedMessage,
+    Suggestion,
 };
 
-use crate::ends::{key, lock};
+use crate::replacements::{key, lock};
 use crate::scene::{NOW, Scene, fees};
 
-const END: End = End { last_epoch: Some(Epoch(9)), id: Id(Root([7; 32])) };
+const REPLACEMENT: Replacement = Replacement { last_epoch: Some(Epoch(9)), id: Id(Root([7; 32])) };
 
 fn around(limit: usize) -> [usize; 4] {
     [limit - 1, limit, limit + 1, 3 * limit]
@@ -93,12 +94,12 @@ fn of_any_number_of_locks_a_node_asks_about_the_latest_32_that_are_not_settled()
     for count in around(32) {
         let locks = || (1..=count as u8).map(|number| lock(number, number));
         let [mut asking, first, second] = [3, 0, 1].map(|operator| {
-            let mut ends = Ends::open(lock(1, 1), key(operator), b"");
+            let mut proofs = ReplacementProofs::open(lock(1, 1), key(operator), b"");
             for present in locks() {
-                ends.begin(present);
-                assert!(operator == 3 || ends.report(END));
+                proofs.begin(present);
+                assert!(operator == 3 || proofs.report(REPLACEMENT));
             }
-            ends
+            proofs
         });
         let latest_first: Vec<Root> = locks().rev().map(|lock| lock.hash).collect();
         assert_eq!(first.reports(&latest_first).len(), count.min(32));
@@ -107,7 +108,7 @@ fn of_any_number_of_locks_a_node_asks_about_the_latest_32_that_are_not_settled()
             [&first, &second]
                 .iter()
                 .for_each(|peer| assert_eq!(asking.take(&peer.reports(expected)), Ok(true)));
-            assert_eq!(asking.last_epoch(), END.last_epoch);
+            assert_eq!(asking.last_epoch(), REPLACEMENT.last_epoch);
         }
         assert_eq!(asking.unsettled(), []);
     }
@@ -116,16 +117,19 @@ fn of_any_number_of_locks_a_node_asks_about_the_latest_32_that_are_not_settled()
 #[test]
 fn a_report_beyond_the_512_of_one_message_counts_only_with_the_next_message() {
     let [first, second] = [0, 1].map(|operator| {
-        let body = Body::Changed { id: END.id, last_epoch: END.last_epoch };
+        let body = Body::Changed { id: REPLACEMENT.id, last_epoch: REPLACEMENT.last_epoch };
         SignedMessage::sign(Root([1; 32]), PeerIndex(operator), body, &key(operator))
     });
     for count in around(512) {
-        let mut ends = Ends::open(lock(1, 1), key(3), b"");
-        assert_eq!(ends.take(std::slice::from_ref(&first)), Ok(true));
+        let mut proofs = ReplacementProofs::open(lock(1, 1), key(3), b"");
+        assert_eq!(proofs.take(std::slice::from_ref(&first)), Ok(true));
         let mut reports = vec![first.clone(); count - 1];
         reports.push(second.clone());
-        assert_eq!((ends.take(&reports), ends.end().is_some()), (Ok(count <= 512), count <= 512));
-        assert_eq!((ends.take(&reports[count - 1..]), ends.end()), (Ok(count > 512), Some(END)));
+        assert_eq!((proofs.take(&reports), proofs.replacement().is_some()), (Ok(count <= 512), count <= 512));
+        assert_eq!(
+            (proofs.take(&reports[count - 1..]), proofs.replacement()),
+            (Ok(count > 512), Some(REPLACEMENT))
+        );
     }
 }
 

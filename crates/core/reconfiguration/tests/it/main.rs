@@ -3,8 +3,8 @@
 mod approvals;
 mod bad_input;
 mod bounds;
-mod ends;
 mod formats;
 mod overtaken;
+mod replacements;
 mod scene;
 mod share_bundles;

@@ -3,7 +3,7 @@
 use eth::{Epoch, Root};
 use reconfiguration::share_bundle::{Generation, Label};
 
-use crate::ends::{key, lock};
+use crate::replacements::{key, lock};
 
 fn generation(shares: u8, after: Option<u64>, validators: usize) -> Generation {
     Generation {

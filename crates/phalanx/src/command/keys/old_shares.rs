@@ -89,7 +89,7 @@ pub(super) fn drop(arguments: &KeysDropFormer) -> anyhow::Result<ExitCode> {
 /// A node that was off during a change still has its ended shares in the place of current ones. Its operator must not think them deleted.
 fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::Result<()> {
     let data = arguments.node.data();
-    if !store::ledger_setup::exists(&data.path(names::ENDS))? {
+    if !store::ledger_setup::exists(&data.path(names::REPLACEMENT_PROOFS))? {
         return Ok(());
     }
     let key = cluster_files::load_key(&arguments.node.private_key_file)?;
@@ -98,7 +98,7 @@ fn require_no_ended_shares(arguments: &KeysDropFormer, lock: &Lock) -> anyhow::R
         promised: None,
         handover: LockRotation::of(&data).next_lock()?.and_then(|next| next.last_epoch),
         leaves_after: None,
-        ends: &store::ends::read(&data, lock, &key)?,
+        proofs: &store::replacement_proofs::read(&data, lock, &key)?,
         peers: &BTreeMap::new(),
     });
     let keystores = NodePaths::new(&data, arguments.validator_keys_dir.as_deref()).keystores;

@@ -8,7 +8,7 @@ use cluster::words::duration;
 use custody::ledger_page::Detail;
 use error_help::Explanation;
 use reconfiguration::lifecycle::CONFIRMATION_S;
-use reconfiguration::{Ends, Id, State, SuggestionPool};
+use reconfiguration::{Id, ReplacementProofs, State, SuggestionPool};
 use store::changes::StoredPool;
 use store::clock::unix_now;
 use store::lock_rotation::LockRotation;
@@ -79,7 +79,7 @@ pub(crate) fn resume(arguments: &SlashingResume) -> anyhow::Result<ExitCode> {
 fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
     let data = node.data();
     // Only a node with an archive needs its lock file for this command.
-    if store::ends::abandoned(&data).next().is_none() {
+    if store::replacement_proofs::abandoned(&data).next().is_none() {
         return Ok(false);
     }
     let is_back = LockRotation::of(&data).bring_back_archived_lock(&data, &node.lock()?)?;
@@ -92,22 +92,22 @@ fn bring_back_archived_lock(node: &NodeFiles) -> anyhow::Result<bool> {
 }
 
 /// What the node knows of the end of its lock, with its board. Release 0.2.0 has kept the reports only on the board.
-fn ends(node: &NodeFiles) -> anyhow::Result<Option<(Ends, SuggestionPool)>> {
+fn proofs(node: &NodeFiles) -> anyhow::Result<Option<(ReplacementProofs, SuggestionPool)>> {
     let data = node.data();
-    if !exists(&data.path(names::ENDS))? && !exists(&data.path(names::CHANGES))? {
+    if !exists(&data.path(names::REPLACEMENT_PROOFS))? && !exists(&data.path(names::CHANGES))? {
         return Ok(None);
     }
     let lock = Arc::new(node.lock()?);
     let key = cluster_files::load_key(&node.private_key_file)?;
-    let mut ends = store::ends::read(&data, &lock, &key)?;
+    let mut proofs = store::replacement_proofs::read(&data, &lock, &key)?;
     let pool = StoredPool::open(&data, lock, key, unix_now())?.pool;
-    ends.take(&pool.reports())?;
-    Ok(Some((ends, pool)))
+    proofs.take(&pool.reports())?;
+    Ok(Some((proofs, pool)))
 }
 
 /// Whether a change of the present lock has failed at this node.
 fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
-    let Some((_, pool)) = ends(node)? else { return Ok(false) };
+    let Some((_, pool)) = proofs(node)? else { return Ok(false) };
     let is_given_up = |entry: &&reconfiguration::Entry| {
         let is_under_way = matches!(entry.state(unix_now()), State::Open | State::Agreed | State::Done);
         entry.content().changes_lock()
@@ -120,15 +120,17 @@ fn has_given_up_a_change(node: &NodeFiles) -> anyhow::Result<bool> {
 /// A liar can complete the proof of a change long after the others have given it up. That must not stop them for good.
 fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     let data = arguments.node.data();
-    let Some((mut ends, pool)) = ends(&arguments.node)? else { return Ok(()) };
+    let Some((mut proofs, pool)) = proofs(&arguments.node)? else { return Ok(()) };
     // A restored node lacks the files of the ceremony, but its peers send it its own word that the change has failed.
     let is_given_up = |id: &Id| {
-        store::ends::abandoned(&data).any(|(abandoned, _)| abandoned == *id)
+        store::replacement_proofs::abandoned(&data).any(|(abandoned, _)| abandoned == *id)
             || pool
                 .entry(*id)
                 .is_some_and(|entry| entry.said(reconfiguration::Kind::Failure).contains(&pool.me()))
     };
-    let Some(id) = ends.end().map(|end| end.id).filter(is_given_up) else { return Ok(()) };
+    let Some(id) = proofs.replacement().map(|replacement| replacement.id).filter(is_given_up) else {
+        return Ok(());
+    };
     eprintln!(
         "You abandoned suggestion {id}, but other operators report that it produced new key shares. If enough of them sign with those, \
          using the old key shares WILL GET THE VALIDATORS SLASHED. Check with every operator first."
@@ -136,9 +138,9 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
     if !arguments.yes {
         terminal::confirm("Is the cluster continuing with the old key shares?", "old shares")?;
     }
-    ends.mark_abandoned(id);
-    store::ends::write(&data, &ends)?;
-    store::ends::note_void_for_older_releases(&data, &ends)?;
+    proofs.mark_abandoned(id);
+    store::replacement_proofs::write(&data, &proofs)?;
+    store::replacement_proofs::note_void_for_older_releases(&data, &proofs)?;
     eprintln!(
         "This node now treats suggestion {id} as cancelled. Earlier backups do not record this, so run `phalanx backup`."
     );
@@ -147,7 +149,7 @@ fn void_abandoned_end(arguments: &SlashingResume) -> anyhow::Result<()> {
 
 /// Otherwise no word of one operator outweighs the proof that new key shares exist.
 fn require_no_end(node: &NodeFiles) -> anyhow::Result<()> {
-    if let Some(last) = ends(node)?.and_then(|(ends, _)| ends.last_epoch()) {
+    if let Some(last) = proofs(node)?.and_then(|(proofs, _)| proofs.last_epoch()) {
         bail!(
             "the other operators have proved that the cluster reshared its keys, so this node's key shares expire after epoch {last}. \
              `phalanx status` shows what to do"

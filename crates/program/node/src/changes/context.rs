@@ -14,7 +14,7 @@ use store::fees::Registrations;
 use store::lock_rotation::LockRotation;
 use tokio_util::sync::CancellationToken;
 
-use super::ends::KnownEnds;
+use super::replacement_proofs::KnownProofs;
 use crate::Config;
 use crate::chain::ChainClient;
 use crate::fees::PeerQueues;
@@ -41,7 +41,7 @@ pub(crate) struct Context {
     pub(crate) keeper: Link,
     /// Why the node runs without a sandbox, in the same process as the key shares. `None` if the node is confined.
     pub(crate) unconfined_reason: Option<UnconfinedReason>,
-    pub(crate) ends: KnownEnds,
+    pub(crate) proofs: KnownProofs,
     pub(crate) peer_reports: PeerReports,
     /// Whether this process has started from a restored backup.
     pub(crate) is_restored: bool,

@@ -44,8 +44,8 @@ pub(super) async fn run(
     );
     let mut jobs = Jobs::new(Arc::clone(&recovery));
     let mut texts = Texts::new(Arc::clone(&recovery));
-    // `ends` holds the proofs that locks were replaced.
-    let mut ends = context.ends.watch();
+    // `proofs` holds the proofs that locks were replaced.
+    let mut proofs = context.proofs.watch();
     let mut other_shares = context.host.other_shares();
     let mut snapshot = Snapshot::read(Arc::clone(&recovery)).await;
     let mut next_snapshot = Fuse::<BoxFuture<'_, Snapshot>>::terminated();
@@ -55,7 +55,7 @@ pub(super) async fn run(
             now: context.clock.now(),
             unix_s: unix_now(),
             disk: &snapshot.disk,
-            ends: &ends.borrow_and_update().clone(),
+            proofs: &proofs.borrow_and_update().clone(),
             operators: &context.peer_reports.operators(&context.host),
             is_idle: context.chain.state.is_idle.load(Ordering::SeqCst),
             proposals: &context.chain.state.proposals.lock().clone(),
@@ -98,7 +98,7 @@ pub(super) async fn run(
                     snapshot.disk.next = recovery.locks.next().map(|(_, next)| next);
                 }
             }
-            Ok(()) = ends.changed() => {}
+            Ok(()) = proofs.changed() => {}
             Ok(()) = other_shares.changed() => {}
             Ok(()) = brake.changed() => {}
         }

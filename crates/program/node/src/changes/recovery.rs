@@ -102,7 +102,7 @@ impl RecoveryProtocol {
     fn admit_visitors(&self) -> (Vec<PeerConfig>, BTreeMap<PeerIndex, NodePublicKey>) {
         let mut peers = self.context.peers.clone();
         let mut node_keys: BTreeMap<_, _> = peers.iter().map(|peer| (peer.index, peer.public_key)).collect();
-        let known_nodes = self.context.ends.watch().borrow().nodes();
+        let known_nodes = self.context.proofs.watch().borrow().nodes();
         // Visitors get the indices after those of the cluster.
         let free_indices = (0..=u8::MAX).skip(peers.len()).map(PeerIndex);
         for (index, node) in free_indices.zip(known_nodes) {
@@ -139,7 +139,7 @@ impl RecoveryProtocol {
             // The peer asks whether `locks` were replaced. Reply with this node's proofs of replacement. In return, ask the peer about the
             // locks for which this node has no proof.
             Request::State(locks) => {
-                let own_proofs = self.context.ends.watch().borrow().clone();
+                let own_proofs = self.context.proofs.watch().borrow().clone();
                 let evidence = own_proofs.evidence(&locks);
                 let locks_without_proof = own_proofs.questions();
                 serde_json::to_vec(&RecoveryState {
@@ -150,7 +150,7 @@ impl RecoveryProtocol {
                 .ok()
             }
             // The peer delivers proofs that locks were replaced.
-            Request::Ends(evidence) => {
+            Request::Proofs(evidence) => {
                 self.store_evidence(from, &evidence);
                 Some(Vec::new())
             }
@@ -165,7 +165,7 @@ impl RecoveryProtocol {
     /// key shares. An exchange starts on each new connection. It also starts when this node has a new proof, or a new parcel of its own key
     /// shares. Otherwise, the exchange is repeated at growing intervals.
     async fn keep_asking(&self, asked: Asked<'_>) {
-        let mut proofs = self.context.ends.watch();
+        let mut proofs = self.context.proofs.watch();
         let mut own_bundles = self.share_bundles.sealed.subscribe();
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         loop {
@@ -198,17 +198,17 @@ impl RecoveryProtocol {
     /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer
     /// lacks. Returns the peer's response to the first request.
     async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<RecoveryState> {
-        let locks_without_proof = self.context.ends.watch().borrow().questions();
+        let locks_without_proof = self.context.proofs.watch().borrow().questions();
         let request_for_proofs = Request::State(locks_without_proof);
         let json = peer.ask(&request_for_proofs).await?;
         let response: RecoveryState = serde_json::from_slice(&json).ok()?;
         block_in_place(|| self.store_evidence(node, &response.evidence));
         let wanted_by_peer = &response.unsettled;
-        let requested_proofs = self.context.ends.watch().borrow().proofs_for(wanted_by_peer);
+        let requested_proofs = self.context.proofs.watch().borrow().proofs_for(wanted_by_peer);
         if let Some(proofs) = requested_proofs {
-            // `Request::Ends` delivers the proofs. A failure can be ignored. If the peer still lacks the proofs, the next exchange sends
+            // `Request::Proofs` delivers the proofs. A failure can be ignored. If the peer still lacks the proofs, the next exchange sends
             // them again.
-            peer.ask(&Request::Ends(proofs)).await;
+            peer.ask(&Request::Proofs(proofs)).await;
         }
         Some(response)
     }
@@ -220,7 +220,7 @@ impl RecoveryProtocol {
             return;
         }
         // `add_evidence` verifies the reports. A report that fails the check counts as forged.
-        let outcome = self.context.ends.add_evidence(evidence);
+        let outcome = self.context.proofs.add_evidence(evidence);
         if outcome.is_ok() {
             return;
         }

@@ -101,7 +101,7 @@ impl Node {
             return Err(Failure::new("the key process did not open the slashing DB").into());
         };
         let ledger = keeper.custody(Arc::clone(&spec));
-        let ends = changes::KnownEnds::open(config.data.clone(), &membership)?;
+        let proofs = changes::KnownProofs::open(config.data.clone(), &membership)?;
         let network = settings::network(config, &membership, peers.clone(), external, &spec);
         let (host, events) = net::Host::start(network, &mut registry).await?;
 
@@ -210,7 +210,7 @@ impl Node {
         );
         let lifecycle = Lifecycle {
             peers,
-            ends,
+            proofs,
             registrations,
             fee_updates,
             brake: brake_records,

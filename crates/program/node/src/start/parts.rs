@@ -70,7 +70,7 @@ pub(super) struct Signing {
 /// What the node's lifecycle needs beside the shared parts.
 pub(super) struct Lifecycle {
     pub(super) peers: Vec<net::PeerConfig>,
-    pub(super) ends: changes::KnownEnds,
+    pub(super) proofs: changes::KnownProofs,
     pub(super) registrations: Registrations,
     pub(super) fee_updates: PeerQueues,
     pub(super) brake: watch::Receiver<BrakeRecord>,
@@ -269,7 +269,7 @@ impl Parts<'_> {
         let me = self.membership.me;
         let Lifecycle {
             peers,
-            ends,
+            proofs,
             registrations,
             fee_updates,
             brake,
@@ -284,7 +284,7 @@ impl Parts<'_> {
             host: host.clone(),
             me,
             peers: peers.clone(),
-            known_nodes: ends.watch().borrow().nodes(),
+            known_nodes: proofs.watch().borrow().nodes(),
             config: Config::clone(config),
             status: Arc::clone(status),
         };
@@ -302,7 +302,7 @@ impl Parts<'_> {
             ledger: self.ledger.clone(),
             status: Arc::clone(status),
             registrations,
-            ends,
+            proofs,
             peer_reports,
             is_restored,
             keeper: self.keeper.clone(),

@@ -61,7 +61,7 @@ pub async fn check_start(config: &Config) -> Result<Vec<String>, Error> {
         let network = known.map(|known| known.spec.genesis.genesis_validators_root);
         ledger_setup::try_ledger(data, lock, network)?;
     }
-    store::ends::read(data, lock, &membership.key)?;
+    store::replacement_proofs::read(data, lock, &membership.key)?;
     if let Some(Problem { cause, help }) = check_proposer_config(&config) {
         tracing::warn!(topic = "vapi", cause, help, "Proposer config does not match the cluster");
     }

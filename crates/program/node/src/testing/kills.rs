@@ -64,7 +64,7 @@ const KEPT: &[Kept] = &[
         files::read_builder_requests,
     ),
     kept(names::CHANGES, Promise::AtReturn, files::open_pool, files::read_pool),
-    kept(names::ENDS, Promise::AtReturn, files::open_ends, files::read_ends),
+    kept(names::REPLACEMENT_PROOFS, Promise::AtReturn, files::open_proofs, files::read_proofs),
     kept(names::SHARE_BUNDLES, Promise::AtReturn, files::open_bundles, files::read_bundles),
     kept(names::BRAKE, Promise::AtReturn, files::open_brake, files::read_brake),
     kept(names::CHAIN, Promise::AtReturn, files::open_chain, files::read_chain),

@@ -230,7 +230,7 @@ fn store(
     let mut more = fees.files(of_peers)?;
     if let (Some(replaced), Some(_)) = (plan.running_lock(), made.last_old_epoch) {
         let earlier = options.ledger.as_ref().map(|old| &old.data);
-        more.push(store::ends::of_successor(replaced, &plan.key, earlier));
+        more.push(store::replacement_proofs::of_successor(replaced, &plan.key, earlier));
     }
     // New shares do not end what a slashing has shown: somebody else has the whole keys.
     more.extend(

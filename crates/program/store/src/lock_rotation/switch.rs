@@ -8,7 +8,7 @@ use cluster::{Lock, NodeKey};
 use error_help::Explanation;
 use eth::{Epoch, PublicKeyBytes};
 use reconfiguration::switch::{Operation, Plan, carries_exits};
-use reconfiguration::{End, Ends, Id};
+use reconfiguration::{Id, Replacement, ReplacementProofs};
 
 use super::{
     KeystoreIndex, LockRotation, NextLock, NodePaths, PREVIOUS_LOCK, RECOVERED, SWITCHING,
@@ -19,7 +19,7 @@ use crate::directory::replace_file;
 use crate::exits::ExitStore;
 use crate::peer_watermarks::WatermarkFile;
 use crate::row::Switch;
-use crate::{Error, backups, cluster_files, ends, ledger_setup, names, recovery};
+use crate::{Error, backups, cluster_files, ledger_setup, names, recovery, replacement_proofs};
 
 /// A switch that is under way.
 struct Switching<'a> {
@@ -35,7 +35,7 @@ struct Switching<'a> {
     new_shares: BTreeSet<PublicKeyBytes>,
     /// The directory that keeps the former lock.
     archive: PathBuf,
-    replacement_proofs: Ends,
+    replacement_proofs: ReplacementProofs,
     /// The node's keystores, once the new ones have been moved beside the old ones.
     keystores: Option<KeystoreIndex>,
 }
@@ -54,7 +54,7 @@ impl LockRotation {
         // `former` is the cluster lock that this switch replaces. An interrupted switch may already have overwritten its file, so read a
         // copy of that file.
         let previous = cluster_files::load_lock(&self.directory.join(PREVIOUS_LOCK))?;
-        let replacement_proofs = ends::read(&paths.data, &previous, key)?;
+        let replacement_proofs = replacement_proofs::read(&paths.data, &previous, key)?;
         let plan = Plan {
             has_begun: self.is_switching(),
             is_recovered: ledger_setup::exists(&self.directory.join(RECOVERED))?,
@@ -169,9 +169,9 @@ impl Switching<'_> {
     /// change.
     fn store_replacement_proofs(&mut self, add_own_report: bool) -> Result<(), Error> {
         if add_own_report && let Some(id) = self.lock_rotation.suggestion() {
-            self.replacement_proofs.report(End { last_epoch: self.last_epoch, id });
+            self.replacement_proofs.report(Replacement { last_epoch: self.last_epoch, id });
         }
-        ends::write(&self.paths.data, &self.replacement_proofs)
+        replacement_proofs::write(&self.paths.data, &self.replacement_proofs)
     }
 
     /// Moves the slashing ledger and its write-ahead log into the archive.

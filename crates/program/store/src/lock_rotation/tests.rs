@@ -5,12 +5,12 @@ use cluster::{GroupKey, NewCluster, ShareKey};
 use custody::{Protection, handover};
 use duty::PeerMemory;
 use qbft::PeerIndex;
-use reconfiguration::End;
+use reconfiguration::Replacement;
 
 use super::*;
 use crate::peer_watermarks::WatermarkFile;
 use crate::row::Switch;
-use crate::{directory, ends};
+use crate::{directory, replacement_proofs};
 
 const LAST: Epoch = Epoch(12);
 
@@ -107,7 +107,8 @@ impl Changing {
         let kept = custody::load_directory(&previous.join(names::KEYSTORES)).expect("the old keystores open");
         assert!(kept.iter().map(|loaded| &loaded.secret).eq(&self.cluster.nodes[2].shares));
         assert_eq!(fs::read_to_string(previous.join("last-epoch")).expect("it is noted"), "12\n");
-        let known = ends::read(&self.data(), &self.next, &self.cluster.nodes[2].key).expect("readable");
+        let known =
+            replacement_proofs::read(&self.data(), &self.next, &self.cluster.nodes[2].key).expect("readable");
         assert_eq!(known.reports(&[self.cluster.lock.lock_hash]).len(), 1);
         let begin = fs::read_to_string(self.file("shares-begin")).expect("it is noted");
         assert_eq!(begin, format!("{} 12\n", self.next.shares_hash()));
@@ -325,14 +326,14 @@ fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_ab
     )
     .expect("written");
     for node in &nodes[..2] {
-        let mut known = ends::read(&data, lock, &node.key).expect("readable");
-        known.report(End { last_epoch: Some(LAST), id: Id(Root([1; 32])) });
-        ends::write(&data, &known).expect("written");
+        let mut known = replacement_proofs::read(&data, lock, &node.key).expect("readable");
+        known.report(Replacement { last_epoch: Some(LAST), id: Id(Root([1; 32])) });
+        replacement_proofs::write(&data, &known).expect("written");
     }
-    assert_eq!(ends::abandoned(&data).count(), 0);
+    assert_eq!(replacement_proofs::abandoned(&data).count(), 0);
     changing.switch().expect("it goes on");
     assert_eq!(cluster_files::load_lock(&changing.file(names::LOCK)).expect("a lock"), *lock);
-    let last = || ends::read(&data, lock, &nodes[2].key).expect("readable").last_epoch();
+    let last = || replacement_proofs::read(&data, lock, &nodes[2].key).expect("readable").last_epoch();
     assert_eq!(last(), Some(LAST));
     let lock_rotation = changing.lock_rotation();
     let bring_back = |present| lock_rotation.bring_back_archived_lock(&data, present).expect("readable");
@@ -345,12 +346,15 @@ fn a_lock_of_more_validators_is_put_away_if_its_shares_have_ended_and_only_an_ab
     changing.switch().expect("it goes on");
     assert!(!lock_rotation.directory().exists(), "the proof is not void yet, so the lock is put away again");
     // The note of release 0.3.0 counts, and the next write takes it over.
-    let kept = ends::abandoned(&data).next().expect("it is kept").1;
+    let kept = replacement_proofs::abandoned(&data).next().expect("it is kept").1;
     fs::write(kept.join("void"), "").expect("written");
     assert_eq!(last(), None);
-    let known = ends::read(&data, lock, &nodes[2].key).expect("readable");
-    ends::write(&data, &known).and_then(|()| remove_directory(&kept)).expect("written");
-    assert_eq!(ends::read(&data, lock, &nodes[2].key).expect("readable").void_changes().len(), 1);
+    let known = replacement_proofs::read(&data, lock, &nodes[2].key).expect("readable");
+    replacement_proofs::write(&data, &known).and_then(|()| remove_directory(&kept)).expect("written");
+    assert_eq!(
+        replacement_proofs::read(&data, lock, &nodes[2].key).expect("readable").void_changes().len(),
+        1
+    );
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub(super) async fn expire(context: &Context, last: Epoch) {
     context.ledger.expire(last).await;
     // `last` comes either from the peers' proof or from a recovered lock. Warn only in the first case. With a recovered lock, the node
     // already has its new key shares.
-    let is_proven_by_peers = context.ends.watch().borrow().last_epoch() == Some(last);
+    let is_proven_by_peers = context.proofs.watch().borrow().last_epoch() == Some(last);
     if is_proven_by_peers && !had_last_epoch {
         tracing::warn!(
             topic = "change",

@@ -174,7 +174,8 @@ impl Texts {
             } else {
                 None
             },
-            has_abandoned: is_behind && store::ends::abandoned(&context.config.data).next().is_some(),
+            has_abandoned: is_behind
+                && store::replacement_proofs::abandoned(&context.config.data).next().is_some(),
             next_lock_failure,
         };
         self.log_shares(shares.message(context.epoch(), |peer| context.host.operator(peer)).as_ref());

@@ -55,13 +55,13 @@ impl CatchUp {
 
     /// Whether the cluster has replaced this node's lock. The operators' reports must prove this.
     fn is_lock_replaced(&self) -> bool {
-        self.context.ends.watch().borrow().end().is_some()
+        self.context.proofs.watch().borrow().replacement().is_some()
     }
 
     /// Whether the parcel with this `label` is for a newer lock that this node may switch to.
     fn is_newer(&self, label: &Label) -> bool {
         // If the peers have proven a last epoch for our shares, the parcel's shares must begin after it.
-        let proven_last_epoch = self.context.ends.watch().borrow().last_epoch();
+        let proven_last_epoch = self.context.proofs.watch().borrow().last_epoch();
         label.generation.replaces(&self.generation, proven_last_epoch)
     }
 
@@ -69,7 +69,7 @@ impl CatchUp {
     fn with_secret<T>(&self, work: impl FnOnce(&Recovering<'_>) -> Result<T, Failure>) -> Result<T, Failure> {
         let context = &self.context;
         let secret = RecoverySecret::read(&self.path(names::RECOVERY_SECRET))?;
-        let last_epoch = context.ends.watch().borrow().last_epoch();
+        let last_epoch = context.proofs.watch().borrow().last_epoch();
         let node = context.key.public_key();
         work(&Recovering {
             lock: &context.lock,
@@ -102,7 +102,7 @@ impl CatchUp {
         if !self.wants_bundle() {
             return;
         }
-        let chosen = self.generation.choose(offered, &self.context.ends.watch().borrow());
+        let chosen = self.generation.choose(offered, &self.context.proofs.watch().borrow());
         let outcome = match chosen {
             Ok(None) => return,
             Ok(Some(newest)) => self.fetch(asked, newest).await,

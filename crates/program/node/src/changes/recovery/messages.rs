@@ -23,7 +23,8 @@ pub(super) enum Request {
     State(Vec<Root>),
     /// Carries evidence that cluster locks were replaced. The receiver has asked about these locks in [`News::unsettled`]. The response is
     /// empty.
-    Ends(Evidence),
+    #[serde(rename = "ends")]
+    Proofs(Evidence),
     /// Asks the receiver to store the sender's parcel. The response is empty.
     Keep(Box<ShareBundle>),
     /// Asks the receiver to return the sender's *parcel*, an encrypted backup of key shares. The hash says which cluster lock the shares
@@ -83,7 +84,7 @@ mod tests {
             json!(RecoveryState { unsettled: vec![lock], ..RecoveryState::default() })["unsettled"],
             json!([lock])
         );
-        assert_eq!(json!(Request::Ends(Evidence::default())), json!({ "ends": { "reports": [] } }));
+        assert_eq!(json!(Request::Proofs(Evidence::default())), json!({ "ends": { "reports": [] } }));
         assert_eq!(json!(Request::ShareBundle(lock)), json!({ "parcel": lock }));
         assert_eq!(
             json!(Request::Lock { hash: lock, offset: 7 }),

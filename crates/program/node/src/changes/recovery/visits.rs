@@ -70,7 +70,7 @@ impl RecoveryProtocol {
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_VISIT_BACKOFF);
         loop {
             sleep(backoff.next_delay()).await;
-            let removed = self.context.ends.watch().borrow().recently_removed_nodes(self.context.epoch());
+            let removed = self.context.proofs.watch().borrow().recently_removed_nodes(self.context.epoch());
             let uninformed = &removed - &informed;
             if !uninformed.is_empty() {
                 informed.extend(self.visit_removed(uninformed).await);
@@ -115,7 +115,8 @@ impl RecoveryProtocol {
             let response = self.exchange_proofs(connection, &node.public_key).await?;
             // If we hold proofs that the node wants, `exchange_proofs` has just sent them. Visit the node again to check that they arrived.
             let wanted_by_node = &response.unsettled;
-            let needs_another_visit = self.context.ends.watch().borrow().proofs_for(wanted_by_node).is_some();
+            let needs_another_visit =
+                self.context.proofs.watch().borrow().proofs_for(wanted_by_node).is_some();
             if needs_another_visit { None } else { Some(node.public_key) }
         };
         let informed = join_all(to_visit.iter().map(inform)).await;

@@ -204,17 +204,17 @@ pub(super) fn read_pool(scene: &Scene) -> u8 {
     }))
 }
 
-pub(super) fn open_ends(scene: &Scene) -> Change<'_> {
-    let mut ends = store::ends::read(&scene.data, lock(), node_key()).expect("it is read");
+pub(super) fn open_proofs(scene: &Scene) -> Change<'_> {
+    let mut proofs = store::replacement_proofs::read(&scene.data, lock(), node_key()).expect("it is read");
     Box::new(move |number| {
-        ends.mark_abandoned(Id(Root([number; 32])));
-        store::ends::write(&scene.data, &ends).expect("it is stored");
+        proofs.mark_abandoned(Id(Root([number; 32])));
+        store::replacement_proofs::write(&scene.data, &proofs).expect("it is stored");
     })
 }
 
-pub(super) fn read_ends(scene: &Scene) -> u8 {
-    let ends = store::ends::read(&scene.data, lock(), node_key()).expect("it is read");
-    without_gap(ends.void_changes().iter().map(|id| id.0.0[0].into()))
+pub(super) fn read_proofs(scene: &Scene) -> u8 {
+    let proofs = store::replacement_proofs::read(&scene.data, lock(), node_key()).expect("it is read");
+    without_gap(proofs.void_changes().iter().map(|id| id.0.0[0].into()))
 }
 
 /// Each parcel replaces the one before, and has the number as its content.

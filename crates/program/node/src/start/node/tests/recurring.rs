@@ -53,7 +53,7 @@ const ACTIONS: &[(&str, Seen)] = &[
     ),
     ("the exit publishing task", request("/eth/v1/beacon/pool/voluntary_exits", "\"signature\"")),
     ("the fork schedule task", request("/eth/v1/beacon/states/head/finality_checkpoints", "")),
-    ("the recovery task", Seen::Question(Subprotocol::Ends)),
+    ("the recovery task", Seen::Question(Subprotocol::Proofs)),
     ("the suggested changes task", Seen::Question(Subprotocol::Changes)),
     ("the node lifecycle task", Seen::BrakeFile),
 ];

@@ -20,7 +20,7 @@ const ME: PeerIndex = PeerIndex(0);
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Subprotocol {
     /// The ends of locks, and parcels.
-    Ends,
+    Proofs,
     /// Suggestions, and the answers to them.
     Changes,
 }
@@ -60,7 +60,7 @@ impl Peer {
 
     pub(super) async fn count_questions(&self, subprotocol: Subprotocol, attempts: Attempts) {
         let name = match subprotocol {
-            Subprotocol::Ends => "line/1",
+            Subprotocol::Proofs => "line/1",
             Subprotocol::Changes => "changes/1",
         };
         let config = net::HostConfig {
@@ -87,7 +87,7 @@ impl Peer {
                 }
                 answers += 1;
                 question.answer(match subprotocol {
-                    Subprotocol::Ends => br#"{"reports":[]}"#.to_vec(),
+                    Subprotocol::Proofs => br#"{"reports":[]}"#.to_vec(),
                     Subprotocol::Changes => response_with_update(lock_hash, &key, answers),
                 });
             }

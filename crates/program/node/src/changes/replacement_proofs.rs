@@ -1,38 +1,41 @@
-//! Stores the proofs that this node's cluster locks were replaced. The rules are in `reconfiguration::Ends`.
+//! Stores the proofs that this node's cluster locks were replaced. The rules are in `reconfiguration::ReplacementProofs`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use reconfiguration::{Body, End, Ends, Evidence, Rejection, SuggestionPool};
+use reconfiguration::{Body, Evidence, Rejection, Replacement, ReplacementProofs, SuggestionPool};
 use store::DataDirectory;
 use store::cluster_files::Membership;
 use tokio::sync::watch;
 
+/// Log filters and the JSON log know this module by this name.
+const LOG_TARGET: &str = "node::changes::ends";
+
 /// Holds evidence that changes have replaced this node's present or former cluster locks. All clones share one state.
 #[derive(Clone)]
-pub(crate) struct KnownEnds {
+pub(crate) struct KnownProofs {
     data: DataDirectory,
-    ends: watch::Sender<Ends>,
+    proofs: watch::Sender<ReplacementProofs>,
     needs_write: Arc<AtomicBool>,
 }
 
-impl KnownEnds {
+impl KnownProofs {
     /// Reads the stored proofs that locks were replaced, and the list of abandoned changes.
-    pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownEnds, store::Error> {
-        let ends = store::ends::read(&data, &membership.lock, &membership.key)?;
-        let known = KnownEnds { data, ends: watch::Sender::new(ends), needs_write: Arc::default() };
+    pub(crate) fn open(data: DataDirectory, membership: &Membership) -> Result<KnownProofs, store::Error> {
+        let proofs = store::replacement_proofs::read(&data, &membership.lock, &membership.key)?;
+        let known = KnownProofs { data, proofs: watch::Sender::new(proofs), needs_write: Arc::default() };
         // Release 0.3.0 recorded each abandoned change in a marker file. `read` has merged these markers into `ends`. Write `ends` back to
         // its own file, because backups include that file.
-        let has_abandoned_changes = !known.ends.borrow().void_changes().is_empty();
+        let has_abandoned_changes = !known.proofs.borrow().void_changes().is_empty();
         if has_abandoned_changes {
             let is_first_attempt = true;
-            known.write_to_disk(&known.ends.borrow(), is_first_attempt);
+            known.write_to_disk(&known.proofs.borrow(), is_first_attempt);
         }
         Ok(known)
     }
 
-    pub(crate) fn watch(&self) -> watch::Receiver<Ends> {
-        self.ends.subscribe()
+    pub(crate) fn watch(&self) -> watch::Receiver<ReplacementProofs> {
+        self.proofs.subscribe()
     }
 
     /// Verifies another node's proofs that locks were replaced, and adds them to this node's proofs. New proofs are written to disk.
@@ -61,7 +64,7 @@ impl KnownEnds {
         // signs it again for the older locks with the same key shares.
         for own_report in evidence.reports.iter().filter(|report| report.operator == pool.me().0) {
             if let Body::Changed { id, last_epoch } = own_report.body {
-                self.update(|proofs| proofs.report(End { last_epoch, id }));
+                self.update(|proofs| proofs.report(Replacement { last_epoch, id }));
             }
         }
     }
@@ -69,8 +72,8 @@ impl KnownEnds {
     /// Calls `modify` on the proofs that cluster locks were replaced. Writes the proofs to disk if `modify` returns true.
     ///
     /// If the write fails, the node still acts on the proofs in memory. The next call retries the write.
-    fn update(&self, modify: impl FnOnce(&mut Ends) -> bool) {
-        self.ends.send_if_modified(|proofs| {
+    fn update(&self, modify: impl FnOnce(&mut ReplacementProofs) -> bool) {
+        self.proofs.send_if_modified(|proofs| {
             let has_changed = modify(proofs);
             if has_changed || self.needs_write.load(Ordering::SeqCst) {
                 // If the proofs are unchanged, this write is a retry, and its failure is not logged again.
@@ -83,13 +86,13 @@ impl KnownEnds {
 
     /// Writes to disk the proofs that cluster locks were replaced. If that fails, sets `needs_write` so that the write is retried. Logs the
     /// failure only on the first attempt.
-    fn write_to_disk(&self, proofs: &Ends, is_first_attempt: bool) {
-        let result = store::ends::write(&self.data, proofs);
+    fn write_to_disk(&self, proofs: &ReplacementProofs, is_first_attempt: bool) {
+        let result = store::replacement_proofs::write(&self.data, proofs);
         self.needs_write.store(result.is_err(), Ordering::SeqCst);
         if let Err(error) = result
             && is_first_attempt
         {
-            tracing::warn!(topic = "change", %error, "Failed to save proof that a cluster lock was replaced");
+            tracing::warn!(target: LOG_TARGET, topic = "change", %error, "Failed to save proof that a cluster lock was replaced");
         }
     }
 }

@@ -62,7 +62,7 @@ impl LockSummary {
 /// Records that a cluster lock was replaced. Names the change that replaced it, and the last epoch in which the old lock's key shares may
 /// sign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct End {
+pub struct Replacement {
     /// The last epoch of the lock's key shares. `None` if the change only added validators. In that case the shares stay valid.
     pub last_epoch: Option<Epoch>,
     /// The suggestion whose change replaced the lock.
@@ -71,7 +71,7 @@ pub struct End {
 
 /// Proofs that a cluster lock was replaced. Covers the node's present lock and earlier ones.
 #[derive(Clone, Debug)]
-pub struct Ends {
+pub struct ReplacementProofs {
     key: NodeKey,
     node: NodePublicKey,
     /// The node's locks, from the present lock to the oldest. Each lock comes with the operators' reports that it was replaced.
@@ -97,7 +97,7 @@ pub struct Evidence {
 /// The operators' verified reports that one lock was replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Reports {
-    by_key: BTreeMap<ReportKey, (End, SignedMessage)>,
+    by_key: BTreeMap<ReportKey, (Replacement, SignedMessage)>,
 }
 
 /// Identifies a report about one lock. An operator can report on a lock twice: once when validators are added, and once when the key shares
@@ -116,7 +116,7 @@ enum Proven {
     SharesReplaced,
 }
 
-impl End {
+impl Replacement {
     /// Whether the change made new key shares. If false, the change only added validators.
     fn replaces_shares(&self) -> bool {
         self.last_epoch.is_some()
@@ -146,19 +146,21 @@ pub(crate) fn reports_needed(nodes: usize) -> usize {
 }
 
 impl Reports {
-    /// Returns the change that has replaced `lock` (its [`End`]), if that change is proven.
-    fn proven_end(&self, lock: &LockSummary) -> Option<End> {
+    /// Returns the change that has replaced `lock` (its [`Replacement`]), if that change is proven.
+    fn proven_replacement(&self, lock: &LockSummary) -> Option<Replacement> {
         let needed = reports_needed(lock.nodes.len());
-        let reported_ends = || self.by_key.values().map(|(end, _)| *end);
-        let is_proven = |end: &End| reported_ends().filter(|other| other == end).count() >= needed;
+        let reported_replacements = || self.by_key.values().map(|(replacement, _)| *replacement);
+        let is_proven = |replacement: &Replacement| {
+            reported_replacements().filter(|other| other == replacement).count() >= needed
+        };
         // Prefer a change that replaced the key shares. Only such a change has a `last_epoch`, and `Some` sorts above `None`.
-        reported_ends().filter(is_proven).max()
+        reported_replacements().filter(is_proven).max()
     }
 
     /// Returns what these reports prove about whether `lock` has ended.
     fn proven(&self, lock: &LockSummary) -> Proven {
-        let Some(end) = self.proven_end(lock) else { return Proven::Nothing };
-        if end.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
+        let Some(replacement) = self.proven_replacement(lock) else { return Proven::Nothing };
+        if replacement.replaces_shares() { Proven::SharesReplaced } else { Proven::ValidatorsAdded }
     }
 
     fn messages(&self) -> impl Iterator<Item = SignedMessage> {
@@ -172,43 +174,48 @@ impl Reports {
     fn add_own_report(
         &mut self,
         lock: &LockSummary,
-        end: End,
+        replacement: Replacement,
         node_key: &NodeKey,
         node: &NodePublicKey,
     ) -> bool {
         let Some(me) = lock.position(node) else { return false };
-        let report_key = ReportKey { operator: me.0, replaces_shares: end.replaces_shares() };
+        let report_key = ReportKey { operator: me.0, replaces_shares: replacement.replaces_shares() };
         if self.by_key.contains_key(&report_key) {
             return false;
         }
-        let body = Body::Changed { id: end.id, last_epoch: end.last_epoch };
-        self.by_key.insert(report_key, (end, SignedMessage::sign(lock.hash, me, body, node_key)));
+        let body = Body::Changed { id: replacement.id, last_epoch: replacement.last_epoch };
+        self.by_key.insert(report_key, (replacement, SignedMessage::sign(lock.hash, me, body, node_key)));
         true
     }
 }
 
-impl Ends {
-    /// Loads the JSON that [`Ends::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
+impl ReplacementProofs {
+    /// Loads the JSON that [`ReplacementProofs::to_json`] has written. `present` is the lock that the node runs, and `key` is the node's key.
     ///
     /// The JSON lists the node's locks, each with the operators' reports that it was replaced. Damaged data is skipped. Peers can resend a
     /// lost report, but only if this node still knows the report's lock.
-    pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> Ends {
+    pub fn open(present: LockSummary, key: NodeKey, json: &[u8]) -> ReplacementProofs {
         let stored: Vec<StoredLock> = serde_json::from_slice(json).unwrap_or_default();
         let locks = stored.iter().map(|entry| (entry.lock.clone(), Reports::default())).collect();
         let abandoned_changes = stored.iter().flat_map(|entry| &entry.void).copied().collect();
-        let mut ends =
-            Ends { node: key.public_key(), key, locks, void: abandoned_changes, removals: BTreeMap::new() };
-        ends.begin(present);
+        let mut proofs = ReplacementProofs {
+            node: key.public_key(),
+            key,
+            locks,
+            void: abandoned_changes,
+            removals: BTreeMap::new(),
+        };
+        proofs.begin(present);
         for report in stored.iter().flat_map(|entry| &entry.reports) {
-            ends.add_report_if_valid(report);
+            proofs.add_report_if_valid(report);
         }
         for suggestion in stored.iter().flat_map(|entry| &entry.removals) {
-            ends.add_removal(suggestion);
+            proofs.add_removal(suggestion);
         }
-        ends
+        proofs
     }
 
-    /// Checks that [`Ends::open`] skips nothing of this JSON that could end a lock.
+    /// Checks that [`ReplacementProofs::open`] skips nothing of this JSON that could end a lock.
     ///
     /// # Errors
     /// The JSON or one of its reports is damaged.
@@ -246,16 +253,16 @@ impl Ends {
     pub fn mark_abandoned(&mut self, id: Id) {
         self.void.insert(id);
         for (_, held_reports) in &mut self.locks {
-            held_reports.by_key.retain(|_, (end, _)| end.id != id);
+            held_reports.by_key.retain(|_, (replacement, _)| replacement.id != id);
         }
     }
 
-    /// Returns the changes that the cluster has [abandoned](Ends::mark_abandoned).
+    /// Returns the changes that the cluster has [abandoned](ReplacementProofs::mark_abandoned).
     pub fn void_changes(&self) -> &BTreeSet<Id> {
         &self.void
     }
 
-    /// Returns the JSON that the node stores and [`Ends::open`] reads.
+    /// Returns the JSON that the node stores and [`ReplacementProofs::open`] reads.
     pub fn to_json(&self) -> Vec<u8> {
         let mut removals = self.removals.values().cloned().collect();
         let mut void = self.void.clone();
@@ -278,26 +285,27 @@ impl Ends {
     /// Returns the proven change that replaced the present lock or its key shares.
     ///
     /// A change that made new key shares takes precedence over a change that added validators.
-    pub fn end(&self) -> Option<End> {
+    pub fn replacement(&self) -> Option<Replacement> {
         let (present, present_reports) = self.present();
         // A change that adds validators makes a new lock, but keeps the key shares. So older locks can have the same shares as the present
         // lock. Search the reports about those locks too.
         let with_same_shares = self.locks.iter().filter(|(lock, _)| lock.shares == present.shares);
-        let proven_ends = with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_end(lock));
+        let proven_replacements =
+            with_same_shares.filter_map(|(lock, held_reports)| held_reports.proven_replacement(lock));
         // Each proof names the last epoch in which the shares may sign. `min` picks the proof with the earliest epoch, which is the
         // strictest limit.
-        let replacement_of_shares = proven_ends.filter(End::replaces_shares).min();
-        replacement_of_shares.or_else(|| present_reports.proven_end(present))
+        let replacement_of_shares = proven_replacements.filter(Replacement::replaces_shares).min();
+        replacement_of_shares.or_else(|| present_reports.proven_replacement(present))
     }
 
     /// Returns the last epoch in which the present key shares may sign, if it is proven.
     pub fn last_epoch(&self) -> Option<Epoch> {
-        self.end()?.last_epoch
+        self.replacement()?.last_epoch
     }
 
     /// Whether the operators' reports prove that this node's operator was removed from the cluster.
     pub fn is_removed(&self) -> bool {
-        let Some(proven_change) = self.end() else { return false };
+        let Some(proven_change) = self.replacement() else { return false };
         let Some(removal) = self.removals.get(&proven_change.id) else { return false };
         let Body::Suggestion(suggestion) = &removal.body else { return false };
         let (present, _) = self.present();
@@ -313,14 +321,14 @@ impl Ends {
         previous_locks.iter().any(|(lock, _)| lock.shares.0.starts_with(&announced))
     }
 
-    /// Signs a report that the present lock was replaced by the change in `end`.
+    /// Signs a report that the present lock was replaced by the change in `replacement`.
     ///
     /// A peer may still run an older lock, and can verify only a report about its own lock. So if the key shares were replaced too, this
     /// method also signs a report for every older lock with those shares.
     ///
     /// Returns whether any report is new.
-    pub fn report(&mut self, end: End) -> bool {
-        let is_change_abandoned = self.void.contains(&end.id);
+    pub fn report(&mut self, replacement: Replacement) -> bool {
+        let is_change_abandoned = self.void.contains(&replacement.id);
         if is_change_abandoned {
             return false;
         }
@@ -330,9 +338,9 @@ impl Ends {
         let mut is_new = false;
         for (lock, held_reports) in &mut self.locks {
             let is_present_lock = lock.hash == present_hash;
-            let had_the_replaced_shares = lock.shares == present_shares && end.replaces_shares();
+            let had_the_replaced_shares = lock.shares == present_shares && replacement.replaces_shares();
             if is_present_lock || had_the_replaced_shares {
-                is_new |= held_reports.add_own_report(lock, end, &self.key, &self.node);
+                is_new |= held_reports.add_own_report(lock, replacement, &self.key, &self.node);
             }
         }
         is_new
@@ -364,8 +372,9 @@ impl Ends {
                 continue;
             }
             let (lock, held_reports) = &self.locks[lock_index];
-            let end = End { last_epoch, id };
-            let report_key = ReportKey { operator: report.operator, replaces_shares: end.replaces_shares() };
+            let replacement = Replacement { last_epoch, id };
+            let report_key =
+                ReportKey { operator: report.operator, replaces_shares: replacement.replaces_shares() };
             // If this node already holds the report, it has already verified it.
             let is_known = held_reports.by_key.get(&report_key).is_some_and(|(_, known)| known == report);
             let signer = lock.nodes.get(usize::from(report.operator));
@@ -374,7 +383,7 @@ impl Ends {
                 return Err(Rejection::Forged);
             }
             let reports_of_lock = offered.entry(lock_index).or_default();
-            reports_of_lock.by_key.insert(report_key, (end, report.clone()));
+            reports_of_lock.by_key.insert(report_key, (replacement, report.clone()));
         }
         Ok(offered)
     }
@@ -410,10 +419,9 @@ impl Ends {
             return false;
         }
         // Find the lock that this suggestion has replaced. Enough operators must have reported that replacement.
-        let replaced = self
-            .locks
-            .iter()
-            .find(|(lock, held_reports)| held_reports.proven_end(lock).is_some_and(|end| end.id == id));
+        let replaced = self.locks.iter().find(|(lock, held_reports)| {
+            held_reports.proven_replacement(lock).is_some_and(|replacement| replacement.id == id)
+        });
         let Some((replaced_lock, _)) = replaced else { return false };
         let Some(author) = replaced_lock.nodes.get(usize::from(message.operator)) else { return false };
         // The reports prove only the statement's ID, and the ID does not cover the signature. So verify the signature too. Otherwise, a
@@ -430,7 +438,7 @@ impl Ends {
     /// The evidence has two parts: reports about replaced locks, and *removals*. A removal is a suggestion to remove operators.
     ///
     /// # Errors
-    /// As [`Ends::take`].
+    /// As [`ReplacementProofs::take`].
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Rejection> {
         let mut is_new = self.take(&evidence.reports)?;
         // A request lists at most `MAX_ASKED_LOCKS` locks. An honest answer has at most one removal per lock, so ignore any further
@@ -475,7 +483,11 @@ impl Ends {
         let (present, _) = self.present();
         let mut removed = BTreeSet::new();
         for (lock, reports) in &self.locks {
-            let Some(last_epoch) = reports.proven_end(lock).and_then(|end| end.last_epoch) else { continue };
+            let Some(last_epoch) =
+                reports.proven_replacement(lock).and_then(|replacement| replacement.last_epoch)
+            else {
+                continue;
+            };
             if now.0 <= last_epoch.0.saturating_add(VISIT_EPOCHS) {
                 removed.extend(lock.nodes.iter().filter(|node| !present.nodes.contains(node)));
             }
@@ -517,7 +529,7 @@ impl Ends {
         if has_reported_new_shares {
             return false;
         }
-        let Some(proven_change) = self.end() else { return false };
+        let Some(proven_change) = self.replacement() else { return false };
         // Only the suggestion for the change names the removed operators. A faulty peer, or a peer on release 0.4.0, may never send that
         // suggestion. Without it, this node cannot rule out that its operator was removed.
         let knows_who_was_removed = self.removals.contains_key(&proven_change.id);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use cluster::{Artefact, Lock, NodeKey};
 use error_help::Explanation;
-use reconfiguration::{Ends, Id, LockSummary};
+use reconfiguration::{Id, LockSummary, ReplacementProofs};
 
 use crate::{DataDirectory, Error, cluster_files, directory, ledger_setup, names, prohibitions};
 
@@ -21,21 +21,21 @@ const MAX_BYTES: usize = 16 << 20;
 ///
 /// # Errors
 /// The file is there, and cannot be read or is not understood. It may have said that the key shares of `lock` have ended.
-pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<Ends, Error> {
+pub fn read(data: &DataDirectory, lock: &Lock, key: &NodeKey) -> Result<ReplacementProofs, Error> {
     let json = checked_json(data)?;
-    let mut ends = Ends::open(LockSummary::of(lock), key.clone(), &json);
+    let mut proofs = ReplacementProofs::open(LockSummary::of(lock), key.clone(), &json);
     // Release 0.3.0 recorded an abandoned change in a marker file of its own. Such markers still count.
     for (id, directory) in abandoned(data) {
         if prohibitions::is_set(&directory.join(VOID)) {
-            ends.mark_abandoned(id);
+            proofs.mark_abandoned(id);
         }
     }
-    Ok(ends)
+    Ok(proofs)
 }
 
 /// The content of the file. It is empty if there is none.
 pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
-    let path = data.path(names::ENDS);
+    let path = data.path(names::REPLACEMENT_PROOFS);
     if !ledger_setup::exists(&path)? {
         return Ok(Vec::new());
     }
@@ -44,7 +44,7 @@ pub(crate) fn checked_json(data: &DataDirectory) -> Result<Vec<u8>, Error> {
     let advice_if_not_found = "Delete the symlink";
     let json =
         cluster_files::read("the list of replaced cluster locks", &path, advice_if_not_found, MAX_BYTES)?;
-    Ends::check_form(&json).map_err(|why| Error::Invalid {
+    ReplacementProofs::check_form(&json).map_err(|why| Error::Invalid {
         what: "list of replaced cluster locks",
         path,
         why: Explanation::new(why).help("Restore a copy").help(
@@ -73,22 +73,23 @@ pub fn abandoned(data: &DataDirectory) -> impl Iterator<Item = (Id, PathBuf)> {
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn write(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
-    let path = data.path(names::ENDS);
-    directory::replace_file(&path, &ends.to_json(), 0o644)?;
+pub fn write(data: &DataDirectory, proofs: &ReplacementProofs) -> Result<(), Error> {
+    let path = data.path(names::REPLACEMENT_PROOFS);
+    directory::replace_file(&path, &proofs.to_json(), 0o644)?;
     directory::give_to_owner_of_parent(&path);
     Ok(())
 }
 
-/// Builds the `ENDS` file for the new data directory after a cluster change. This file holds the proofs that cluster locks were replaced.
+/// Builds the `REPLACEMENT_PROOFS` file for the new data directory after a cluster change. This file holds the proofs that cluster locks were replaced.
 /// The proofs are copied from `old_directory`. The file also lists `old_lock`, so that the node recognises peers that still use the old
 /// lock.
 pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataDirectory>) -> Artefact {
     // The caller stores this file together with the new key shares, and a read error must not prevent that. So on an error, start without
     // proofs.
     let known = old_directory.and_then(|data| read(data, old_lock, key).ok());
-    let ends = known.unwrap_or_else(|| Ends::open(LockSummary::of(old_lock), key.clone(), &[]));
-    Artefact { path: names::ENDS.to_owned(), mode: 0o644, bytes: ends.to_json().into() }
+    let proofs =
+        known.unwrap_or_else(|| ReplacementProofs::open(LockSummary::of(old_lock), key.clone(), &[]));
+    Artefact { path: names::REPLACEMENT_PROOFS.to_owned(), mode: 0o644, bytes: proofs.to_json().into() }
 }
 
 /// Writes a marker file named `void` for each abandoned change. The operator might downgrade to release 0.3.0, which recognises an
@@ -96,8 +97,8 @@ pub fn of_successor(old_lock: &Lock, key: &NodeKey, old_directory: Option<&DataD
 ///
 /// # Errors
 /// A marker file or its directory cannot be written.
-pub fn note_void_for_older_releases(data: &DataDirectory, ends: &Ends) -> Result<(), Error> {
-    for id in ends.void_changes() {
+pub fn note_void_for_older_releases(data: &DataDirectory, proofs: &ReplacementProofs) -> Result<(), Error> {
+    for id in proofs.void_changes() {
         let existing = abandoned(data).find(|(ceremony, _)| ceremony == id).map(|(_, path)| path);
         // After a restore, the directory of the abandoned ceremony is missing. In that case, create a new directory for the marker file.
         let ceremony_directory =
@@ -130,10 +131,10 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
         for damaged in ["", "[{", "{}"] {
-            fs::write(data.path(names::ENDS), damaged).expect("written");
+            fs::write(data.path(names::REPLACEMENT_PROOFS), damaged).expect("written");
             let error = read(&data, &cluster.lock, &cluster.nodes[0].key).expect_err("it is refused");
             let said = error.to_string();
-            assert!(said.contains(names::ENDS) && said.contains("line 1"), "{said}");
+            assert!(said.contains(names::REPLACEMENT_PROOFS) && said.contains("line 1"), "{said}");
             assert_eq!(crate::damage::find_blockers(&data), [said]);
         }
     }
@@ -143,21 +144,22 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
         let known = || read(&data, &cluster.lock, &cluster.nodes[0].key);
-        let mut ends = known().expect("no file is no error");
-        assert!(
-            ends.report(reconfiguration::End {
-                last_epoch: Some(eth::Epoch(1_234_567)),
-                id: Id(Root([7; 32]))
-            })
-        );
-        let json = String::from_utf8(ends.to_json()).expect("JSON is text");
+        let mut proofs = known().expect("no file is no error");
+        assert!(proofs.report(reconfiguration::Replacement {
+            last_epoch: Some(eth::Epoch(1_234_567)),
+            id: Id(Root([7; 32]))
+        }));
+        let json = String::from_utf8(proofs.to_json()).expect("JSON is text");
 
-        fs::write(data.path(names::ENDS), &json).expect("written");
+        fs::write(data.path(names::REPLACEMENT_PROOFS), &json).expect("written");
         assert_eq!(known().expect("it is intact").to_json(), json.as_bytes());
 
-        fs::write(data.path(names::ENDS), json.replace("1234567", "1234568")).expect("written");
+        fs::write(data.path(names::REPLACEMENT_PROOFS), json.replace("1234567", "1234568")).expect("written");
         let said = known().expect_err("it is refused").to_string();
-        assert!(said.contains(names::ENDS) && said.contains("operator 0 is missing its signature"), "{said}");
+        assert!(
+            said.contains(names::REPLACEMENT_PROOFS) && said.contains("operator 0 is missing its signature"),
+            "{said}"
+        );
     }
 
     #[test]
@@ -165,14 +167,14 @@ mod tests {
         let place = tempfile::tempdir().expect("a directory");
         let (data, cluster) = (DataDirectory::at(place.path()), fixtures::cluster());
         let known = || read(&data, &cluster.lock, &cluster.nodes[0].key).expect("it is read");
-        let (mut ends, id) = (known(), Id(Root([7; 32])));
-        ends.mark_abandoned(id);
+        let (mut proofs, id) = (known(), Id(Root([7; 32])));
+        proofs.mark_abandoned(id);
         for _ in 0..2 {
-            note_void_for_older_releases(&data, &ends).expect("it is noted");
+            note_void_for_older_releases(&data, &proofs).expect("it is noted");
         }
         let ceremony_directory = place.path().join("former-locks/abandoned-07070707-void");
         assert_eq!(abandoned(&data).collect::<Vec<_>>(), [(id, ceremony_directory.clone())]);
-        assert!(ceremony_directory.join("void").exists() && !data.path(names::ENDS).exists());
-        assert_eq!(known().void_changes(), ends.void_changes());
+        assert!(ceremony_directory.join("void").exists() && !data.path(names::REPLACEMENT_PROOFS).exists());
+        assert_eq!(known().void_changes(), proofs.void_changes());
     }
 }
