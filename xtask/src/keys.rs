@@ -100,7 +100,7 @@ const SIBLINGS: Rule = Rule {
         ("custody/src/keystore/layout.rs", "the directories of validator clients"),
         ("telemetry/src/logging.rs", "the log's file"),
         ("setup/src/backup/collect.rs", "the numbered deposit files"),
-        ("setup/src/joining/other.rs", "the directory of a set-up"),
+        ("setup/src/joining/invitee.rs", "the directory of a set-up"),
         ("phalanx/src/arguments/", "finds the data directory"),
         ("phalanx/src/settings/", "finds the data directory"),
         ("phalanx/src/command/backup.rs", "the backup's file"),

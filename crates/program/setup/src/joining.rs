@@ -15,10 +15,10 @@
 //! Whatever an operator has agreed to is on disk first. A node that is stopped goes on where it was.
 
 mod beacon_node;
-mod first;
+mod creator;
 mod invitation;
+mod invitee;
 mod message;
-mod other;
 mod params;
 mod places;
 mod running;
@@ -38,10 +38,10 @@ use crate::Error;
 use message::Member;
 
 pub use beacon_node::{BeaconNodes, public_ip};
-pub use first::First;
+pub use creator::Creator;
 pub use invitation::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
+pub use invitee::Invitee;
 pub use message::is_usable_address;
-pub use other::Other;
 pub use params::{ClusterParams, fingerprint};
 pub use places::publication;
 pub use running::{Admission, Inviter, Newcomer, PendingInvitation};

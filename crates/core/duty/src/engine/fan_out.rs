@@ -270,10 +270,10 @@ impl Engine {
         if fit.is_empty() && !unasked(&ranking.preferred).is_empty() {
             return Next::Ask(unasked(&ranking.preferred));
         }
-        let first_at = fit.iter().filter_map(|(id, _)| fan_out.request(*id)?.ended_at).min();
+        let creator_at = fit.iter().filter_map(|(id, _)| fan_out.request(*id)?.ended_at).min();
         let budget_ends = self.window.due(duty).plus_ms(self.building_ms(duty.slot));
         let until =
-            first_at.map_or(since.plus_ms(LAST_RESORT_MS), |at| at.plus_ms(GRACE_MS).max(budget_ends));
+            creator_at.map_or(since.plus_ms(LAST_RESORT_MS), |at| at.plus_ms(GRACE_MS).max(budget_ends));
         let is_awaited = |id: BeaconNodeId| is_fit(id) || (fit.is_empty() && unfit.is_empty());
         if now < until && fan_out.running().any(|(id, _)| is_awaited(id)) {
             return Next::WaitUntil(until);

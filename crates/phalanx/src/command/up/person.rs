@@ -65,22 +65,22 @@ pub(super) struct Person {
 impl Person {
     pub(super) fn new(arguments: &Up, place: &Place, role: &Role, machine: Machine) -> Person {
         let (params_hash, me, summary) = match role {
-            Role::First(first) => (
-                first.params().hash(),
+            Role::Creator(creator) => (
+                creator.params().hash(),
                 0,
-                format!("{}.\n{}", text::summary(first.params()), text::tolerance(first.params())),
+                format!("{}.\n{}", text::summary(creator.params()), text::tolerance(creator.params())),
             ),
-            Role::Other(other) => {
-                (other.invitation().params_hash, other.invitation().operator.0, String::new())
+            Role::Invitee(invitee) => {
+                (invitee.invitation().params_hash, invitee.invitation().operator.0, String::new())
             }
         };
-        if let Role::First(first) = role
-            && let Some(warning) = text::mainnet_warning(first.params())
+        if let Role::Creator(creator) = role
+            && let Some(warning) = text::mainnet_warning(creator.params())
         {
             eprintln!("{warning}");
         }
-        if let Role::First(first) = role {
-            terminal::warn(text::address_warnings(first.params()));
+        if let Role::Creator(creator) = role {
+            terminal::warn(text::address_warnings(creator.params()));
         }
         let consent = Consent::of(arguments);
         // The first operator can leave out the warning when it passes the hash on, so it is repeated where the hash is used.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::bail;
 use diagnosis::lido;
 use error_help::Explanation;
-use setup::joining::{ClusterParams, First, Invitation, Newcomer, Other};
+use setup::joining::{ClusterParams, Creator, Invitation, Invitee, Newcomer};
 use store::cluster_files;
 
 use super::machine::Machine;
@@ -27,8 +27,8 @@ pub(super) enum Part {
 
 /// The part of an operator of a new cluster.
 pub(super) enum Role {
-    First(First),
-    Other(Other),
+    Creator(Creator),
+    Invitee(Invitee),
 }
 
 impl Part {
@@ -38,41 +38,41 @@ impl Part {
         arguments: &Up,
         place: &Place,
         machine: &Machine,
-        drop_journal: &dyn Fn(&Other) -> anyhow::Result<()>,
+        drop_journal: &dyn Fn(&Invitee) -> anyhow::Result<()>,
     ) -> anyhow::Result<Part> {
         if let Some(newcomer) = Newcomer::load(place.setup())? {
             return resume_newcomer(newcomer, arguments, place);
         }
-        if let Some(first) = First::load(place.setup())? {
-            let has_ended = first.stopped().is_some() && !place.journal().exists();
+        if let Some(creator) = Creator::load(place.setup())? {
+            let has_ended = creator.stopped().is_some() && !place.journal().exists();
             if has_ended && arguments.new {
                 return begin(arguments, place, machine).map(Part::from);
             }
-            let may_join = !arguments.new && (has_ended || !first.has_members());
+            let may_join = !arguments.new && (has_ended || !creator.has_members());
             if may_join && let Some(invitation) = invitation::offered(arguments)? {
-                if invitation.first == first.key().public_key() {
+                if invitation.creator == creator.key().public_key() {
                     bail!(
                         "this invitation was created by this node: use it on the invited operator's machine, in their own directory"
                     );
                 }
-                first.forget()?;
+                creator.forget()?;
                 return join(place, invitation);
             }
-            return resume_first(first, arguments, place, machine).map(Part::from);
+            return resume_creator(creator, arguments, place, machine).map(Part::from);
         }
-        if let Some(other) = Other::load(place.setup())? {
+        if let Some(invitee) = Invitee::load(place.setup())? {
             if !arguments.new {
-                return resume_other(other, arguments, place, drop_journal);
+                return resume_invitee(invitee, arguments, place, drop_journal);
             }
-            if other.is_member() {
+            if invitee.is_member() {
                 bail!(
                     Explanation::new("this node is already joining a cluster by invitation")
                         .help(format!("To create a new cluster instead, {}", start_over(place)))
                 );
             }
-            let first = begin(arguments, place, machine)?;
-            other.forget()?;
-            return Ok(first.into());
+            let creator = begin(arguments, place, machine)?;
+            invitee.forget()?;
+            return Ok(creator.into());
         }
         if arguments.new {
             return begin(arguments, place, machine).map(Part::from);
@@ -87,15 +87,15 @@ impl Part {
     }
 }
 
-impl From<First> for Part {
-    fn from(first: First) -> Part {
-        Part::Founder(Box::new(Role::First(first)))
+impl From<Creator> for Part {
+    fn from(creator: Creator) -> Part {
+        Part::Founder(Box::new(Role::Creator(creator)))
     }
 }
 
-impl From<Other> for Part {
-    fn from(other: Other) -> Part {
-        Part::Founder(Box::new(Role::Other(other)))
+impl From<Invitee> for Part {
+    fn from(invitee: Invitee) -> Part {
+        Part::Founder(Box::new(Role::Invitee(invitee)))
     }
 }
 
@@ -103,7 +103,7 @@ fn join(place: &Place, invitation: Invitation) -> anyhow::Result<Part> {
     Ok(if invitation.is_to_running_cluster() {
         Part::Newcomer(Box::new(Newcomer::create(place.setup(), invitation)?))
     } else {
-        Other::create(place.setup(), invitation)?.into()
+        Invitee::create(place.setup(), invitation)?.into()
     })
 }
 
@@ -146,16 +146,21 @@ fn start_over(place: &Place) -> String {
     }
 }
 
-fn begin(arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
+fn begin(arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<Creator> {
     let params = params(arguments)?;
     require_lido_fee_recipient(arguments, &params, "")?;
     require_usable_chain(machine, &params)?;
-    Ok(First::create(place.setup(), params, arguments.cluster.invitation_validity)?)
+    Ok(Creator::create(place.setup(), params, arguments.cluster.invitation_validity)?)
 }
 
-fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) -> anyhow::Result<First> {
+fn resume_creator(
+    creator: Creator,
+    arguments: &Up,
+    place: &Place,
+    machine: &Machine,
+) -> anyhow::Result<Creator> {
     let setup = place.setup().display();
-    let saved = first.params();
+    let saved = creator.params();
     if arguments.invitation.is_some() || arguments.seat.is_some() {
         bail!(
             Explanation::new("this node has already started creating its own cluster")
@@ -169,15 +174,15 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
         // An earlier release may have saved the default. Once the DKG has begun it has to finish, and the fees are changed afterwards.
         if !place.journal().exists() {
             let first_step =
-                if first.has_members() { format!("{}, ", start_over(place)) } else { String::new() };
+                if creator.has_members() { format!("{}, ", start_over(place)) } else { String::new() };
             let restart = format!("{first_step}start again with --new and your other flags, and ");
             require_lido_fee_recipient(arguments, saved, &restart)?;
         }
         require_usable_chain(machine, saved)?;
         eprintln!("resuming with the cluster configuration saved in {setup}: {}", text::summary(saved));
-        return Ok(first);
+        return Ok(creator);
     }
-    if first.has_members() || !arguments.new {
+    if creator.has_members() || !arguments.new {
         bail!(
             Explanation::new(format!(
                 "the operators were invited with a different cluster configuration ({changed})"
@@ -186,40 +191,40 @@ fn resume_first(first: First, arguments: &Up, place: &Place, machine: &Machine) 
             .help(format!("To start over, {}, and send new invitations", start_over(place)))
         );
     }
-    let first = begin(arguments, place, machine)?;
+    let creator = begin(arguments, place, machine)?;
     eprintln!(
         "the cluster configuration has changed ({changed}), so the earlier invitations are no longer valid"
     );
-    Ok(first)
+    Ok(creator)
 }
 
-fn resume_other(
-    mut other: Other,
+fn resume_invitee(
+    mut invitee: Invitee,
     arguments: &Up,
     place: &Place,
-    drop_journal: &dyn Fn(&Other) -> anyhow::Result<()>,
+    drop_journal: &dyn Fn(&Invitee) -> anyhow::Result<()>,
 ) -> anyhow::Result<Part> {
-    match invitation::offered(arguments)?.filter(|given| given != other.invitation()) {
+    match invitation::offered(arguments)?.filter(|given| given != invitee.invitation()) {
         Some(newer) if newer.is_to_running_cluster() => {
-            if other.is_member() || place.journal().exists() {
+            if invitee.is_member() || place.journal().exists() {
                 bail!(
                     Explanation::new("this node is already joining a new cluster")
                         .help(format!("To join a running cluster instead, {}", start_over(place)))
                 );
             }
-            other.forget()?;
+            invitee.forget()?;
             return join(place, newer);
         }
         Some(newer) => {
-            if other.has_confirmed() && newer.params_hash != other.invitation().params_hash {
-                drop_journal(&other)?;
+            if invitee.has_confirmed() && newer.params_hash != invitee.invitation().params_hash {
+                drop_journal(&invitee)?;
             }
-            other.replace_invitation(newer)?;
+            invitee.replace_invitation(newer)?;
             eprintln!("{REPLACED}");
         }
         None => say_going_on(place),
     }
-    Ok(other.into())
+    Ok(invitee.into())
 }
 
 /// Warns if the flags mean another cluster than the one whose keys the node has. The node starts anyway: it may have duties.
@@ -240,7 +245,7 @@ pub(super) fn warn_of_another_cluster(arguments: &Up) {
     }
     let paid = (0..lock.validators.len())
         .filter_map(|validator| lock.definition.addresses_of(validator)?.withdrawal.address());
-    let ignored = if invitation.is_some_and(|invitation| lock.share_index(&invitation.first).is_err()) {
+    let ignored = if invitation.is_some_and(|invitation| lock.share_index(&invitation.creator).is_err()) {
         "the invitation"
     } else if !wanted.is_empty() && wanted != paid.collect() {
         "--withdrawal-addresses"

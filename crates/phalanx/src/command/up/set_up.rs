@@ -12,7 +12,7 @@ use dkg::{Plan, Stage};
 use net::peers::ListenError;
 use net::{PeerAddress, RelaySource};
 use setup::ceremony::{self, Progress};
-use setup::joining::{AgreedDefinition, BeaconNodes, Connection, Other};
+use setup::joining::{AgreedDefinition, BeaconNodes, Connection, Invitee};
 use tokio_util::sync::CancellationToken;
 
 use super::machine::Machine;
@@ -69,8 +69,8 @@ pub(super) fn prepare(
         run.signing.validator_keys_password_file.as_deref(),
         arguments.ask_passphrase,
     )?;
-    let drop_journal = |other: &Other| {
-        let agreed = (other.agreement(&connection)?, other.key().clone());
+    let drop_journal = |invitee: &Invitee| {
+        let agreed = (invitee.agreement(&connection)?, invitee.key().clone());
         Ok(ceremony::drop_journal_without_keys(&ceremony_options(
             arguments,
             place,
@@ -131,8 +131,12 @@ pub(super) fn make_keys(
         tokio::spawn(StopSignals::listen()?.cancel(stop.clone()));
         let mut person = Person::new(arguments, place, &role, machine);
         anyhow::Ok(match &mut role {
-            Role::First(first) => (first.agree(&connection, &mut person, stop).await?, first.key().clone()),
-            Role::Other(other) => (other.agree(&connection, &mut person, stop).await?, other.key().clone()),
+            Role::Creator(creator) => {
+                (creator.agree(&connection, &mut person, stop).await?, creator.key().clone())
+            }
+            Role::Invitee(invitee) => {
+                (invitee.agree(&connection, &mut person, stop).await?, invitee.key().clone())
+            }
         })
     });
     runtime.shutdown_background();
@@ -142,8 +146,8 @@ pub(super) fn make_keys(
     let options = ceremony_options(arguments, place, (agreement, key), passphrase)?;
     let made = take_part_until(options, &no_client(), |_| {}, needs_nothing_more()).map_err(|error| {
         match (error.downcast_ref().and_then(ceremony::end_of_set_up), &mut role) {
-            (Some(why), Role::First(first)) => first.end(why).into(),
-            (Some(why), Role::Other(other)) => other.end(why).into(),
+            (Some(why), Role::Creator(creator)) => creator.end(why).into(),
+            (Some(why), Role::Invitee(invitee)) => invitee.end(why).into(),
             (None, _) => error,
         }
     });

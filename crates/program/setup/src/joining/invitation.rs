@@ -43,7 +43,7 @@ pub(super) type Secret = [u8; 16];
 #[derive(Clone, PartialEq, Eq)]
 pub struct Invitation {
     /// The key of the first operator's node.
-    pub first: NodePublicKey,
+    pub creator: NodePublicKey,
     /// The position of the invited operator.
     pub operator: PeerIndex,
     /// When it expires, in Unix seconds.
@@ -165,7 +165,7 @@ impl Invitation {
     /// The key with which the invited node connects until the operators have agreed. It proves that the node has the
     /// invitation.
     pub fn key(&self) -> NodeKey {
-        key(&self.first, self.operator, &self.secret)
+        key(&self.creator, self.operator, &self.secret)
     }
 
     /// Whether it invites a newcomer to a cluster that runs already.
@@ -181,7 +181,7 @@ impl Invitation {
 
     fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut bytes = Zeroizing::new(Vec::new());
-        bytes.extend(self.first.to_bytes());
+        bytes.extend(self.creator.to_bytes());
         bytes.push(self.operator.0);
         bytes.extend(self.expires.to_be_bytes());
         bytes.extend(self.secret);
@@ -204,7 +204,7 @@ impl Invitation {
     fn decode(bytes: &[u8]) -> Option<Invitation> {
         let mut rest = bytes;
         let invitation = Invitation {
-            first: NodePublicKey::from_bytes(&array(&mut rest)?).ok()?,
+            creator: NodePublicKey::from_bytes(&array(&mut rest)?).ok()?,
             operator: PeerIndex(u8::from_be_bytes(array(&mut rest)?)),
             expires: u32::from_be_bytes(array(&mut rest)?),
             secret: array(&mut rest)?,
@@ -219,8 +219,8 @@ impl Invitation {
 }
 
 /// The key of an invitation.
-pub(super) fn key(first: &NodePublicKey, operator: PeerIndex, secret: &Secret) -> NodeKey {
-    let hash = Sha256::new().chain_update(b"phalanx invitation").chain_update(first.to_bytes());
+pub(super) fn key(creator: &NodePublicKey, operator: PeerIndex, secret: &Secret) -> NodeKey {
+    let hash = Sha256::new().chain_update(b"phalanx invitation").chain_update(creator.to_bytes());
     let hash =
         Zeroizing::new(<[u8; 32]>::from(hash.chain_update([operator.0]).chain_update(secret).finalize()));
     NodeKey::from_bytes(&hash).expect("one hash in 2^128 is no key")
@@ -318,7 +318,7 @@ mod tests {
 
     fn invitation() -> Invitation {
         Invitation {
-            first: NodeKey::from_bytes(&[1; 32]).expect("a key").public_key(),
+            creator: NodeKey::from_bytes(&[1; 32]).expect("a key").public_key(),
             operator: PeerIndex(2),
             expires: 1_800_000_000,
             params_hash: Root([3; 32]),
@@ -425,7 +425,7 @@ mod tests {
         let others = [
             Invitation { operator: PeerIndex(3), ..one.clone() },
             Invitation { secret: [5; 16], ..one.clone() },
-            Invitation { first: one.key().public_key(), ..one.clone() },
+            Invitation { creator: one.key().public_key(), ..one.clone() },
         ];
         for other in others {
             assert_ne!(one.key().public_key(), other.key().public_key());

@@ -12,7 +12,7 @@ use eth::{Address, Root};
 use qbft::PeerIndex;
 use setup::Error;
 use setup::joining::{
-    AgreedDefinition, ClusterParams, Connection, First, Invitation, Operator, Other, Progress,
+    AgreedDefinition, ClusterParams, Connection, Creator, Invitation, Invitee, Operator, Progress,
 };
 use tempfile::TempDir;
 use tokio::sync::{mpsc, oneshot};
@@ -99,20 +99,20 @@ impl Running {
         (Script { accepts, open: Vec::new(), told, asked }, running)
     }
 
-    fn first(first: First, accepts: Option<bool>) -> Running {
-        Running::first_at(connection(), first, accepts)
+    fn creator(creator: Creator, accepts: Option<bool>) -> Running {
+        Running::creator_at(connection(), creator, accepts)
     }
 
-    fn first_at(connection: Connection, mut first: First, accepts: Option<bool>) -> Running {
+    fn creator_at(connection: Connection, mut creator: Creator, accepts: Option<bool>) -> Running {
         let ((mut script, running), stop) = (Running::script(accepts), CancellationToken::new());
         let stopped = stop.clone();
-        running(tokio::spawn(async move { first.agree(&connection, &mut script, stopped).await }), stop)
+        running(tokio::spawn(async move { creator.agree(&connection, &mut script, stopped).await }), stop)
     }
 
-    fn other(mut other: Other, accepts: Option<bool>) -> Running {
+    fn invitee(mut invitee: Invitee, accepts: Option<bool>) -> Running {
         let ((mut script, running), stop) = (Running::script(accepts), CancellationToken::new());
         let stopped = stop.clone();
-        running(tokio::spawn(async move { other.agree(&connection(), &mut script, stopped).await }), stop)
+        running(tokio::spawn(async move { invitee.agree(&connection(), &mut script, stopped).await }), stop)
     }
 
     async fn invitations(&mut self) -> BTreeMap<PeerIndex, Invitation> {
@@ -148,15 +148,15 @@ impl Running {
     }
 }
 
-fn begin(place: &TempDir, valid_for: Duration) -> First {
+fn begin(place: &TempDir, valid_for: Duration) -> Creator {
     let name = format!("first-{}", valid_for.as_secs());
-    First::create(&place.path().join(name), params(), valid_for).expect("the terms are sound")
+    Creator::create(&place.path().join(name), params(), valid_for).expect("the terms are sound")
 }
 
-fn invited(place: &TempDir, name: &str, invitation: &Invitation) -> Other {
+fn invited(place: &TempDir, name: &str, invitation: &Invitation) -> Invitee {
     // As it comes by mail.
     let invitation = invitation.to_string().parse().expect("it reads back");
-    Other::create(&place.path().join(name), invitation).expect("written")
+    Invitee::create(&place.path().join(name), invitation).expect("written")
 }
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -165,24 +165,24 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 #[tokio::test(flavor = "multi_thread")]
 async fn all_operators_are_asked_about_the_same_definition() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut first = Running::first(begin(&place, DAY), None);
-    let invitations = first.invitations().await;
+    let mut creator = Running::creator(begin(&place, DAY), None);
+    let invitations = creator.invitations().await;
     let names = ["one", "two"];
     let others = names.iter().zip(invitations.values());
     let mut others: Vec<Running> =
-        others.map(|(name, invitation)| Running::other(invited(&place, name, invitation), None)).collect();
-    let definition = first.asked().await;
+        others.map(|(name, invitation)| Running::invitee(invited(&place, name, invitation), None)).collect();
+    let definition = creator.asked().await;
     assert_eq!(definition.operators.len(), 3);
     for other in &mut others {
         assert_eq!(other.asked().await.definition_hash, definition.definition_hash);
     }
-    for running in others.into_iter().chain([first]) {
+    for running in others.into_iter().chain([creator]) {
         running.stop.cancel();
         running.refused(&["run the same command again"]).await;
     }
     for name in names {
-        let other = Other::load(&place.path().join(name)).expect("readable").expect("saved");
-        let mut other = Running::other(other, Some(true));
+        let invitee = Invitee::load(&place.path().join(name)).expect("readable").expect("saved");
+        let mut other = Running::invitee(invitee, Some(true));
         // Nobody can tell it anything, but it knows all.
         assert!(other.told.recv().await.is_some());
         other.stop.cancel();
@@ -193,26 +193,26 @@ async fn all_operators_are_asked_about_the_same_definition() {
 #[ignore = "takes over five seconds"]
 async fn a_second_node_with_an_invitation_ends_the_set_up_for_all() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut first = Running::first(begin(&place, DAY), None);
-    let invitation = first.invitations().await.into_values().next().expect("there are two");
-    let mut one = Running::other(invited(&place, "one", &invitation), None);
+    let mut creator = Running::creator(begin(&place, DAY), None);
+    let invitation = creator.invitations().await.into_values().next().expect("there are two");
+    let mut one = Running::invitee(invited(&place, "one", &invitation), None);
     one.has_joined().await;
-    let thief = Running::other(invited(&place, "thief", &invitation), None);
+    let thief = Running::invitee(invited(&place, "thief", &invitation), None);
     let why = ["two nodes used the invitation for operator 1"];
-    tokio::join!(first.refused(&why), one.refused(&why), thief.refused(&why));
+    tokio::join!(creator.refused(&why), one.refused(&why), thief.refused(&why));
     // It stays so.
-    let first = First::load(&place.path().join("first-86400")).expect("readable").expect("saved");
-    assert!(first.stopped().is_some());
+    let creator = Creator::load(&place.path().join("first-86400")).expect("readable").expect("saved");
+    assert!(creator.stopped().is_some());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes over five seconds"]
 async fn an_expired_invitation_is_refused() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut first = Running::first(begin(&place, Duration::ZERO), None);
-    let invitation = first.invitations().await.into_values().next().expect("there are two");
-    Running::other(invited(&place, "late", &invitation), None).refused(&["expired at 20"]).await;
-    first
+    let mut creator = Running::creator(begin(&place, Duration::ZERO), None);
+    let invitation = creator.invitations().await.into_values().next().expect("there are two");
+    Running::invitee(invited(&place, "late", &invitation), None).refused(&["expired at 20"]).await;
+    creator
         .refused(&["operators 1 and 2 did not join before the invitations expired at 20", "same command"])
         .await;
 }
@@ -220,15 +220,15 @@ async fn an_expired_invitation_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn terms_that_differ_at_one_operator_end_the_set_up_for_all() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut first = Running::first(begin(&place, DAY), None);
-    let mut invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
-    let mut one = Running::other(invited(&place, "one", &invitations[0]), None);
+    let mut creator = Running::creator(begin(&place, DAY), None);
+    let mut invitations: Vec<Invitation> = creator.invitations().await.into_values().collect();
+    let mut one = Running::invitee(invited(&place, "one", &invitations[0]), None);
     one.has_joined().await;
     invitations[1].params_hash = Root([9; 32]);
-    let two = Running::other(invited(&place, "two", &invitations[1]), None);
+    let two = Running::invitee(invited(&place, "two", &invitations[1]), None);
     let why = ["operator 2 sees a different cluster configuration or node list"];
     tokio::join!(
-        first.refused(&why),
+        creator.refused(&why),
         one.refused(&why),
         two.refused(&["a different cluster configuration than the invitation"])
     );
@@ -244,10 +244,10 @@ async fn nodes_that_differ_at_one_operator_end_the_set_up_for_all() {
         (Some((1, 2)), "a different node in your place"),
     ] {
         let place = tempfile::tempdir().expect("a directory");
-        let mut first = Running::first(begin(&place, DAY), None);
-        let invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
-        let one = Running::other(invited(&place, "one", &invitations[0]), None);
-        let mut two = Running::other(invited(&place, "two", &invitations[1]), None);
+        let mut creator = Running::creator(begin(&place, DAY), None);
+        let invitations: Vec<Invitation> = creator.invitations().await.into_values().collect();
+        let one = Running::invitee(invited(&place, "one", &invitations[0]), None);
+        let mut two = Running::invitee(invited(&place, "two", &invitations[1]), None);
         two.asked().await;
         two.stop.cancel();
         two.refused(&[]).await;
@@ -259,37 +259,37 @@ async fn nodes_that_differ_at_one_operator_end_the_set_up_for_all() {
             None => (saved["members"], saved["terms"]["nodes"]) = (serde_json::Value::Null, 4.into()),
         }
         std::fs::write(&file, saved.to_string()).expect("written");
-        let two = Other::load(&place.path().join("two")).expect("readable").expect("saved");
+        let two = Invitee::load(&place.path().join("two")).expect("readable").expect("saved");
         let (why, how) = (["operator 2 sees a different cluster configuration or node list"], [how]);
-        tokio::join!(first.refused(&why), one.refused(&why), Running::other(two, None).refused(&how));
+        tokio::join!(creator.refused(&why), one.refused(&why), Running::invitee(two, None).refused(&how));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_confirming_an_invitation_can_only_bring_new_addresses() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut first = Running::first(begin(&place, DAY), None);
-    let mut invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
-    let mut two = Running::other(invited(&place, "two", &invitations[1]), None);
+    let mut creator = Running::creator(begin(&place, DAY), None);
+    let mut invitations: Vec<Invitation> = creator.invitations().await.into_values().collect();
+    let mut two = Running::invitee(invited(&place, "two", &invitations[1]), None);
     two.has_joined().await;
-    Running::other(invited(&place, "one", &invitations[0]), Some(true)).end().await.expect("it confirms");
-    let mut one = Other::load(&place.path().join("one")).expect("readable").expect("saved");
+    Running::invitee(invited(&place, "one", &invitations[0]), Some(true)).end().await.expect("it confirms");
+    let mut one = Invitee::load(&place.path().join("one")).expect("readable").expect("saved");
     let rejection = one.replace_invitation(invitations[1].clone()).expect_err("another seat");
     assert!(rejection.to_string().contains("you already confirmed"), "{rejection}");
     let moved = connection().listen[0].to_string();
     invitations[0].addresses = vec![moved.clone()];
     one.replace_invitation(invitations[0].clone()).expect("the same seat");
-    let agreement = Running::other(one, None).end().await.expect("it is not asked again");
+    let agreement = Running::invitee(one, None).end().await.expect("it is not asked again");
     assert!(agreement.peers.iter().any(|peer| peer.address == moved));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_who_declines_ends_the_set_up_for_all() {
     let place = tempfile::tempdir().expect("a directory");
-    let mut first = Running::first(begin(&place, DAY), None);
-    let invitations: Vec<Invitation> = first.invitations().await.into_values().collect();
-    let one = Running::other(invited(&place, "one", &invitations[0]), None);
-    let two = Running::other(invited(&place, "two", &invitations[1]), Some(false));
+    let mut creator = Running::creator(begin(&place, DAY), None);
+    let invitations: Vec<Invitation> = creator.invitations().await.into_values().collect();
+    let one = Running::invitee(invited(&place, "one", &invitations[0]), None);
+    let two = Running::invitee(invited(&place, "two", &invitations[1]), Some(false));
     let why = ["operator 2 declined"];
-    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["you declined"]));
+    tokio::join!(creator.refused(&why), one.refused(&why), two.refused(&["you declined"]));
 }

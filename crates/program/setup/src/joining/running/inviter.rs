@@ -204,7 +204,7 @@ impl Inviter {
         }
         if pending.line.is_none() && pending.blocker.is_none() {
             let invitation = Invitation {
-                first: self.key.public_key(),
+                creator: self.key.public_key(),
                 operator: OF_RUNNING_CLUSTER,
                 expires: pending.expires,
                 params_hash: self.lock.lock_hash,

@@ -149,7 +149,7 @@ impl Newcomer {
         let json = self.fetch(call, Document::Lock).await?;
         let is_that_of_invitation = |lock: &Lock| {
             lock.lock_hash == self.invitation.params_hash
-                && lock.share_index(&self.invitation.first).is_ok()
+                && lock.share_index(&self.invitation.creator).is_ok()
                 && lock.verify_all_but_wallets().is_ok()
         };
         let lock = Lock::parse(&json).ok().filter(is_that_of_invitation);
@@ -217,7 +217,7 @@ impl Newcomer {
     /// It listens on no port, which leaves that to the ceremony.
     fn network(&self, connection: &Connection) -> Result<HostConfig, Error> {
         let key = self.invitation.key();
-        let Invitation { first, addresses, .. } = &self.invitation;
+        let Invitation { creator: first, addresses, .. } = &self.invitation;
         let addresses = addresses
             .iter()
             .map(|address| peers::multiaddr(address))
@@ -383,7 +383,7 @@ impl Admission {
     }
 
     fn inviter(&self) -> PeerIndex {
-        let share = self.lock().share_index(&self.newcomer.invitation.first);
+        let share = self.lock().share_index(&self.newcomer.invitation.creator);
         PeerIndex(share.map_or(u8::MAX, |share| share.number() - 1))
     }
 

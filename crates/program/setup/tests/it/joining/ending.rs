@@ -9,17 +9,17 @@ use super::*;
 struct Joined {
     place: TempDir,
     connection: Connection,
-    first: Running,
+    creator: Running,
 }
 
 impl Joined {
     async fn new(first_accepts: Option<bool>) -> Joined {
         let (place, connection) = (tempfile::tempdir().expect("a directory"), connection());
-        let mut first = Running::first_at(connection.clone(), begin(&place, DAY), first_accepts);
-        let invitations = first.invitations().await;
+        let mut creator = Running::creator_at(connection.clone(), begin(&place, DAY), first_accepts);
+        let invitations = creator.invitations().await;
         let others = ["one", "two"].into_iter().zip(invitations.values());
         let mut others: Vec<_> = others
-            .map(|(name, invitation)| Running::other(invited(&place, name, invitation), None))
+            .map(|(name, invitation)| Running::invitee(invited(&place, name, invitation), None))
             .collect();
         for other in &mut others {
             other.asked().await;
@@ -28,17 +28,17 @@ impl Joined {
             other.stop.cancel();
             other.refused(&[]).await;
         }
-        Joined { place, connection, first }
+        Joined { place, connection, creator }
     }
 }
 
-fn saved(place: &TempDir, name: &str) -> Other {
-    Other::load(&place.path().join(name)).expect("readable").expect("saved")
+fn saved(place: &TempDir, name: &str) -> Invitee {
+    Invitee::load(&place.path().join(name)).expect("readable").expect("saved")
 }
 
 /// Operator 1 confirms. Returns its ceremony.
 async fn confirm(place: &TempDir) -> Options {
-    let agreed = Running::other(saved(place, "one"), Some(true)).end().await.expect("it confirms");
+    let agreed = Running::invitee(saved(place, "one"), Some(true)).end().await.expect("it confirms");
     Options {
         plan: Plan::new(agreed.definition, agreed.network, saved(place, "one").key().clone())
             .expect("an operator's key"),
@@ -69,10 +69,10 @@ async fn failure_of(options: Options) -> Error {
 #[ignore = "takes over five seconds"]
 async fn a_no_reaches_an_operator_who_has_confirmed_and_was_away() {
     for first_accepts in [None, Some(true)] {
-        let Joined { place, mut first, .. } = Joined::new(first_accepts).await;
+        let Joined { place, mut creator, .. } = Joined::new(first_accepts).await;
         let options = confirm(&place).await;
-        Running::other(saved(&place, "two"), Some(false)).refused(&["you declined"]).await;
-        first.tells(|progress| matches!(progress, Progress::Ended(_))).await;
+        Running::invitee(saved(&place, "two"), Some(false)).refused(&["you declined"]).await;
+        creator.tells(|progress| matches!(progress, Progress::Ended(_))).await;
         let failure = failure_of(options.clone()).await;
         assert_eq!(
             ceremony::end_of_set_up(&failure),
@@ -80,32 +80,32 @@ async fn a_no_reaches_an_operator_who_has_confirmed_and_was_away() {
             "{failure}"
         );
         assert!(!options.journal_file.exists());
-        first.refused(&["operator 2 declined", "No keys were generated. To start over"]).await;
+        creator.refused(&["operator 2 declined", "No keys were generated. To start over"]).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes over five seconds"]
 async fn a_no_is_kept_until_the_first_operator_is_back() {
-    let Joined { place, connection, first } = Joined::new(None).await;
-    first.stop.cancel();
-    first.refused(&[]).await;
-    let mut two = Running::other(saved(&place, "two"), Some(false));
+    let Joined { place, connection, creator } = Joined::new(None).await;
+    creator.stop.cancel();
+    creator.refused(&[]).await;
+    let mut two = Running::invitee(saved(&place, "two"), Some(false));
     two.tells(|progress| matches!(progress, Progress::Ended(_))).await;
     two.stop.cancel();
     two.refused(&["could not be notified"]).await;
 
-    let first = First::load(&place.path().join("first-86400")).expect("readable").expect("saved");
-    let first = Running::first_at(connection, first, None);
+    let creator = Creator::load(&place.path().join("first-86400")).expect("readable").expect("saved");
+    let creator = Running::creator_at(connection, creator, None);
     let (one, two) =
-        (Running::other(saved(&place, "one"), None), Running::other(saved(&place, "two"), Some(true)));
+        (Running::invitee(saved(&place, "one"), None), Running::invitee(saved(&place, "two"), Some(true)));
     let why = ["operator 2 declined"];
-    tokio::join!(first.refused(&why), one.refused(&why), two.refused(&["you declined"]));
+    tokio::join!(creator.refused(&why), one.refused(&why), two.refused(&["you declined"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ceremony_stops_waiting_and_names_who_is_missing() {
-    let Joined { place, first: _running, .. } = Joined::new(None).await;
+    let Joined { place, creator: _running, .. } = Joined::new(None).await;
     let options = Options { timeout: Duration::from_secs(1), ..confirm(&place).await };
     let why = failure_of(options).await.to_string();
     assert!(
@@ -117,7 +117,7 @@ async fn a_ceremony_stops_waiting_and_names_who_is_missing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_journal_is_never_given_up_for_another_invitation() {
-    let Joined { place, first: _running, .. } = Joined::new(None).await;
+    let Joined { place, creator: _running, .. } = Joined::new(None).await;
     let journal = confirm(&place).await.journal_file;
     let mut one = saved(&place, "one");
     let mut newer = one.invitation().clone();

@@ -21,7 +21,7 @@ use super::{AgreedDefinition, ClusterParams, Connection, Invitation, failed, lis
 use crate::Error;
 
 /// The first operator's part, with all that it has promised.
-pub struct First {
+pub struct Creator {
     path: PathBuf,
     key: NodeKey,
     saved: Saved,
@@ -34,7 +34,8 @@ struct Saved {
     /// How long an invitation is valid, in seconds.
     valid_for: u32,
     /// The others, from position 1 on.
-    others: Vec<Invitee>,
+    #[serde(rename = "others")]
+    invitees: Vec<InvitedOperator>,
     /// This node as all others know it. It is there as soon as all have joined.
     me: Option<Member>,
     /// Whether this operator has confirmed.
@@ -50,7 +51,7 @@ struct Saved {
 
 /// An invited operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Invitee {
+struct InvitedOperator {
     /// The secret of its invitation, in hex.
     secret: String,
     expires: u32,
@@ -58,39 +59,39 @@ struct Invitee {
     member: Option<Member>,
 }
 
-impl First {
+impl Creator {
     /// Goes on with what is in the directory, if there is anything.
     ///
     /// # Errors
     /// Its files cannot be read.
-    pub fn load(directory: &Path) -> Result<Option<First>, Error> {
+    pub fn load(directory: &Path) -> Result<Option<Creator>, Error> {
         let path = directory.join(names::FIRST_OPERATOR);
         let Some(saved) = saved::load(&path)? else { return Ok(None) };
-        Ok(Some(First { path, key: saved::node_key(directory)?, saved }))
+        Ok(Some(Creator { path, key: saved::node_key(directory)?, saved }))
     }
 
     /// Begins with these terms.
     ///
     /// # Errors
     /// No cluster can be made with them, or the directory cannot be written.
-    pub fn create(directory: &Path, params: ClusterParams, valid_for: Duration) -> Result<First, Error> {
+    pub fn create(directory: &Path, params: ClusterParams, valid_for: Duration) -> Result<Creator, Error> {
         params.check().map_err(failed)?;
         let key = saved::node_key(directory)?;
         let valid_for = u32::try_from(valid_for.as_secs()).unwrap_or(u32::MAX);
-        let others = (1..params.nodes).map(|_| Invitee::new(valid_for)).collect();
+        let others = (1..params.nodes).map(|_| InvitedOperator::new(valid_for)).collect();
         let saved = Saved {
             params,
             valid_for,
-            others,
+            invitees: others,
             me: None,
             is_accepted: false,
             is_agreed: false,
             stopped: None,
             informed: BTreeSet::new(),
         };
-        let first = First { path: directory.join(names::FIRST_OPERATOR), key, saved };
-        first.save()?;
-        Ok(first)
+        let creator = Creator { path: directory.join(names::FIRST_OPERATOR), key, saved };
+        creator.save()?;
+        Ok(creator)
     }
 
     /// The terms.
@@ -100,7 +101,7 @@ impl First {
 
     /// Whether another operator has joined, and so knows the terms.
     pub fn has_members(&self) -> bool {
-        self.saved.others.iter().any(|invitee| invitee.member.is_some())
+        self.saved.invitees.iter().any(|invitee| invitee.member.is_some())
     }
 
     /// The node's key.
@@ -114,7 +115,7 @@ impl First {
     /// The saved records cannot be used.
     pub fn agreement(&self, connection: &Connection) -> Result<Option<AgreedDefinition>, Error> {
         let Some((definition, members)) = self.definition()? else { return Ok(None) };
-        let invitations = self.saved.others.iter().zip(1..).map(|(invitee, operator)| {
+        let invitations = self.saved.invitees.iter().zip(1..).map(|(invitee, operator)| {
             let operator = PeerIndex(operator);
             Ok((operator, self.invitee_key(operator, invitee)?.public_key()))
         });
@@ -147,13 +148,13 @@ impl First {
     }
 
     /// The invited operators, by position.
-    fn invitees(&self) -> impl Iterator<Item = (PeerIndex, &Invitee)> {
-        (1..=u8::MAX).map(PeerIndex).zip(&self.saved.others)
+    fn invitees(&self) -> impl Iterator<Item = (PeerIndex, &InvitedOperator)> {
+        (1..=u8::MAX).map(PeerIndex).zip(&self.saved.invitees)
     }
 
     /// An invited operator, with the nickname that its node has told.
     fn name(&self, operator: PeerIndex) -> OperatorName {
-        let member = self.saved.others[usize::from(operator.0) - 1].member.as_ref();
+        let member = self.saved.invitees[usize::from(operator.0) - 1].member.as_ref();
         OperatorName::at(operator.0).nickname(member.map_or("", |member| &member.nickname))
     }
 
@@ -165,16 +166,16 @@ impl First {
     fn renew_expired(&mut self) -> Result<(), Error> {
         let valid_for = self.saved.valid_for;
         let expired =
-            self.saved.others.iter_mut().filter(|invitee| invitee.member.is_none() && invitee.is_expired());
+            self.saved.invitees.iter_mut().filter(|invitee| invitee.member.is_none() && invitee.is_expired());
         let mut is_changed = false;
         for invitee in expired {
-            *invitee = Invitee::new(valid_for);
+            *invitee = InvitedOperator::new(valid_for);
             is_changed = true;
         }
         if is_changed { self.save() } else { Ok(()) }
     }
 
-    fn invitee_key(&self, operator: PeerIndex, invitee: &Invitee) -> Result<NodeKey, Error> {
+    fn invitee_key(&self, operator: PeerIndex, invitee: &InvitedOperator) -> Result<NodeKey, Error> {
         Ok(invitation::key(&self.key.public_key(), operator, &invitee.secret()?))
     }
 
@@ -182,7 +183,7 @@ impl First {
         let peer =
             |index, public_key| net::PeerConfig { index, public_key, addresses: Vec::new(), name: None };
         let mut known = vec![peer(PeerIndex(0), self.key.public_key())];
-        for (invitee, operator) in self.saved.others.iter().zip(1..) {
+        for (invitee, operator) in self.saved.invitees.iter().zip(1..) {
             let operator = PeerIndex(operator);
             known.push(peer(operator, self.invitee_key(operator, invitee)?.public_key()));
         }
@@ -204,10 +205,10 @@ impl First {
         me: &Member,
         connection: &Connection,
     ) -> Result<BTreeMap<PeerIndex, Invitation>, Error> {
-        let free = self.saved.others.iter().zip(1..).filter(|(invitee, _)| invitee.member.is_none());
-        let invitation = |(invitee, operator): (&Invitee, u8)| {
+        let free = self.saved.invitees.iter().zip(1..).filter(|(invitee, _)| invitee.member.is_none());
+        let invitation = |(invitee, operator): (&InvitedOperator, u8)| {
             let invitation = Invitation {
-                first: self.key.public_key(),
+                creator: self.key.public_key(),
                 operator: PeerIndex(operator),
                 expires: invitee.expires,
                 params_hash: self.saved.params.hash(),
@@ -222,7 +223,7 @@ impl First {
 
     /// The definition and all nodes, if all have joined.
     fn definition(&self) -> Result<Option<(Definition, Vec<Member>)>, Error> {
-        let others = self.saved.others.iter().map(|invitee| invitee.member.clone());
+        let others = self.saved.invitees.iter().map(|invitee| invitee.member.clone());
         let Some(members) = std::iter::once(self.saved.me.clone()).chain(others).collect::<Option<Vec<_>>>()
         else {
             return Ok(None);
@@ -242,12 +243,16 @@ fn ended(why: &str, uninformed: &[OperatorName]) -> Error {
     ))
 }
 
-impl Invitee {
-    fn new(valid_for: u32) -> Invitee {
+impl InvitedOperator {
+    fn new(valid_for: u32) -> InvitedOperator {
         let mut secret = Secret::default();
         saved::fill(&mut secret);
         let now = u32::try_from(unix_now()).unwrap_or(u32::MAX);
-        Invitee { secret: const_hex::encode(secret), expires: now.saturating_add(valid_for), member: None }
+        InvitedOperator {
+            secret: const_hex::encode(secret),
+            expires: now.saturating_add(valid_for),
+            member: None,
+        }
     }
 
     fn secret(&self) -> Result<Secret, Error> {

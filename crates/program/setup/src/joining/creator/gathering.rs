@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{First, Invitee, ended};
+use super::{Creator, InvitedOperator, ended};
 use crate::Error;
 use crate::ceremony::{self, TIMEOUT, used_twice};
 use crate::joining::message::{Member, Request, Response};
@@ -40,7 +40,7 @@ const SILENCE: Duration = Duration::from_secs(15);
 /// How often the times of the set-up are looked at.
 const TICK: Duration = Duration::from_millis(250);
 
-impl First {
+impl Creator {
     /// Invites the others, and returns when all have joined and confirmed.
     ///
     /// # Errors
@@ -70,7 +70,7 @@ impl First {
                 undecided: None,
                 farewell_ends: None,
                 advice: None,
-                first: self,
+                creator: self,
             };
             gathering.run(operator, &stop).await?;
         }
@@ -98,7 +98,7 @@ enum Next {
 
 /// The first operator's state until all operators have confirmed.
 struct Gathering<'a> {
-    first: &'a mut First,
+    creator: &'a mut Creator,
     /// This node with its current addresses.
     me: Member,
     connection: &'a Connection,
@@ -126,11 +126,11 @@ struct Gathering<'a> {
 
 impl Gathering<'_> {
     async fn run(&mut self, operator: &mut dyn Operator, stop: &CancellationToken) -> Result<(), Error> {
-        let mut invitations = self.first.invitations(&self.me, self.connection)?;
+        let mut invitations = self.creator.invitations(&self.me, self.connection)?;
         loop {
             let (sender, refused) = mpsc::channel(REFUSED);
-            let (host, requests) = Host::start(self.first.network(self.connection, sender)?).await?;
-            if !invitations.is_empty() && self.first.stopped().is_none() {
+            let (host, requests) = Host::start(self.creator.network(self.connection, sender)?).await?;
+            if !invitations.is_empty() && self.creator.stopped().is_none() {
                 operator.tell(Progress::Invitations(std::mem::take(&mut invitations)));
                 // Invitations that lead nowhere should not even be sent.
                 let timeout =
@@ -158,11 +158,11 @@ impl Gathering<'_> {
         }
         let mapping = router.borrow_and_update().clone();
         // Once all have joined, this node's record is part of what they confirm.
-        let is_settled = self.first.saved.me.is_some() || self.first.stopped().is_some();
+        let is_settled = self.creator.saved.me.is_some() || self.creator.stopped().is_some();
         if is_settled || !matches!(mapping, net::Mapping::Open { .. }) {
             return Ok(());
         }
-        let me = places::of_this_node(&self.first.key, &Connection { mapping, ..self.connection.clone() });
+        let me = places::of_this_node(&self.creator.key, &Connection { mapping, ..self.connection.clone() });
         if me.addresses.iter().all(|address| self.me.addresses.contains(address)) {
             return Ok(());
         }
@@ -172,7 +172,7 @@ impl Gathering<'_> {
             "Your router has now forwarded the port, so your node's addresses are {}. Send these invitations instead of the earlier ones.",
             self.me.addresses.join(", ")
         )));
-        operator.tell(Progress::Invitations(self.first.invitations(&self.me, self.connection)?));
+        operator.tell(Progress::Invitations(self.creator.invitations(&self.me, self.connection)?));
         Ok(())
     }
 
@@ -184,7 +184,7 @@ impl Gathering<'_> {
     ) -> Result<Next, Error> {
         let began = Instant::now();
         loop {
-            let next = match self.first.stopped().map(str::to_owned) {
+            let next = match self.creator.stopped().map(str::to_owned) {
                 Some(why) => self.take_leave(operator, &why, began, stop.is_cancelled())?,
                 None if stop.is_cancelled() => return Err(Error::CeremonyStopped),
                 None => self.advance(operator)?,
@@ -204,14 +204,14 @@ impl Gathering<'_> {
                 Some(peer) = refused.recv() => self.note_confirmation(&peer),
                 is_accepted = decided(&mut self.deciding) => {
                     match is_accepted {
-                        Ok(true) => self.first.saved.is_accepted = true,
+                        Ok(true) => self.creator.saved.is_accepted = true,
                         Ok(false) => {
                             let me = OperatorName::at(0_u8).nickname(&self.me.nickname);
                             self.stop(format!("{me} declined the cluster configuration"));
                         }
                         Err(why) => self.undecided = Some((why, Instant::now() + UNDECIDED)),
                     }
-                    self.first.save()?;
+                    self.creator.save()?;
                 }
                 () = tokio::time::sleep(TICK) => {}
             }
@@ -228,7 +228,7 @@ impl Gathering<'_> {
             return self.undecided.take_if(|_| may_leave).map_or(Ok(None), |(why, _)| Err(why));
         }
         if let Some((expires, left)) = self.next_expiry() {
-            let missing = self.first.invitees().filter(|(_, invitee)| invitee.member.is_none());
+            let missing = self.creator.invitees().filter(|(_, invitee)| invitee.member.is_none());
             let missing: Vec<PeerIndex> = missing.map(|(operator, _)| operator).collect();
             if left == 0 {
                 return Err(failed(
@@ -251,16 +251,16 @@ impl Gathering<'_> {
                 words::duration(TIMEOUT.as_secs())
             )));
         }
-        if !self.first.saved.is_accepted {
+        if !self.creator.saved.is_accepted {
             if self.deciding.is_none() {
-                let (definition, _) = self.first.definition()?.expect("all have joined");
+                let (definition, _) = self.creator.definition()?.expect("all have joined");
                 self.deciding = Some(operator.ask(&definition));
             }
             return Ok(None);
         }
         if unconfirmed.is_empty() {
-            self.first.saved.is_agreed = true;
-            return self.first.save().map(|()| Some(Next::Ceremony));
+            self.creator.saved.is_agreed = true;
+            return self.creator.save().map(|()| Some(Next::Ceremony));
         }
         self.show_waiting(operator, true, unconfirmed);
         Ok(None)
@@ -283,8 +283,8 @@ impl Gathering<'_> {
         // An operator may have confirmed while its answer was on the way. Its node then connects for the ceremony.
         let is_done = uninformed.is_empty() && self.last_informed.elapsed() >= ROUND;
         if is_done || is_stopped || until <= Instant::now() {
-            self.first.saved.informed = informed.iter().map(|member| member.0).collect();
-            self.first.save()?;
+            self.creator.saved.informed = informed.iter().map(|member| member.0).collect();
+            self.creator.save()?;
             return Err(ended(why, &self.names(&uninformed)));
         }
         let waiting: BTreeSet<PeerIndex> =
@@ -298,12 +298,12 @@ impl Gathering<'_> {
 
     async fn call_off(&mut self, waiting: &BTreeSet<PeerIndex>) -> Result<(), Error> {
         let agreed =
-            self.first.agreement(self.connection)?.expect("operators confirm only when all have joined");
-        let plan = Plan::new(agreed.definition, agreed.network, self.first.key.clone());
+            self.creator.agreement(self.connection)?.expect("operators confirm only when all have joined");
+        let plan = Plan::new(agreed.definition, agreed.network, self.creator.key.clone());
         let plan = plan.map_err(|error| failed(error.to_string()))?;
         let Connection { listen, external, .. } = self.connection;
         let network = ceremony::network_of(&plan, (listen, external), &agreed.relays, &agreed.peers)?;
-        let why = self.first.stopped().unwrap_or_default().to_owned();
+        let why = self.creator.stopped().unwrap_or_default().to_owned();
         self.called_off.extend(ceremony::call_off(network, &why, waiting).await?);
         // Whoever was away gets another turn when its node connects again.
         self.confirmed.clear();
@@ -328,16 +328,16 @@ impl Gathering<'_> {
 
     /// The operators that have joined.
     fn members(&self) -> impl Iterator<Item = PeerIndex> {
-        self.first.invitees().filter(|(_, invitee)| invitee.member.is_some()).map(|(operator, _)| operator)
+        self.creator.invitees().filter(|(_, invitee)| invitee.member.is_some()).map(|(operator, _)| operator)
     }
 
     fn names(&self, operators: &[PeerIndex]) -> Vec<OperatorName> {
-        operators.iter().map(|operator| self.first.name(*operator)).collect()
+        operators.iter().map(|operator| self.creator.name(*operator)).collect()
     }
 
     /// When the next unused invitation expires, and the seconds until then. `None` if all have joined.
     fn next_expiry(&self) -> Option<(u32, u32)> {
-        let unused = self.first.saved.others.iter().filter(|invitee| invitee.member.is_none());
+        let unused = self.creator.saved.invitees.iter().filter(|invitee| invitee.member.is_none());
         let expires = unused.map(|invitee| invitee.expires).min()?;
         Some((expires, expires.saturating_sub(u32::try_from(unix_now()).unwrap_or(u32::MAX))))
     }
@@ -346,16 +346,17 @@ impl Gathering<'_> {
     fn stop(&mut self, why: String) {
         self.informed.clear();
         self.deciding = None;
-        self.first.saved.stopped = Some(why);
+        self.creator.saved.stopped = Some(why);
     }
 
     /// An operator that has confirmed connects with its node's own key.
     fn note_confirmation(&mut self, peer: &PeerId) {
-        let is_its_key = |invitee: &Invitee| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer);
+        let is_its_key =
+            |invitee: &InvitedOperator| invitee.key().is_some_and(|key| net::peer_id(&key) == *peer);
         let who =
-            self.first.invitees().find(|(_, invitee)| is_its_key(invitee)).map(|(operator, _)| operator);
+            self.creator.invitees().find(|(_, invitee)| is_its_key(invitee)).map(|(operator, _)| operator);
         if let Some(operator) = who
-            && self.first.saved.me.is_some()
+            && self.creator.saved.me.is_some()
         {
             self.confirmed.insert(operator);
             self.informed.remove(&operator);
@@ -372,16 +373,16 @@ impl Gathering<'_> {
                     Admission::Refused(why) => (false, Some(why)),
                     Admission::Stranger => (false, None),
                 };
-                let members = std::iter::once(self.first.saved.me.clone().or_else(|| Some(self.me.clone())));
-                let others = self.first.saved.others.iter().map(|invitee| invitee.member.clone());
-                let is_final = self.first.stopped().is_some() || self.first.saved.me.is_some();
+                let members = std::iter::once(self.creator.saved.me.clone().or_else(|| Some(self.me.clone())));
+                let others = self.creator.saved.invitees.iter().map(|invitee| invitee.member.clone());
+                let is_final = self.creator.stopped().is_some() || self.creator.saved.me.is_some();
                 if is_member && is_final && self.informed.insert(from) {
                     self.last_informed = Instant::now();
                 }
                 Response {
-                    params: if knows_params { None } else { Some(self.first.saved.params.text()) },
+                    params: if knows_params { None } else { Some(self.creator.saved.params.text()) },
                     members: members.chain(others).collect(),
-                    stopped: self.first.saved.stopped.clone(),
+                    stopped: self.creator.saved.stopped.clone(),
                     refused,
                     expires_in: self.next_expiry().map(|(_, left)| left),
                 }
@@ -405,33 +406,34 @@ impl Gathering<'_> {
         };
         let key = record.public_key;
         let position = usize::from(from.0) - 1;
-        let keys: Vec<Option<NodePublicKey>> = self.first.saved.others.iter().map(Invitee::key).collect();
+        let keys: Vec<Option<NodePublicKey>> =
+            self.creator.saved.invitees.iter().map(InvitedOperator::key).collect();
         let is_free = keys[position].is_none();
         if !is_free && keys[position] != Some(key) {
-            if self.first.stopped().is_none() {
+            if self.creator.stopped().is_none() {
                 self.stop(used_twice(from));
-                self.first.save()?;
+                self.creator.save()?;
             }
             return Ok(Admission::Stranger);
         }
-        if self.first.stopped().is_some() {
+        if self.creator.stopped().is_some() {
             return Ok(Admission::Member);
         }
-        if is_free && self.first.saved.others[position].is_expired() {
+        if is_free && self.creator.saved.invitees[position].is_expired() {
             let why = "the invitation has expired: ask the first operator for a new one";
             return Ok(Admission::Refused(why.to_owned()));
         }
-        if is_free && (key == self.first.key.public_key() || keys.contains(&Some(key))) {
+        if is_free && (key == self.creator.key.public_key() || keys.contains(&Some(key))) {
             let why = "another operator has the same node key: each machine needs its own data directory";
             return Ok(Admission::Refused(why.to_owned()));
         }
-        let known = &mut self.first.saved.others[position].member;
+        let known = &mut self.creator.saved.invitees[position].member;
         // Once all have joined, no member changes any more, so that all operators get the same definition.
-        let is_changed = self.first.saved.me.is_none() && known.as_ref() != Some(&member);
+        let is_changed = self.creator.saved.me.is_none() && known.as_ref() != Some(&member);
         if is_changed {
             *known = Some(member);
-            if self.first.saved.others.iter().all(|invitee| invitee.member.is_some()) {
-                self.first.saved.me = Some(self.me.clone());
+            if self.creator.saved.invitees.iter().all(|invitee| invitee.member.is_some()) {
+                self.creator.saved.me = Some(self.me.clone());
             }
         }
         if request.declines && request.differs {
@@ -440,10 +442,10 @@ impl Gathering<'_> {
                  transit: start over with new invitations and send them through a different channel"
             ));
         } else if request.declines {
-            self.stop(format!("{} declined the cluster configuration", self.first.name(from)));
+            self.stop(format!("{} declined the cluster configuration", self.creator.name(from)));
         }
         if is_changed || request.declines {
-            self.first.save()?;
+            self.creator.save()?;
         }
         Ok(Admission::Member)
     }

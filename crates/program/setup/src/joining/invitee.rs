@@ -25,7 +25,7 @@ use crate::Error;
 use crate::ceremony::TIMEOUT;
 
 /// The first operator's node.
-const FIRST: PeerIndex = PeerIndex(0);
+const CREATOR: PeerIndex = PeerIndex(0);
 
 /// The pause between two requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -37,7 +37,7 @@ const SILENCE: Duration = Duration::from_secs(5);
 const GRACE: u64 = 5;
 
 /// An invited operator's part, with all that it has promised.
-pub struct Other {
+pub struct Invitee {
     path: PathBuf,
     key: NodeKey,
     invitation: Invitation,
@@ -80,29 +80,29 @@ struct Rejection {
     differs: bool,
 }
 
-impl Other {
+impl Invitee {
     /// Goes on with what is in the directory, if there is anything.
     ///
     /// # Errors
     /// Its files cannot be read.
-    pub fn load(directory: &Path) -> Result<Option<Other>, Error> {
+    pub fn load(directory: &Path) -> Result<Option<Invitee>, Error> {
         let path = directory.join(names::INVITED_OPERATOR);
         let Some(saved) = saved::load::<Saved>(&path)? else { return Ok(None) };
         let invitation = saved.invitation.parse();
         let invitation = invitation.map_err(|error: super::InvitationError| failed(error.to_string()))?;
-        Ok(Some(Other { path, key: saved::node_key(directory)?, invitation, saved }))
+        Ok(Some(Invitee { path, key: saved::node_key(directory)?, invitation, saved }))
     }
 
     /// Begins with an invitation.
     ///
     /// # Errors
     /// The directory cannot be written.
-    pub fn create(directory: &Path, invitation: Invitation) -> Result<Other, Error> {
+    pub fn create(directory: &Path, invitation: Invitation) -> Result<Invitee, Error> {
         let key = saved::node_key(directory)?;
         let saved = Saved::new(&invitation);
-        let other = Other { path: directory.join(names::INVITED_OPERATOR), key, invitation, saved };
-        other.save()?;
-        Ok(other)
+        let invitee = Invitee { path: directory.join(names::INVITED_OPERATOR), key, invitation, saved };
+        invitee.save()?;
+        Ok(invitee)
     }
 
     /// Goes on with another invitation. One that only names other addresses of the first node keeps what was agreed.
@@ -202,7 +202,7 @@ impl Other {
                 has_seen_params: self.saved.params.is_some(),
                 until: unix_now() + valid_for.unwrap_or(TIMEOUT).as_secs(),
                 has_shown_until: false,
-                other: self,
+                invitee: self,
                 me,
                 host: &host,
                 deciding: None,
@@ -231,7 +231,7 @@ impl Other {
         let mut peers = peer_addresses(members, self.invitation.operator);
         let known = |address: &&String| !members[0].addresses.contains(address) && is_usable_address(address);
         let more = self.invitation.addresses.iter().filter(known);
-        peers.extend(more.map(|address| PeerAddress { peer: FIRST.0, address: address.clone() }));
+        peers.extend(more.map(|address| PeerAddress { peer: CREATOR.0, address: address.clone() }));
         Ok(AgreedDefinition {
             definition: super::definition(params, members)?,
             network: params.network().map_err(failed)?,
@@ -255,11 +255,12 @@ impl Other {
 
     fn network(&self, connection: &Connection) -> Result<HostConfig, Error> {
         let key = self.invitation.key();
-        let address = |address: &String| PeerAddress { peer: FIRST.0, address: address.clone() }.multiaddr();
+        let address =
+            |address: &String| PeerAddress { peer: CREATOR.0, address: address.clone() }.multiaddr();
         let addresses =
             self.invitation.addresses.iter().map(address).collect::<Result<_, _>>().map_err(failed)?;
         let first =
-            net::PeerConfig { index: FIRST, public_key: self.invitation.first, addresses, name: None };
+            net::PeerConfig { index: CREATOR, public_key: self.invitation.creator, addresses, name: None };
         let me = self.invitation.operator;
         let invited =
             net::PeerConfig { index: me, public_key: key.public_key(), addresses: Vec::new(), name: None };
@@ -279,7 +280,7 @@ impl Other {
 
 /// An invited operator's state until that operator has confirmed.
 struct Joining<'a> {
-    other: &'a mut Other,
+    invitee: &'a mut Invitee,
     /// This node with its current addresses.
     me: Member,
     host: &'a Host,
@@ -325,7 +326,7 @@ fn require_no_objection(params: &ClusterParams, operator: &dyn Operator) -> Resu
 
 impl Joining<'_> {
     async fn run(&mut self, operator: &mut dyn Operator, stop: CancellationToken) -> Result<(), Error> {
-        let rejection = match self.other.saved.rejection.clone() {
+        let rejection = match self.invitee.saved.rejection.clone() {
             Some(rejection) => rejection,
             None => match self.ask_until_confirmed(operator, &stop).await {
                 Ok(()) => return Ok(()),
@@ -341,8 +342,8 @@ impl Joining<'_> {
                 },
             },
         };
-        self.other.saved.rejection = Some(rejection.clone());
-        self.other.save()?;
+        self.invitee.saved.rejection = Some(rejection.clone());
+        self.invitee.save()?;
         operator.tell(Progress::Ended(rejection.why.clone()));
         let request = Request {
             member: self.me.clone(),
@@ -351,7 +352,7 @@ impl Joining<'_> {
             differs: rejection.differs,
         };
         match stop.run_until_cancelled(tokio::time::timeout(FAREWELL, self.deliver(request))).await {
-            Some(Ok(())) => Err(self.other.end(&rejection.why)),
+            Some(Ok(())) => Err(self.invitee.end(&rejection.why)),
             _ => Err(failed(
                 Explanation::new(format!(
                     "{}. No keys were generated. The first operator's node could not be notified, so the others may still be waiting",
@@ -367,10 +368,10 @@ impl Joining<'_> {
         operator: &mut dyn Operator,
         stop: &CancellationToken,
     ) -> Result<(), End> {
-        if let Some(params) = &self.other.saved.params {
+        if let Some(params) = &self.invitee.saved.params {
             operator.tell(Progress::Params(params.clone()));
         }
-        if let Some(members) = self.other.saved.members.clone() {
+        if let Some(members) = self.invitee.saved.members.clone() {
             self.take_members(members, operator)?;
         }
         let mut next = Instant::now();
@@ -378,14 +379,14 @@ impl Joining<'_> {
             let request = self.request().to_bytes();
             let asking = async {
                 sleep_until(next).await;
-                self.host.ask(FIRST, &request).await
+                self.host.ask(CREATOR, &request).await
             };
             tokio::select! {
                 () = stop.cancelled() => return Err(Error::CeremonyStopped.into()),
                 is_accepted = decided(&mut self.deciding) => {
                     if is_accepted? {
-                        self.other.saved.is_accepted = true;
-                        return Ok(self.other.save()?);
+                        self.invitee.saved.is_accepted = true;
+                        return Ok(self.invitee.save()?);
                     }
                     return Err(End::Declined);
                 }
@@ -402,7 +403,7 @@ impl Joining<'_> {
     }
 
     fn request(&self) -> Request {
-        let knows_params = self.other.saved.params.is_some();
+        let knows_params = self.invitee.saved.params.is_some();
         let member = if self.has_seen_params { self.me.clone() } else { Member::default() };
         Request { member, knows_params, declines: false, differs: false }
     }
@@ -410,14 +411,14 @@ impl Joining<'_> {
     /// Repeats a request until the first operator's node has answered it.
     async fn deliver(&self, request: Request) {
         let request = request.to_bytes();
-        while self.host.ask(FIRST, &request).await.is_err() {
+        while self.host.ask(CREATOR, &request).await.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Ends with this reason. The next start needs another invitation, or tries this one again.
     fn forget(&self, why: &str) -> Error {
-        self.other.forget().err().unwrap_or_else(|| failed(why))
+        self.invitee.forget().err().unwrap_or_else(|| failed(why))
     }
 
     /// Ends a wait that has lasted too long. The node keeps its place.
@@ -427,7 +428,7 @@ impl Joining<'_> {
         }
         let until = utc_time(self.until);
         Err(match &self.missing {
-            _ if self.other.saved.params.is_none() => self.expired(),
+            _ if self.invitee.saved.params.is_none() => self.expired(),
             _ if self.deciding.is_some() => failed(
                 Explanation::new(format!("you did not confirm by {until}"))
                     .help("Run the same command again"),
@@ -444,7 +445,7 @@ impl Joining<'_> {
     }
 
     fn expired(&self) -> Error {
-        let expired = utc_time(self.other.invitation.expires.into());
+        let expired = utc_time(self.invitee.invitation.expires.into());
         self.forget(&format!("the invitation expired at {expired}: ask the first operator for a new one"))
     }
 
@@ -456,7 +457,7 @@ impl Joining<'_> {
         self.was_answered = true;
         self.shown = None;
         if let Some(why) = answer.stopped {
-            return Err(self.other.end(&cluster::text::shown(&why)).into());
+            return Err(self.invitee.end(&cluster::text::shown(&why)).into());
         }
         // A request without a record is refused, and gets the terms all the same.
         if let Some(text) = &answer.params
@@ -472,10 +473,10 @@ impl Joining<'_> {
             return Err(self.forget(&cluster::text::shown(&why)).into());
         }
         if let Some(text) = &answer.params {
-            self.other.saved.params = Some(self.read_params(text)?);
-            self.other.save()?;
+            self.invitee.saved.params = Some(self.read_params(text)?);
+            self.invitee.save()?;
         }
-        let Some(params) = &self.other.saved.params else { return Ok(()) };
+        let Some(params) = &self.invitee.saved.params else { return Ok(()) };
         if answer.members.len() != usize::from(params.nodes) {
             return Err(differs("reports a different number of nodes than its cluster configuration"));
         }
@@ -501,7 +502,7 @@ impl Joining<'_> {
     /// The terms, if they are those of the invitation.
     fn read_params(&self, text: &str) -> Result<ClusterParams, End> {
         let params = ClusterParams::parse(text).map_err(End::Differs)?;
-        if params.hash() != self.other.invitation.params_hash || params.text() != text {
+        if params.hash() != self.invitee.invitation.params_hash || params.text() != text {
             return Err(differs(
                 "has a different cluster configuration than the invitation, which was altered in transit",
             ));
@@ -511,14 +512,14 @@ impl Joining<'_> {
 
     /// Asks this operator about the definition with these nodes, once. They may not change afterwards.
     fn take_members(&mut self, members: Vec<Member>, operator: &mut dyn Operator) -> Result<(), End> {
-        let params = self.other.saved.params.as_ref().expect("it has the terms");
+        let params = self.invitee.saved.params.as_ref().expect("it has the terms");
         let definition = super::definition(params, &members).map_err(|why| End::Differs(why.to_string()))?;
-        let me = usize::from(self.other.invitation.operator.0);
+        let me = usize::from(self.invitee.invitation.operator.0);
         let mine: Option<Enr> = members.get(me).and_then(|member| member.record.parse().ok());
-        if mine.is_none_or(|record| record.public_key != self.other.key.public_key()) {
+        if mine.is_none_or(|record| record.public_key != self.invitee.key.public_key()) {
             return Err(differs("lists a different node in your place"));
         }
-        match &self.other.saved.members {
+        match &self.invitee.saved.members {
             Some(known)
                 if super::definition(params, known)?.definition_hash != definition.definition_hash =>
             {
@@ -526,8 +527,8 @@ impl Joining<'_> {
             }
             Some(_) => {}
             None => {
-                self.other.saved.members = Some(members);
-                self.other.save()?;
+                self.invitee.saved.members = Some(members);
+                self.invitee.save()?;
             }
         }
         if self.deciding.is_none() {
@@ -542,8 +543,8 @@ impl Joining<'_> {
         if self.last_response.elapsed() < SILENCE {
             return Ok(());
         }
-        let invitation = &self.other.invitation;
-        if self.other.saved.params.is_none() && invitation.valid_for().is_none() {
+        let invitation = &self.invitee.invitation;
+        if self.invitee.saved.params.is_none() && invitation.valid_for().is_none() {
             return Err(self.expired());
         }
         let places =
