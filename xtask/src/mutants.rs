@@ -22,7 +22,7 @@ const ACCEPTED: &str = "xtask/accepted-mutants.txt";
 const USAGE: &str = "usage: cargo xtask mutants [--crate NAME] [--part K/N] [--minutes N | --seconds N]";
 
 /// What to do about a survivor.
-const REMEDY: &str = "\
+const HELP: &str = "\
 The safety code can be changed so, and every test of its crate still passes. Write a test that states what the change breaks.
 If it breaks nothing, add the mutant to xtask/accepted-mutants.txt with the reason. See docs/develop/testing.md.";
 
@@ -64,7 +64,7 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
     let unexpected = unexpected(&outcome.missed, &accepted);
     unexpected.iter().chain(&gone).for_each(|complaint| eprintln!("mutants: {complaint}"));
     if !unexpected.is_empty() {
-        eprintln!("{REMEDY}");
+        eprintln!("{HELP}");
     }
     // Who tests a part is told of outdated lines, but only what its mutants show makes it fail.
     let is_sound =

@@ -19,12 +19,12 @@ pub(crate) fn wrong_usage(why: impl Into<Explanation>) -> anyhow::Error {
 
 /// Adds a remedy to the error of a result.
 pub(crate) trait Help<T> {
-    fn help(self, remedy: impl Into<String>) -> anyhow::Result<T>;
+    fn help(self, help: impl Into<String>) -> anyhow::Result<T>;
 }
 
 impl<T> Help<T> for anyhow::Result<T> {
-    fn help(self, remedy: impl Into<String>) -> anyhow::Result<T> {
-        self.map_err(|error| explain(&error).help(remedy).into())
+    fn help(self, help: impl Into<String>) -> anyhow::Result<T> {
+        self.map_err(|error| explain(&error).help(help).into())
     }
 }
 
@@ -49,8 +49,8 @@ fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
     if let Some(WrongUsage(explanation)) = error.downcast_ref() {
         return explanation.clone();
     }
-    if let Some(remedy) = error.downcast_ref::<io::Error>().and_then(custody::remedy) {
-        return Explanation::new(error.to_string()).help(remedy);
+    if let Some(help) = error.downcast_ref::<io::Error>().and_then(custody::help) {
+        return Explanation::new(error.to_string()).help(help);
     }
 
     of::<node::Error>(error)
@@ -82,13 +82,13 @@ pub(crate) fn in_full(error: &anyhow::Error) -> String {
 
 /// One line for what has happened, and one for each remedy. No text of a user or a peer can add a line.
 pub(crate) fn lines(error: &Explanation) -> String {
-    with_remedies(format!("error: {}", one_line(&error.cause)), &error.remedies)
+    with_help_lines(format!("error: {}", one_line(&error.cause)), &error.help_lines)
 }
 
 /// Adds a line for each remedy to a finished message.
-pub(crate) fn with_remedies(mut message: String, remedies: &[String]) -> String {
-    for remedy in remedies {
-        message.push_str(&format!("\nhelp: {}", one_line(remedy)));
+pub(crate) fn with_help_lines(mut message: String, help_lines: &[String]) -> String {
+    for help in help_lines {
+        message.push_str(&format!("\nhelp: {}", one_line(help)));
     }
     message
 }

@@ -101,7 +101,7 @@ fn main() -> ExitCode {
 }
 
 /// The packaged service does not restart the program after this code.
-const ONLY_OPERATOR_CAN_MEND: u8 = 2;
+const NEEDS_OPERATOR: u8 = 2;
 
 fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
     let mut explanation = errors::explain(error);
@@ -112,24 +112,24 @@ fn end_with(error: &anyhow::Error, settings: &Settings) -> ExitCode {
         || error.downcast_ref().is_some_and(node::Error::is_final)
         || explanation.file().is_some_and(|file| settings.is_mistyped_path(file));
 
-    end_in_words(&settings.with_remedy(explanation));
-    if is_final { ExitCode::from(ONLY_OPERATOR_CAN_MEND) } else { ExitCode::FAILURE }
+    end_in_words(&settings.with_help(explanation));
+    if is_final { ExitCode::from(NEEDS_OPERATOR) } else { ExitCode::FAILURE }
 }
 
 /// clap lays out its own errors, with the usage.
 fn end_with_usage(usage: &clap::Error, settings: &Settings) -> ExitCode {
     let mut error = Explanation::new(settings::in_short(usage));
-    error.remedies.extend(settings.remedy_for_missing_beacon_node(usage));
+    error.help_lines.extend(settings.help_for_missing_beacon_node(usage));
 
     if let Some(no_node) = settings.missing_node_to_set_up(usage) {
         end_in_words(&no_node);
     } else if settings.command == "config check" && usage.kind() != ErrorKind::UnknownArgument {
         end_in_words(&error.within(command::config::WOULD_NOT_START));
     } else {
-        let shown = errors::with_remedies(usage.to_string().trim_end().to_owned(), &error.remedies);
+        let shown = errors::with_help_lines(usage.to_string().trim_end().to_owned(), &error.help_lines);
         logging::last_words(&shown, &terminal::one_line(&error.to_string()));
     }
-    ExitCode::from(ONLY_OPERATOR_CAN_MEND)
+    ExitCode::from(NEEDS_OPERATOR)
 }
 
 fn end_in_words(error: &Explanation) {

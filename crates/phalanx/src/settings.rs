@@ -11,13 +11,13 @@
 mod advice;
 mod beacon_nodes;
 mod directory;
+pub(crate) mod error_hints;
 mod file;
 pub(crate) mod fleet;
 #[cfg(test)]
 mod kinds;
 mod last_start;
 pub(crate) mod moved;
-pub(crate) mod remedy;
 mod rules;
 #[cfg(test)]
 mod tests;

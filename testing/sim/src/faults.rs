@@ -188,7 +188,7 @@ impl Fault {
     }
 
     /// Whether it only ends another fault.
-    pub fn is_remedy(self) -> bool {
+    pub fn is_repair(self) -> bool {
         matches!(
             self,
             Fault::Start

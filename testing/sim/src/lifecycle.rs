@@ -9,12 +9,12 @@ mod checker;
 mod disk;
 mod duties;
 mod events;
+mod fixes;
 mod homes;
 mod invariant;
 mod links;
 mod network;
 mod process;
-mod remedies;
 mod start;
 mod traces;
 mod world;
@@ -22,7 +22,7 @@ mod world;
 use std::mem::Discriminant;
 
 pub use invariant::Invariant;
-use reconfiguration::lifecycle::{Remedy, SharesState};
+use reconfiguration::lifecycle::{Fix, SharesState};
 use world::World;
 pub use world::{Counts, Flaw};
 
@@ -36,7 +36,7 @@ const QUIET_EPOCHS: usize = 8;
 const SWITCH_EPOCHS: usize = 80;
 
 /// How many remedies in a row a node may need. A restored backup can bring an older trouble back.
-const REMEDY_ROUNDS: usize = 4;
+const FIX_ROUNDS: usize = 4;
 
 /// How a world has ended.
 #[derive(Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct Outcome {
     /// The states in which the key shares of honest nodes have been.
     pub states: Vec<Discriminant<SharesState>>,
     /// The remedies that the operators have followed after the faults.
-    pub remedies: Vec<Remedy>,
+    pub fixes: Vec<Fix>,
     /// The events that the proof speaks of.
     pub trace: crate::trace::Trace,
 }
@@ -59,8 +59,8 @@ pub struct Outcome {
 pub fn run(seed: u64, flaw: Option<Flaw>) -> Outcome {
     let mut world = World::new(seed, flaw);
     let broken = play(&mut world).err();
-    let World { lines, counts, states, remedies, trace, .. } = world;
-    Outcome { broken, lines, counts, states, remedies, trace }
+    let World { lines, counts, states, fixes, trace, .. } = world;
+    Outcome { broken, lines, counts, states, fixes, trace }
 }
 
 fn play(world: &mut World) -> Result<(), Invariant> {
@@ -76,15 +76,15 @@ fn play(world: &mut World) -> Result<(), Invariant> {
     world.is_helped = true;
     world.open_ports();
     come_to_rest(world)?;
-    for _ in 0..REMEDY_ROUNDS {
-        if !world.follow_remedies() {
+    for _ in 0..FIX_ROUNDS {
+        if !world.apply_fixes() {
             break;
         }
         come_to_rest(world)?;
     }
     world.confirm_and_release();
     come_to_rest(world)?;
-    world.check_remedies_have_worked()?;
+    world.check_fixes_have_worked()?;
     world.check_cluster_attests()
 }
 

@@ -115,7 +115,7 @@ const EXTRA_KINDS: &[Draw] = &[
 ];
 
 /// What ends faults. Every world uses all of them.
-const REMEDIES: &[Draw] = &[|_| Fault::Start, |_| Fault::Heal, |_| Fault::BeaconUp];
+const FIXES: &[Draw] = &[|_| Fault::Start, |_| Fault::Heal, |_| Fault::BeaconUp];
 
 impl Plan {
     /// The plan of a seed for a world of so many slots. The last [`QUIET_SLOTS`] are without faults.
@@ -224,7 +224,7 @@ fn settings(seed: u64, random: &mut Random) -> Settings {
 /// The faults of a world. A variant draws one of three again, from its own random stream.
 fn faults(random: &mut Random, mut own: Option<Random>, nodes: usize, faults_end: u64) -> Vec<Planned> {
     let mut enabled: Vec<Draw> = KINDS.iter().filter(|_| random.one_in(3)).copied().collect();
-    enabled.extend(REMEDIES);
+    enabled.extend(FIXES);
     let slot_ms = 12_000;
     let longest_ms = [400, 2_000, 8_000, 30_000][random.below(4)];
     // Some worlds begin with a fault, others have a slot without any.

@@ -89,7 +89,7 @@ fn run_to_end(world: &mut World, plan: &Plan, outcome: &mut Outcome) -> Result<(
         world.try_run_until(planned.at)?;
         let stage = world.nodes[planned.node].stage;
         if world.inject_fault(planned.fault, planned.node) {
-            if !planned.fault.is_remedy() {
+            if !planned.fault.is_repair() {
                 *outcome.met.entry((planned.fault.name(), stage)).or_default() += 1;
             }
             let text = format!("#{}: node {}: {:?}", planned.number, planned.node, planned.fault);

@@ -24,7 +24,8 @@ pub struct Explanation {
     /// What has gone wrong.
     pub cause: String,
     /// Each is a sentence, or a phrase that begins with a small letter. None ends with a full stop.
-    pub remedies: Vec<String>,
+    #[serde(rename = "remedies")]
+    pub help_lines: Vec<String>,
     /// What has failed. The box keeps small the errors that contain an explanation.
     pub about: Box<About>,
 }
@@ -47,13 +48,13 @@ pub enum About {
 impl Explanation {
     /// A cause without a remedy.
     pub fn new(cause: impl Into<String>) -> Explanation {
-        Explanation { cause: cause.into(), remedies: Vec::new(), about: Box::new(About::Other) }
+        Explanation { cause: cause.into(), help_lines: Vec::new(), about: Box::new(About::Other) }
     }
 
     /// Adds a remedy.
     #[must_use]
-    pub fn help(mut self, remedy: impl Into<String>) -> Explanation {
-        self.remedies.push(remedy.into());
+    pub fn help(mut self, help: impl Into<String>) -> Explanation {
+        self.help_lines.push(help.into());
         self
     }
 
@@ -80,9 +81,9 @@ impl Explanation {
         if !self.cause.contains(&source.cause) {
             self.cause = format!("{}: {}", self.cause, source.cause);
         }
-        for remedy in source.remedies {
-            if !self.remedies.contains(&remedy) {
-                self.remedies.push(remedy);
+        for help in source.help_lines {
+            if !self.help_lines.contains(&help) {
+                self.help_lines.push(help);
             }
         }
         if *self.about == About::Other {
@@ -103,9 +104,9 @@ impl Explanation {
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.cause)?;
-        for remedy in &self.remedies {
-            let mark = if remedy.starts_with(char::is_uppercase) { '.' } else { ':' };
-            write!(f, "{mark} {remedy}")?;
+        for help in &self.help_lines {
+            let mark = if help.starts_with(char::is_uppercase) { '.' } else { ':' };
+            write!(f, "{mark} {help}")?;
         }
         Ok(())
     }

@@ -115,7 +115,7 @@ impl Banner {
 
         let mut problems = Vec::new();
         for finding in &verdict.problems {
-            let (cause, help) = (sentence(&finding.title), finding.remedy.clone());
+            let (cause, help) = (sentence(&finding.title), finding.help.clone());
             problems.push(Problem { cause, help, ..Problem::of(finding) });
         }
         if problems.is_empty() && !ready.is_ready && !ready.text.is_empty() {

@@ -48,14 +48,14 @@ pub const fn condition(condition: Condition) -> &'static str {
 }
 
 /// What to do about a condition. `None` if nothing is wrong.
-pub const fn remedy(condition: Condition) -> Option<Step> {
+pub const fn next_step(condition: Condition) -> Option<Step> {
     Step::of_condition(condition)
 }
 
 /// A beacon node of some operator: its clients, and its role and condition unless it is a healthy main one.
 pub fn endpoint(endpoint: &EndpointReport) -> String {
     let role = (endpoint.role != Role::Main).then(|| endpoint.role.name());
-    let problem = remedy(endpoint.condition).map(|_| condition(endpoint.condition));
+    let problem = next_step(endpoint.condition).map(|_| condition(endpoint.condition));
     let notes: Vec<&str> = role.into_iter().chain(problem).collect();
     let clients = clients(endpoint.clients);
     if notes.is_empty() { clients } else { format!("{clients} ({})", notes.join(", ")) }

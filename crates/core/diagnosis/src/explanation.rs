@@ -97,7 +97,7 @@ pub(crate) fn beacon_node_problem(facts: &Facts, position: usize) -> Option<(Str
         let step = Step::ReconnectBeaconNode { needs_second_main: facts.isolation.covers_all_main };
         return Some((format!("{name} has no peers and is stuck at an old block"), step));
     }
-    Some((format!("{name} is {}", beacon_nodes::condition(*condition)), beacon_nodes::remedy(*condition)?))
+    Some((format!("{name} is {}", beacon_nodes::condition(*condition)), beacon_nodes::next_step(*condition)?))
 }
 
 /// What is wrong when none of the node's keystores opens.

@@ -101,7 +101,7 @@ fn assess_node(facts: &Facts, position: usize, has_quorum: bool) -> NodeVerdict 
         // Without a quorum every node says so. No wait after a start lasts until the node is settled.
         (node.says_unable || (node.is_waiting && node.age == Age::Settled)) && has_quorum
     };
-    let failing = node.beacon_node.filter(|condition| words::remedy(*condition).is_some());
+    let failing = node.beacon_node.filter(|condition| words::next_step(*condition).is_some());
     let unsigned: Vec<u64> =
         node.signed.iter().take_while(|(_, has_signed)| !has_signed).map(|(slot, _)| slot.0).collect();
     let is_not_signing = matches!(unsigned[..], [last, .., first] if last - first + 1 >= UNSIGNED_SLOTS);

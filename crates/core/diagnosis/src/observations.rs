@@ -283,7 +283,7 @@ impl Observations {
     pub fn gloas_gaps(&self) -> Vec<Gap> {
         let mut gaps = self.gloas.gaps(|position| {
             let own = self.beacon_overview.as_ref().and_then(|overview| overview.local.get(position));
-            own.is_some_and(|own| crate::beacon_nodes::remedy(own.report.condition).is_some())
+            own.is_some_and(|own| crate::beacon_nodes::next_step(own.report.condition).is_some())
         });
 
         for attempt in self.attempts.failures() {

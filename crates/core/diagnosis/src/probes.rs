@@ -114,7 +114,7 @@ impl Probes {
 
         let names = node.map(|node| node.status.operators()).unwrap_or_default();
         for finding in &mut findings {
-            finding.remedy = nicknames_first(&finding.remedy, &names);
+            finding.help = nicknames_first(&finding.help, &names);
         }
         findings
     }

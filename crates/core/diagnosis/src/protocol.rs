@@ -14,7 +14,7 @@ pub fn title(protocol: &ClusterProtocol) -> &'static str {
 }
 
 /// Who keeps the cluster on Charon's protocol or on full blocks, and what to do about it.
-pub fn remedies(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
+pub fn fixes(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
     let names = |nodes: &[PeerIndex]| {
         (!nodes.is_empty()).then(|| nodes.iter().map(|node| name(*node)).collect::<Vec<_>>().join(", "))
     };

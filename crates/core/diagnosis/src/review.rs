@@ -64,7 +64,7 @@ impl Review<'_> {
     fn note_unobserved_duties(&mut self) {
         let own = &self.facts.nodes[self.facts.me];
         let sees_chain = !self.facts.readiness.blames_beacon_node()
-            && own.beacon_node.is_none_or(|condition| crate::beacon_nodes::remedy(condition).is_none());
+            && own.beacon_node.is_none_or(|condition| crate::beacon_nodes::next_step(condition).is_none());
         let sees_peers = !self.nodes.may_others_have_quorum();
 
         let now = self.spec.slot_at_ns(self.now.0);

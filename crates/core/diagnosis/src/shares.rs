@@ -3,7 +3,7 @@
 use cluster::utc_time;
 use eth::Epoch;
 use qbft::PeerIndex;
-use reconfiguration::lifecycle::{Remedy, SharesState};
+use reconfiguration::lifecycle::{Fix, SharesState};
 
 use crate::words::{Advice, listed};
 
@@ -95,7 +95,7 @@ impl SharesFacts {
     /// The notice for the operator, or `None` if the key shares are current.
     pub fn message(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<SharesMessage> {
         let mut cause = self.cause(now, name)?;
-        let (urgency, step) = match (&self.state, &self.next_lock_failure, self.state.remedy(now)) {
+        let (urgency, step) = match (&self.state, &self.next_lock_failure, self.state.fix(now)) {
             _ if self.is_fetching() => (
                 Urgency::None,
                 "wait a few minutes: the node is fetching its new key shares from a peer".to_owned(),
@@ -112,8 +112,8 @@ impl SharesFacts {
             (_, _, None) => {
                 (Urgency::None, "the node will switch to the new key shares automatically".to_owned())
             }
-            (_, _, Some(Remedy::RunNewNode)) => (Urgency::Reminder, self.step(Remedy::RunNewNode)),
-            (_, _, Some(remedy)) => (Urgency::Alarm, self.step(remedy)),
+            (_, _, Some(Fix::RunNewNode)) => (Urgency::Reminder, self.step(Fix::RunNewNode)),
+            (_, _, Some(fix)) => (Urgency::Alarm, self.step(fix)),
         };
         Some(SharesMessage { advice: Advice::new(cause, step), urgency })
     }
@@ -149,27 +149,27 @@ impl SharesFacts {
     }
 
     /// `GIVE_UP` keeps the old key shares, which is safe only while the cluster uses them. So only a failed change leads to it.
-    fn step(&self, remedy: Remedy) -> String {
+    fn step(&self, fix: Fix) -> String {
         let finished_lock = &self.finished_lock;
         let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };
-        match remedy {
-            Remedy::SettleCeremony => format!(
+        match fix {
+            Fix::SettleCeremony => format!(
                 "ask every operator in the key ceremony to bring their node back online. If another operator has the new cluster lock, \
                  copy it to {finished_lock}. If nobody has it, everyone must stop their node and run {GIVE_UP}. Restart the nodes only \
                  after everyone has done so"
             ),
-            Remedy::CopyLock => format!(
+            Fix::CopyLock => format!(
                 "copy another operator's new cluster-lock.json to {finished_lock}. If that does not help, {RESTORE} with {backup}"
             ),
-            Remedy::RunNewNode => "after `phalanx edit`, start a node with the new cluster lock, and stop this one once its key shares have expired. If \
+            Fix::RunNewNode => "after `phalanx edit`, start a node with the new cluster lock, and stop this one once its key shares have expired. If \
                  that command failed, follow the advice it printed"
                 .to_owned(),
-            Remedy::Restore if self.has_abandoned => format!(
+            Fix::Restore if self.has_abandoned => format!(
                 "if you cancelled that change yourself and the cluster still uses the old key shares, run {GIVE_UP}. Otherwise \
                  {RESTORE} with {backup}"
             ),
-            Remedy::Restore => format!("unless you were removed, {RESTORE} with {backup}. {BE_REPLACED}"),
-            Remedy::AskPeers => format!(
+            Fix::Restore => format!("unless you were removed, {RESTORE} with {backup}. {BE_REPLACED}"),
+            Fix::AskPeers => format!(
                 "ask them whether the cluster has changed. If it has, {RESTORE} with {backup}. {BE_REPLACED}. If it has not, ask them \
                  to stop the outdated nodes, then restart this one"
             ),

@@ -126,7 +126,7 @@ impl Protocol {
     fn of(used: &ClusterProtocol, identity: &Identity, operators: &[String]) -> Protocol {
         let name = |node| name_of(&identity.peers, node);
         let mut lines = vec![format!("The cluster is using {}.", protocol::title(used))];
-        lines.extend(protocol::remedies(used, |node| name_of(operators, node)));
+        lines.extend(protocol::fixes(used, |node| name_of(operators, node)));
         Protocol {
             name: String::from(if protocol::is_fast(used) { "fast" } else { "charon" }),
             old_peers: used.old_peers.iter().copied().map(name).collect(),
@@ -225,7 +225,7 @@ fn duty_status(
         included: Some(steps.inclusion.included.min(done)),
         included_in: steps.inclusion.included_in,
         left_out: Some(steps.inclusion.left_out),
-        left_out_remedy: if steps.inclusion.left_out > 0 { Some(LEFT_OUT.to_owned()) } else { None },
+        left_out_help: if steps.inclusion.left_out > 0 { Some(LEFT_OUT.to_owned()) } else { None },
         cause: None,
         reasons: missed
             .iter()

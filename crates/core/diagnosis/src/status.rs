@@ -273,7 +273,8 @@ pub struct OwnBeaconNode {
     pub text: String,
     /// What to do, if it is not healthy.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub remedy: Option<String>,
+    #[serde(rename = "remedy")]
+    pub help: Option<String>,
     /// Missing while its head is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots_behind: Option<u64>,
@@ -408,7 +409,8 @@ pub struct DutyStatus {
     pub left_out: Option<usize>,
     /// What to do if the chain lacks what was published.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub left_out_remedy: Option<String>,
+    #[serde(rename = "left_out_remedy")]
+    pub left_out_help: Option<String>,
     /// What explains a missed duty better than its reasons, which only name the step where it stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,

@@ -77,7 +77,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
         state,
         title,
         facts: lines,
-        advice: advised.filter(|finding| !finding.is_symptom).map(|finding| finding.remedy.clone()).collect(),
+        advice: advised.filter(|finding| !finding.is_symptom).map(|finding| finding.help.clone()).collect(),
         detail: detail(facts),
         is_working: Some(is_working),
         is_earning,

@@ -26,7 +26,7 @@ use qbft::{PeerIndex, Time};
 use self::assessment::Comparison;
 pub use self::assessment::{CONFIRMATION_S, KEPT_EPOCHS, Lack, PeerLock, RestoredShares, Retention};
 pub use self::facts::{Disk, Exit, Facts, Next, Operator, OwnLock, StoredBrake};
-pub use self::shares::{Remedy, SharesFacts, SharesState};
+pub use self::shares::{Fix, SharesFacts, SharesState};
 pub use self::step::{Action, Findings, KeyAction, Step, Waiting};
 use crate::node_state::Phase;
 use crate::replacement::SharesTag;

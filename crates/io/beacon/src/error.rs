@@ -292,10 +292,10 @@ impl Problem {
             || matches!(self, Problem::Unverified | Problem::Status { code: 401 | 403, .. })
     }
 
-    fn remedy(&self) -> &'static str {
+    fn advice(&self) -> &'static str {
         match self {
             Problem::Unreachable(_) => "check that it is running and that the URL is correct",
-            Problem::Certificate(_) => https::CERTIFICATE_REMEDY,
+            Problem::Certificate(_) => https::CERTIFICATE_HELP,
             Problem::Broke(_) => "check its log, and any proxies or firewalls in between",
             Problem::TimedOut(_) => "check its load and the network, or increase the timeout",
             Problem::NotImported(_) => "check its log",
@@ -379,7 +379,7 @@ impl fmt::Display for Problem {
             }
             Problem::OtherChain(difference) => write!(f, "is not being used because its {difference}"),
         }?;
-        write!(f, "; {}", self.remedy())
+        write!(f, "; {}", self.advice())
     }
 }
 

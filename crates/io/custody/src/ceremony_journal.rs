@@ -21,7 +21,7 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::error::database_remedy;
+use crate::error::database_help;
 use crate::ledger_file::sync_directory_of;
 use crate::{Error, Passphrase};
 
@@ -212,7 +212,7 @@ fn database_error(path: &Path, error: &rusqlite::Error) -> Error {
             Explanation::new("another process is using it for the key ceremony")
                 .help("stop that process first"),
         ),
-        _ => journal_error(path, Explanation::new(error.to_string()).help(database_remedy(error))),
+        _ => journal_error(path, Explanation::new(error.to_string()).help(database_help(error))),
     }
 }
 

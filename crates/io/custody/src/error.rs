@@ -329,7 +329,7 @@ impl Explain for Error {
             .about_file(path),
             Error::LedgerDisk { path, cause } => {
                 Explanation::new(format!("cannot use the slashing DB {}: {cause}", path.display()))
-                    .help(database_remedy(cause))
+                    .help(database_help(cause))
                     .about_file(path)
             }
             Error::LedgerWrite(error) => Explanation::new(error.to_string()),
@@ -428,7 +428,7 @@ impl Explain for Error {
             }
             Error::Io { path, action, cause } => {
                 Explanation::new(format!("cannot {action} {}: {cause}", path.display()))
-                    .help(remedy(cause).unwrap_or("Check the path and the disk"))
+                    .help(help(cause).unwrap_or("Check the path and the disk"))
                     .about_file(path)
             }
         }
@@ -439,7 +439,7 @@ const GRANT_ACCESS_OR_SWITCH_USER: &str = "The current user does not have permis
      a user with access";
 
 /// Returns advice for the operator about a file error, if there is specific advice for that kind of error.
-pub fn remedy(cause: &io::Error) -> Option<&'static str> {
+pub fn help(cause: &io::Error) -> Option<&'static str> {
     Some(match cause.kind() {
         io::ErrorKind::PermissionDenied => GRANT_ACCESS_OR_SWITCH_USER,
         io::ErrorKind::IsADirectory => "This is a directory: pass the path of the file inside it",
@@ -453,7 +453,7 @@ pub fn remedy(cause: &io::Error) -> Option<&'static str> {
 }
 
 /// Returns advice for the operator when SQLite cannot use its file.
-pub(crate) fn database_remedy(cause: &rusqlite::Error) -> &'static str {
+pub(crate) fn database_help(cause: &rusqlite::Error) -> &'static str {
     match cause.sqlite_error_code() {
         Some(ErrorCode::DiskFull) => "Free up disk space",
         Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly | ErrorCode::PermissionDenied) => {

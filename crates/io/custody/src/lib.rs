@@ -60,7 +60,7 @@ pub use ceremony_journal::{CeremonyJournal, Entry};
 pub use consent::Consent;
 pub use envelope::EnvelopeKey;
 pub use epoch_clock::EpochClock;
-pub use error::{Error, remedy};
+pub use error::{Error, help};
 pub use handle::CustodyHandle;
 pub use key_ceremony::KeyCeremony;
 pub use keyring::{Keyring, OwnSignature};

@@ -144,7 +144,7 @@ impl Explain for SignerError {
             SignerError::Failed { signer, status, message, .. } => Explanation::new(format!(
                 "the remote signer {signer} returned status {status} ({message})"
             ))
-            .help(status_remedy(*status, message)),
+            .help(status_help(*status, message)),
             SignerError::LacksGloas { signer, status, message } => Explanation::new(format!(
                 "the remote signer {signer} rejected a Gloas message with status {status} ({message}). After the fork, it would not \
                  sign payloads, payload attestations or proposer preferences"
@@ -174,7 +174,7 @@ impl Explain for SignerError {
 }
 
 /// Returns advice for the operator about a remote signer's HTTP status.
-fn status_remedy(status: u16, message: &str) -> &'static str {
+fn status_help(status: u16, message: &str) -> &'static str {
     match status {
         300..=399 => "the URL redirects; use the address that it redirects to",
         401 => "check the username and password in the URL",

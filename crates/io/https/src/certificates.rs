@@ -22,7 +22,7 @@ use rustls::{
 use crate::system_roots::{reloaded_certificates, system_certificates};
 
 /// What an operator can do about a refused certificate.
-pub const CERTIFICATE_REMEDY: &str = "renew the certificate, or add it or its CA to this machine's trusted certificates (see docs/operate/beacon-nodes.md)";
+pub const CERTIFICATE_HELP: &str = "renew the certificate, or add it or its CA to this machine's trusted certificates (see docs/operate/beacon-nodes.md)";
 
 /// The TLS configuration for connections to servers. It trusts the system's root certificates.
 ///

@@ -25,7 +25,7 @@ use reqwest::{Client, ClientBuilder, Response};
 use rustls::ClientConfig;
 
 pub use certificates::{
-    CERTIFICATE_REMEDY, certificate_rejection, client_tls, client_tls_trusting, client_verifier,
+    CERTIFICATE_HELP, certificate_rejection, client_tls, client_tls_trusting, client_verifier,
     config_trusting, config_trusting_system, is_marked_as_authority, tls_error,
 };
 pub use retry_after::retry_after;

@@ -120,14 +120,14 @@ fn describe_status(status: StatusCode) -> String {
         return format!("the server redirects to another URL ({status}). Use that URL instead");
     }
 
-    let remedy = match status.as_u16() {
+    let help = match status.as_u16() {
         401 | 403 => "check the credentials",
         404 => "check the path in the URL",
         429 => "the server is rate limiting requests, so try again later",
         500.. => "check the server's log",
         _ => "check the URL",
     };
-    format!("the server returned {status}; {remedy}")
+    format!("the server returned {status}; {help}")
 }
 
 fn client(url: &Url, builder: fn(Option<ClientConfig>) -> ClientBuilder) -> Result<Client, String> {
@@ -157,7 +157,7 @@ fn problem(error: &reqwest::Error, cause: Cause) -> String {
         return "the request timed out".to_owned();
     }
     if let Some(why) = crate::certificate_rejection(error) {
-        return format!("the server's TLS certificate was rejected: {why}; {}", crate::CERTIFICATE_REMEDY);
+        return format!("the server's TLS certificate was rejected: {why}; {}", crate::CERTIFICATE_HELP);
     }
     cause(error)
 }

@@ -108,7 +108,7 @@ fn json(findings: &[Finding]) -> serde_json::Result<String> {
         text: &'a str,
     }
 
-    let entries = findings.iter().map(|it| Entry { subject: &it.title, verdict: it.level, text: &it.remedy });
+    let entries = findings.iter().map(|it| Entry { subject: &it.title, verdict: it.level, text: &it.help });
     serde_json::to_string_pretty(&entries.collect::<Vec<_>>())
 }
 
@@ -118,9 +118,9 @@ mod tests {
 
     #[test]
     fn json_has_a_subject_a_verdict_and_a_text() {
-        let (title, remedy) = ("clock".to_owned(), "seen".to_owned());
+        let (title, help) = ("clock".to_owned(), "seen".to_owned());
         assert_eq!(
-            json(&[Finding { title, level: Level::Wrong, remedy, ..Finding::default() }]).expect("JSON"),
+            json(&[Finding { title, level: Level::Wrong, help, ..Finding::default() }]).expect("JSON"),
             "[\n  {\n    \"subject\": \"clock\",\n    \"verdict\": \"wrong\",\n    \"text\": \"seen\"\n  }\n]"
         );
     }

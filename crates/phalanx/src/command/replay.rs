@@ -316,9 +316,9 @@ fn describe(event: &EngineEvent, is_fast: bool) -> Option<String> {
             )
         }
         EngineEvent::Protocol(used) => {
-            let remedies = protocol::remedies(used, |peer| format!("peer {}", peer.0));
-            let remedies: String = remedies.iter().map(|remedy| format!(" {remedy}")).collect();
-            format!("the cluster uses {}.{remedies}", protocol::title(used))
+            let fixes = protocol::fixes(used, |peer| format!("peer {}", peer.0));
+            let fixes: String = fixes.iter().map(|help| format!(" {help}")).collect();
+            format!("the cluster uses {}.{fixes}", protocol::title(used))
         }
         EngineEvent::Decided { duty, round, leader, .. } => {
             format!("{duty}: decided in round {round} {}", led(duty, round, leader, is_fast))

@@ -98,8 +98,8 @@ fn a_ledger_on_a_read_only_disk_is_refused_with_a_remedy() {
 fn a_declaration_that_cannot_be_marked_creates_no_ledger() {
     let volumes = Volumes::new(true);
     let mut run = volumes.run();
-    let remedy = ["cannot be marked as imported", "phalanx slashing import"];
-    finish(&mut run).refused(&remedy);
+    let help = ["cannot be marked as imported", "phalanx slashing import"];
+    finish(&mut run).refused(&help);
     let ledger = volumes.data.path().join("slashing-ledger.sqlite");
     assert!(!ledger.exists());
     let declaration = volumes.lock.path().join("signing-history.json").display().to_string();
@@ -112,7 +112,7 @@ fn a_declaration_that_cannot_be_marked_creates_no_ledger() {
     import(&["--others-never-signed"]).well();
     volumes.runs();
     fs::remove_file(&ledger).expect("a ledger");
-    finish(&mut volumes.run()).refused(&remedy);
+    finish(&mut volumes.run()).refused(&help);
 }
 
 #[test]

@@ -65,7 +65,7 @@ impl Fee {
     }
 
     /// What the operators can do about a fault.
-    pub fn remedy(&self) -> &'static str {
+    pub fn advice(&self) -> &'static str {
         if !self.is_promise_broken() {
             return "Compare with the other operators' `phalanx report`, and ask where the block came from.";
         }

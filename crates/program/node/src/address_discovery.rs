@@ -124,7 +124,7 @@ impl AddressDiscovery {
         if moved != before
             && let Some(moved) = moved
         {
-            tracing::warn!(topic = "p2p", help = %moved.remedy(self.me.0.into()), "No peers reachable");
+            tracing::warn!(topic = "p2p", help = %moved.help(self.me.0.into()), "No peers reachable");
         }
     }
 

@@ -103,7 +103,7 @@ impl ChainFile {
         }
         };
         let cannot_read =
-            |cause| Error::Read { what, path: path.clone(), cause, remedy: "Check the file's permissions" };
+            |cause| Error::Read { what, path: path.clone(), cause, help: "Check the file's permissions" };
         match fs::metadata(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(cause) => return Err(cannot_read(cause)),

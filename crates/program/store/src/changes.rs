@@ -322,7 +322,7 @@ impl StoredPool {
                 what: "suggestions directory",
                 path: self.directory.clone(),
                 cause,
-                remedy: "Check the path",
+                help: "Check the path",
             })?,
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());

@@ -285,7 +285,7 @@ pub fn read(
     max_bytes: usize,
 ) -> Result<Vec<u8>, Error> {
     let too_long = || invalid(what, path, format!("the file exceeds the limit of {max_bytes} bytes"));
-    let failed = |cause| Error::Read { what, path: path.to_owned(), cause, remedy: missing };
+    let failed = |cause| Error::Read { what, path: path.to_owned(), cause, help: missing };
     match path.metadata() {
         Ok(file) if file.is_file() && file.len() > max_bytes as u64 => return Err(too_long()),
         // A node looks for several missing files each second. In the sandbox, each attempt to open one is a round trip to the keeper.

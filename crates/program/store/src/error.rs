@@ -18,7 +18,7 @@ pub enum Error {
         /// The system's error.
         cause: io::Error,
         /// Advice shown if the file does not exist. For other I/O errors, the advice depends on the error kind.
-        remedy: &'static str,
+        help: &'static str,
     },
     /// A file cannot be fetched.
     Fetch {
@@ -157,16 +157,16 @@ pub enum Error {
 impl Explain for Error {
     fn explain(&self) -> Explanation {
         match self {
-            Error::Read { what, path, cause, remedy } => {
+            Error::Read { what, path, cause, help } => {
                 Explanation::new(format!("cannot read {what} {}: {cause}", path.display()))
-                    .help(read_remedy(cause, remedy))
+                    .help(read_help(cause, help))
                     .about_file(path)
             }
             Error::Fetch { url, why } => Explanation::new(format!("failed to fetch {url}: {why}"))
                 .help("If the problem persists, download the file yourself and pass its path"),
             Error::Write { path, cause } => {
                 Explanation::new(format!("cannot write {}: {cause}", path.display()))
-                    .help(custody::remedy(cause).unwrap_or("Check the path and the disk"))
+                    .help(custody::help(cause).unwrap_or("Check the path and the disk"))
                     .about_file(path)
             }
             Error::NotEmpty { path } => Explanation::new(format!(
@@ -238,7 +238,7 @@ impl Explain for Error {
                 "imported the signing history {} into the slashing DB, but failed to rename the file: {cause}",
                 path.display()
             ))
-            .help(custody::remedy(cause).unwrap_or("Make its directory writable"))
+            .help(custody::help(cause).unwrap_or("Make its directory writable"))
             .about_file(path),
             Error::NoPlace { path } => {
                 Explanation::new(format!("{:?} is a broken symlink or an invalid directory name", path.display()))
@@ -275,10 +275,10 @@ impl Explain for Error {
 
 /// Returns advice for a file that cannot be read. If the file does not exist, the advice is the text in `missing`. Otherwise the advice
 /// depends on `cause`.
-fn read_remedy(cause: &io::Error, missing: &'static str) -> &'static str {
+fn read_help(cause: &io::Error, missing: &'static str) -> &'static str {
     match cause.kind() {
         io::ErrorKind::NotFound => missing,
-        _ => custody::remedy(cause).unwrap_or("Check the path and the disk"),
+        _ => custody::help(cause).unwrap_or("Check the path and the disk"),
     }
 }
 
@@ -289,8 +289,8 @@ mod tests {
     #[test]
     fn only_for_a_missing_file_the_remedy_is_to_create_it() {
         let read = |kind: io::ErrorKind| {
-            let remedy = "`phalanx create cluster` makes one";
-            Error::Read { what: "cluster lock", path: "a".into(), cause: kind.into(), remedy }.to_string()
+            let help = "`phalanx create cluster` makes one";
+            Error::Read { what: "cluster lock", path: "a".into(), cause: kind.into(), help }.to_string()
         };
         assert!(read(io::ErrorKind::NotFound).ends_with("makes one"));
         for kind in [io::ErrorKind::PermissionDenied, io::ErrorKind::IsADirectory, io::ErrorKind::Other] {

@@ -238,8 +238,8 @@ impl ExitStore {
             .and_then(|mut entries| entries.try_for_each(|entry| fs::File::open(entry?.path()).map(drop)));
         match opened {
             Err(cause) if cause.kind() != std::io::ErrorKind::NotFound => {
-                let remedy = "Run the command as the user that runs the node";
-                Err(Error::Read { what: "the exits in", path: self.directory.clone(), cause, remedy })
+                let help = "Run the command as the user that runs the node";
+                Err(Error::Read { what: "the exits in", path: self.directory.clone(), cause, help })
             }
             _ => Ok(()),
         }

@@ -69,7 +69,7 @@ pub fn beside(lock_file: &Path) -> PathBuf {
 /// The file cannot be read, or is no list of registrations.
 pub fn read(path: &Path) -> Result<Vec<SignedValidatorRegistration>, Error> {
     const WHAT: &str = "builder registration list";
-    let failed = |cause| Error::Read { what: WHAT, path: path.to_owned(), cause, remedy: "Check the path" };
+    let failed = |cause| Error::Read { what: WHAT, path: path.to_owned(), cause, help: "Check the path" };
     let length = match std::fs::metadata(path) {
         Ok(data) => data.len(),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),

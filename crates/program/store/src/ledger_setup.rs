@@ -471,8 +471,8 @@ pub fn exists(path: &Path) -> Result<bool, Error> {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         Err(cause) => {
-            let remedy = "Check the permissions of its directory";
-            Err(Error::Read { what: "slashing DB or signing history", path: path.to_owned(), cause, remedy })
+            let help = "Check the permissions of its directory";
+            Err(Error::Read { what: "slashing DB or signing history", path: path.to_owned(), cause, help })
         }
     }
 }

@@ -62,7 +62,7 @@ pub mod selections;
 pub mod share_bundles;
 pub mod usage;
 
-pub use custody::remedy;
+pub use custody::help;
 pub use data_directory::DataDirectory;
 pub use error::Error;
 pub use node_state::has_left;

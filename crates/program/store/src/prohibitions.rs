@@ -25,19 +25,18 @@ pub(crate) fn is_set(marker: &Path) -> bool {
 /// The marker is there, and is not understood.
 pub fn left_lock(data: &DataDirectory) -> Result<Option<Root>, Error> {
     const WHAT: &str = "the marker file";
-    const REMEDY: &str =
-        "If you have left the cluster, disable the node's service. Otherwise delete the file";
+    const HELP: &str = "If you have left the cluster, disable the node's service. Otherwise delete the file";
 
     let path = data.path(names::LEFT);
     if !is_set(&path) {
         return Ok(None);
     }
 
-    let bytes = cluster_files::read(WHAT, &path, REMEDY, MAX_MARKER_BYTES)?;
+    let bytes = cluster_files::read(WHAT, &path, HELP, MAX_MARKER_BYTES)?;
     match String::from_utf8_lossy(&bytes).trim().parse() {
         Ok(lock_hash) => Ok(Some(lock_hash)),
         Err(_) => {
-            let why = Explanation::new("line 1 is not a cluster lock hash").help(REMEDY);
+            let why = Explanation::new("line 1 is not a cluster lock hash").help(HELP);
             Err(Error::Invalid { what: WHAT, path, why })
         }
     }

@@ -253,7 +253,7 @@ pub async fn try_all(config: &Config, sender: &str) -> Vec<(String, Result<(), S
         state: State::Event,
         level: Level::Good,
         title: "Phalanx test alert".to_owned(),
-        remedy: "Alerts are working. No action needed.".to_owned(),
+        help: "Alerts are working. No action needed.".to_owned(),
     };
     let message = Message::new(store::clock::unix_now(), vec![alert], None);
     let sender = message::inert(sender);

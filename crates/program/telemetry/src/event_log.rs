@@ -111,7 +111,7 @@ pub fn log(
             }
         }
         EngineEvent::Protocol(used) => {
-            let text = Some(protocol::remedies(used, peer_name).join(" ")).filter(|text| !text.is_empty());
+            let text = Some(protocol::fixes(used, peer_name).join(" ")).filter(|text| !text.is_empty());
             tracing::info!(target: LOG_TARGET, topic = "qbft", text, "Cluster is using {}", protocol::title(used));
         }
         EngineEvent::Decided { duty, round, leader, duration_ns, .. } => {

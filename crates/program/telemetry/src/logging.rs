@@ -313,9 +313,9 @@ fn open(path: &Path) -> Result<LogFile, Explanation> {
 }
 
 fn cannot_write(path: &Path, error: &std::io::Error) -> Explanation {
-    let remedy = store::remedy(error).unwrap_or("Choose a file in an existing directory");
+    let help = store::help(error).unwrap_or("Choose a file in an existing directory");
     Explanation::new(format!("--log-output-path: cannot write {}: {error}", path.display()))
-        .help(remedy)
+        .help(help)
         .about_file(path)
 }
 

@@ -190,12 +190,12 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn check_remedies_have_worked(&self) -> Result<(), Invariant> {
+    pub(super) fn check_fixes_have_worked(&self) -> Result<(), Invariant> {
         let is_well = |machine: &Machine| match &machine.process {
             Some(process) => process.shares == SharesState::Current && machine.disk.lock == self.latest(),
             None => true,
         };
-        require(self.honest().all(is_well), Invariant::RemedyWorks)
+        require(self.honest().all(is_well), Invariant::FixWorks)
     }
 
     pub(super) fn check_cluster_attests(&self) -> Result<(), Invariant> {

@@ -27,7 +27,7 @@ pub enum Invariant {
     /// After the faults, a restored node that knows its end has the latest lock if one of its peers has the parcel.
     NodeCatchesUp,
     /// After the operators have followed their nodes' remedies, every node that still runs has the latest lock and knows of no end.
-    RemedyWorks,
+    FixWorks,
     /// In the end the cluster attests, unless too many of its latest shares are lost.
     ClusterAttests,
 }

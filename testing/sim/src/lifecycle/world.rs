@@ -8,7 +8,7 @@ use cluster::{NodeKey, NodePublicKey};
 use duty::waits::{Brake, DoppelgangerCheck, Window};
 use eth::{Epoch, Fork, Genesis, Preset, Root, Spec, ValidatorIndex, Version};
 use qbft::{PeerIndex, Time};
-use reconfiguration::lifecycle::{Lifecycle, OwnLock, Remedy, SharesState};
+use reconfiguration::lifecycle::{Fix, Lifecycle, OwnLock, SharesState};
 use reconfiguration::share_bundle::Generation;
 use reconfiguration::{Id, LockSummary, ReplacementProofs, SignedMessage};
 
@@ -200,7 +200,7 @@ pub(super) struct World {
     /// The first invariant that a start has broken.
     pub(super) broken: Option<Invariant>,
     pub(super) states: Vec<Discriminant<SharesState>>,
-    pub(super) remedies: Vec<Remedy>,
+    pub(super) fixes: Vec<Fix>,
     pub(super) counts: Counts,
     /// How many disks were made from backups.
     pub(super) copies: usize,
@@ -268,7 +268,7 @@ impl World {
             deeds: Vec::new(),
             broken: None,
             states: Vec::new(),
-            remedies: Vec::new(),
+            fixes: Vec::new(),
             counts: Counts::default(),
             copies: 0,
             lines: Vec::new(),

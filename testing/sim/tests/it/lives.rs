@@ -21,20 +21,20 @@ fn clusters_live_through_changes_and_restores() {
 #[ignore = "takes over five seconds"]
 fn every_state_of_the_key_shares_comes_up_and_every_remedy_leads_out_of_its_state() {
     const STATES: usize = 8;
-    const REMEDIES: usize = 5;
-    let (mut states, mut remedies) = (Vec::new(), Vec::new());
+    const FIXES: usize = 5;
+    let (mut states, mut fixes) = (Vec::new(), Vec::new());
     for seed in 0..1_000 {
-        let Outcome { broken, states: seen, remedies: followed, .. } = run(seed, None);
+        let Outcome { broken, states: seen, fixes: followed, .. } = run(seed, None);
         assert_eq!(broken, None, "life {seed}");
         states.retain(|state| !seen.contains(state));
         states.extend(seen);
-        remedies.retain(|remedy| !followed.contains(remedy));
-        remedies.extend(followed);
-        if states.len() == STATES && remedies.len() == REMEDIES {
+        fixes.retain(|fix| !followed.contains(fix));
+        fixes.extend(followed);
+        if states.len() == STATES && fixes.len() == FIXES {
             return;
         }
     }
-    panic!("the lives have only the states {states:?} and the remedies {remedies:?}");
+    panic!("the lives have only the states {states:?} and the remedies {fixes:?}");
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub struct Move {
 
 impl Move {
     /// What the operator at this position has to do.
-    pub fn remedy(self, me: usize) -> String {
+    pub fn help(self, me: usize) -> String {
         let Move { from, to } = self;
         format!(
             "Peers last saw this node at {from}, but its public address now appears to be {}. If so, ask the other operators to add \

@@ -87,7 +87,7 @@ pub(super) fn two_client_rule(facts: &Facts) -> Option<Finding> {
 }
 
 pub(super) fn unhealthy(facts: &Facts) -> impl Iterator<Item = Finding> {
-    let has_healthy = facts.beacon_nodes.iter().any(|(_, condition)| words::remedy(*condition).is_none());
+    let has_healthy = facts.beacon_nodes.iter().any(|(_, condition)| words::next_step(*condition).is_none());
     let consequence = if has_healthy {
         "This node is relying on its other beacon nodes."
     } else {

@@ -6,7 +6,7 @@ use eth::Slot;
 
 use super::income::{LATER_FEES, WITHOUT_BUILDERS, broken_promise, of_loss};
 use crate::attempts::{BuildFault, Component, Fault, FeeLoss, LostBids, Miss, Work};
-use crate::beacon_nodes::remedy;
+use crate::beacon_nodes::next_step;
 use crate::facts::{Facts, Failure};
 use crate::losses::{self, Loss, RULES};
 use crate::nodes::Nodes;
@@ -38,7 +38,7 @@ pub(super) fn shown(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
     let mut findings = remembered(facts);
     findings.retain(|finding| match finding.key {
         Subject::Building(position) | Subject::Publishing(position) => {
-            facts.beacon_nodes.get(position).is_none_or(|(_, condition)| remedy(*condition).is_none())
+            facts.beacon_nodes.get(position).is_none_or(|(_, condition)| next_step(*condition).is_none())
         }
         Subject::Unsigned(position) => {
             matches!(nodes.all[position].state, NodeState::Able | NodeState::Starting)

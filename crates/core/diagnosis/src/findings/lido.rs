@@ -91,7 +91,7 @@ mod tests {
         let (_, verdict) = diagnosed(&[(Stage::Active, vaults.withdrawal, vaults.withdrawal)]);
         let [finding] = &verdict.problems[..] else { panic!("{:?}", verdict.problems) };
         assert_eq!((String::from(finding.key), verdict.is_working), ("lido_fees".to_owned(), Some(true)));
-        assert!(finding.remedy.contains("`phalanx suggest fee-recipient 0x9b108015"), "{finding:?}");
+        assert!(finding.help.contains("`phalanx suggest fee-recipient 0x9b108015"), "{finding:?}");
 
         for validator in [
             (Stage::Active, vaults.withdrawal, vaults.rewards),

@@ -30,7 +30,7 @@ pub(super) fn standstill(facts: &Facts, nodes: &Nodes) -> Option<Finding> {
     };
     let own = own_failure(facts, nodes);
     let step = if let Some(moved) = facts.ways.moved {
-        moved.remedy(facts.me).into()
+        moved.help(facts.me).into()
     } else if let Some(own) = &own {
         own.action.clone()
     } else if is_alone {

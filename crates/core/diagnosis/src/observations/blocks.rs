@@ -6,7 +6,7 @@ use eth::{Slot, Spec};
 
 use super::Observations;
 use crate::attempts::{Component, Fault, FeeLoss, LostBids, Work};
-use crate::beacon_nodes::remedy;
+use crate::beacon_nodes::next_step;
 use crate::history::Build;
 
 impl Observations {
@@ -19,7 +19,7 @@ impl Observations {
         let source = source.unwrap_or_default();
         let own =
             self.beacon_overview.as_ref().and_then(|overview| overview.local.get(usize::from(source.0)));
-        let is_unhealthy = own.is_some_and(|own| remedy(own.report.condition).is_some());
+        let is_unhealthy = own.is_some_and(|own| next_step(own.report.condition).is_some());
         self.history.step(duty, now, spec, |steps, asked| {
             let is_late = steps.decided.is_some() || asked > spec.attestation_due_ns(duty.slot) / 2_000_000;
             steps.builds.entry(source).or_insert(Build {

@@ -305,7 +305,7 @@ mod tests {
         let probed = BeaconNodes { endpoints: endpoints.into(), ..BeaconNodes::default() };
         let [untested] = &probed.building(None)[..] else { panic!("one finding names all") };
         assert!(
-            untested.key == Subject::Untested && untested.remedy.contains("not been tested on a, b and c,")
+            untested.key == Subject::Untested && untested.help.contains("not been tested on a, b and c,")
         );
 
         let status = json!({
@@ -319,7 +319,7 @@ mod tests {
         let [built, untested] = &probed.building(Some(&node))[..] else {
             panic!("the verdict tells of the failure")
         };
-        assert_eq!(built.remedy, "a built a valid block for slot 7");
-        assert!(untested.remedy.contains("not been tested on c,"));
+        assert_eq!(built.help, "a built a valid block for slot 7");
+        assert!(untested.help.contains("not been tested on c,"));
     }
 }

@@ -105,7 +105,7 @@ fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String
     let kilobits = |kib: u64| peers * kib * 8192 / 1000;
     let needed_mbit = |kib| kilobits(kib).div_ceil(upload_ms);
     let charon_kib = CHARON_COPIES * demands.full_kib;
-    let (kib, what, remedy) = match protocol {
+    let (kib, what, help) = match protocol {
         Protocol::Unknown | Protocol::Fast => {
             (BLINDED_KIB, "with the fast protocol, a block".to_owned(), None)
         }
@@ -140,11 +140,11 @@ fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String
                 "{what} needs {needed} Mbit/s of upload bandwidth at a round trip of {trip_ms} ms. To check yours, pass --uplink-mbit"
             );
             // Any line that carries a beacon node carries blinded blocks too.
-            (remedy.is_none(), text)
+            (help.is_none(), text)
         }
     };
-    if !is_in_time && let Some(remedy) = remedy {
-        text += &format!(", or {remedy}");
+    if !is_in_time && let Some(help) = help {
+        text += &format!(", or {help}");
     }
     if matches!(protocol, Protocol::Unknown) {
         text += &format!(

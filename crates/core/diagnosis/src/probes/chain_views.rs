@@ -144,7 +144,7 @@ mod tests {
             ChainViews { slot: Slot(now), views: ('a'..='z').zip(nodes).map(view).collect() }.findings(32);
         findings
             .iter()
-            .map(|Finding { title, level, remedy, .. }| format!("{level:?} {title}: {remedy}"))
+            .map(|Finding { title, level, help, .. }| format!("{level:?} {title}: {help}"))
             .collect()
     }
 

@@ -13,7 +13,7 @@ impl Finding {
             key: Subject::Probe,
             level,
             title: title.into(),
-            remedy: cause.clone(),
+            help: cause.clone(),
             cause,
             ..Finding::default()
         }
@@ -21,17 +21,12 @@ impl Finding {
 
     pub(super) fn of_gloas(advice: &Advice) -> Finding {
         let finding = Finding::probed("Gloas", Level::Poor, &advice.cause).with_step(advice.step.clone());
-        Finding { key: Subject::Gloas, topic: Topic::Gloas, remedy: advice.sentences(), ..finding }
+        Finding { key: Subject::Gloas, topic: Topic::Gloas, help: advice.sentences(), ..finding }
     }
 
     pub(super) fn with_step(self, step: impl Into<Step>) -> Finding {
         let advice = Advice::new(&self.cause, step);
-        Finding {
-            remedy: advice.text(),
-            step: sentence(&advice.step.to_string()),
-            action: advice.step,
-            ..self
-        }
+        Finding { help: advice.text(), step: sentence(&advice.step.to_string()), action: advice.step, ..self }
     }
 
     /// The same finding in this row of the screen.
@@ -47,10 +42,6 @@ impl Finding {
     /// A party that is not known to be ready for Gloas is never good.
     pub(super) fn with_gap(self, gap: Option<&Gap>) -> Finding {
         let Some(gap) = gap else { return self };
-        Finding {
-            level: self.level.max(Level::Poor),
-            remedy: format!("{}. {}", self.remedy, gap.text()),
-            ..self
-        }
+        Finding { level: self.level.max(Level::Poor), help: format!("{}. {}", self.help, gap.text()), ..self }
     }
 }

@@ -91,9 +91,9 @@ impl Member {
             .extend(self.damaged_files.iter().map(|why| Finding::probed("other files", Level::Poor, why)));
         findings.iter_mut().for_each(|finding| finding.topic = Topic::Cluster);
 
-        if let Some(Finding { level, cause, step, remedy, .. }) = of_exposed_secrets(&self.exposed_secrets) {
+        if let Some(Finding { level, cause, step, help, .. }) = of_exposed_secrets(&self.exposed_secrets) {
             findings.push(Finding {
-                remedy,
+                help,
                 step,
                 ..Finding::probed("permissions", level, cause).under(Topic::Keys)
             });

@@ -131,7 +131,7 @@ impl RunningNode {
         let Some(nodes) = &self.status.beacon_nodes else { return Vec::new() };
         let mut findings = Vec::new();
         for own in &nodes.own {
-            let level = if own.remedy.is_none() { Level::Good } else { Level::Poor };
+            let level = if own.help.is_none() { Level::Good } else { Level::Poor };
             // The node's verdict has a finding for each unhealthy one.
             let finding = Finding::probed(format!("condition of {}", own.name), level, &own.line);
             findings.push(Finding { is_symptom: true, ..finding.under(Topic::BeaconNodes) });
@@ -197,7 +197,7 @@ impl RunningNode {
         // The command looks at the permissions itself, and the node may not have seen a fix yet.
         for task in verdict.tasks.iter().flatten().filter(|task| task.key != Subject::Permissions) {
             let text = if task.cause.is_empty() {
-                task.remedy.clone()
+                task.help.clone()
             } else {
                 format!("{} {}", task.cause, task.step)
             };
@@ -226,13 +226,13 @@ fn starting(seen: &str) -> Finding {
     Finding { key: Subject::Starting, ..Finding::probed("verdict", Level::Wrong, seen) }
 }
 
-fn in_one_line(Finding { key, title, cause, consequence, step, remedy, .. }: &Finding) -> String {
+fn in_one_line(Finding { key, title, cause, consequence, step, help, .. }: &Finding) -> String {
     // A node of an earlier release reports no cause. That of an outage lists the failed nodes, which have findings of their own.
     if !cause.is_empty() && *key != Subject::Standstill {
         format!("{cause} {consequence} {step}")
     } else if consequence.is_empty() || consequence.starts_with(title) {
-        format!("{title}. {remedy}")
+        format!("{title}. {help}")
     } else {
-        format!("{title}. {consequence} {remedy}")
+        format!("{title}. {consequence} {help}")
     }
 }

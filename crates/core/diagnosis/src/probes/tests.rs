@@ -137,7 +137,7 @@ impl Found {
 
     #[track_caller]
     fn text(&self, title: &str) -> &str {
-        &self.get(title).unwrap_or_else(|| panic!("no {title} in {self:#?}")).remedy
+        &self.get(title).unwrap_or_else(|| panic!("no {title} in {self:#?}")).help
     }
 
     #[track_caller]

@@ -70,12 +70,12 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
     let build = attempts.latest(&Component::BeaconNode(name.to_owned()), &Work::Duty(DutyKind::Proposer));
 
     let mut text = words::condition(condition).to_owned();
-    let mut remedy = words::remedy(condition).map(|step| step.to_string());
+    let mut help = words::next_step(condition).map(|step| step.to_string());
     if let Some(failed) = build.filter(|attempt| attempt.is_failure())
-        && remedy.is_none()
+        && help.is_none()
     {
         text = "responding, but failed to build its last block".to_owned();
-        remedy = Some(format!("The failure was in slot {}.", failed.slot));
+        help = Some(format!("The failure was in slot {}.", failed.slot));
     }
 
     // These figures are from the last response, so they expire when the responses stop.
@@ -86,7 +86,7 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
     let notes = [
         slots_behind.filter(|slots| *slots > 1).map(|slots| format!(", {slots} slots behind")),
         latency_ms.map(|ms| format!(", latency {ms} ms")),
-        remedy.as_ref().map(|remedy| format!(". {remedy}")),
+        help.as_ref().map(|help| format!(". {help}")),
     ];
     let line = format!("{role}, {clients}, {text}{}", notes.into_iter().flatten().collect::<String>());
 
@@ -97,7 +97,7 @@ fn own(name: &str, detail: &EndpointDetail, attempts: &Attempts) -> OwnBeaconNod
         clients,
         condition: condition.name().to_owned(),
         text,
-        remedy,
+        help,
         slots_behind,
         latency_ms,
         line,
@@ -157,15 +157,15 @@ mod tests {
         status.beacon_endpoints = vec!["one".to_owned()];
         assert!(BeaconNodes::of(&status, &peers, 0).is_none());
         status.beacon_overview = Some(overview.clone().into());
-        let remedy = "Check its execution client and peer count, even if it reports being synced.";
+        let help = "Check its execution client and peer count, even if it reports being synced.";
         let operator = |name, clients| json!({ "name": name, "clients": [clients] });
         assert_eq!(
             serde_json::to_value(BeaconNodes::of(&status, &peers, 0)).expect("JSON"),
             json!({
                 "own": [{
                     "name": "one", "role": "main", "clients": "Lighthouse + Geth", "condition": "behind", "text": "behind the chain",
-                    "remedy": remedy, "slots_behind": 10, "latency_ms": 12,
-                    "line": format!("main, Lighthouse + Geth, behind the chain, 10 slots behind, latency 12 ms. {remedy}"),
+                    "remedy": help, "slots_behind": 10, "latency_ms": 12,
+                    "line": format!("main, Lighthouse + Geth, behind the chain, 10 slots behind, latency 12 ms. {help}"),
                 }],
                 "operators": [
                     operator("a", "Lighthouse + Geth (behind the chain)"),

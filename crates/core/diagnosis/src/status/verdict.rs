@@ -114,7 +114,8 @@ pub struct Finding {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_slot: Option<Slot>,
     /// What follows the title in an alert: the cause, unless the title names it, and the step.
-    pub remedy: String,
+    #[serde(rename = "remedy")]
+    pub help: String,
     /// Whether the step of another finding also ends this one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_symptom: bool,
@@ -146,7 +147,7 @@ impl Finding {
             title: title.to_owned(),
             cause: sentence(title),
             consequence: consequence.to_owned(),
-            remedy: step.clone(),
+            help: step.clone(),
             step,
             action,
             topic: Topic::of(key),
@@ -157,7 +158,7 @@ impl Finding {
     /// The same finding, with a cause that its title does not name.
     pub(crate) fn because(mut self, cause: &str) -> Finding {
         self.cause = sentence(cause);
-        self.remedy = format!("{} {}", self.cause, self.step);
+        self.help = format!("{} {}", self.cause, self.step);
         self
     }
 
@@ -172,7 +173,7 @@ impl Finding {
     }
 
     pub(crate) fn replace_step(&mut self, step: String) {
-        self.remedy = self.remedy.replace(&self.step, &step);
+        self.help = self.help.replace(&self.step, &step);
         self.step = step;
     }
 }

@@ -165,7 +165,7 @@ fn no_step_asks_for_a_second_suggestion_while_one_of_its_kind_is_open() {
                 finding.step.contains(words) && finding.step.contains(&utc_time(deadline_s)),
                 "{finding:?}"
             );
-            assert!(!finding.remedy.contains("phalanx suggest"), "{finding:?}");
+            assert!(!finding.help.contains("phalanx suggest"), "{finding:?}");
         }
     }
 }

@@ -32,7 +32,7 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
     let mut facts = healthy(3);
     facts.nodes[2].is_connected = false;
     let node = |position, state, text| serde_json::json!({ "operator": format!("operator {position}"), "state": state, "text": text });
-    let remedy = "Ask operator 2 to check that their node is running and online.";
+    let help = "Ask operator 2 to check that their node is running and online.";
     let margin = "2 of 3 nodes online, one more failure will stop the cluster";
     assert_eq!(
         serde_json::to_value(diagnose(&facts)).expect("JSON"),
@@ -44,13 +44,13 @@ fn the_verdict_keeps_its_keys_and_has_the_margin() {
                 "Gloas fork: not scheduled on this network",
             ],
             "gloas": "untested", "gloas_text": "not scheduled on this network",
-            "advice": [remedy],
+            "advice": [help],
             "margin": { "nodes": 3, "able": 2, "starting": 0, "needed": 2, "text": margin },
             "nodes": [node(0, "able", "works"), node(1, "able", "works"), node(2, "disconnected", "is offline")],
             "troubles": [{
                 "key": "node/2", "level": "poor", "title": "Operator 2 is offline",
                 "cause": "Operator 2 is offline.", "consequence": "One more failure will stop the cluster.",
-                "step": remedy, "remedy": remedy,
+                "step": help, "remedy": help,
             }],
             "tasks": [],
         })
@@ -276,7 +276,7 @@ fn the_words_of_each_scene_are_those_of_the_snapshot() {
 
 #[test]
 fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() {
-    let remedy = |dissent: Option<&str>, epochs: [Option<u64>; 4]| {
+    let help = |dissent: Option<&str>, epochs: [Option<u64>; 4]| {
         let mut facts = healthy(4);
         facts.fork_dissent = dissent.map(|name| {
             let difference =
@@ -293,17 +293,17 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
             (&*String::from(finding.key), &*finding.title),
             ("fork_schedule", "The beacon nodes disagree about the fork schedule")
         );
-        Some(finding.remedy)
+        Some(finding.help)
     };
-    assert_eq!(remedy(None, [Some(9), Some(9), None, Some(9)]), None);
-    assert!(remedy(Some("one"), [Some(9); 4]).is_some_and(|text| {
+    assert_eq!(help(None, [Some(9), Some(9), None, Some(9)]), None);
+    assert!(help(Some("one"), [Some(9); 4]).is_some_and(|text| {
         text.starts_with(
             "Beacon node one reports GLOAS_FORK_EPOCH = 8, but this node uses 9, matching two. Look up",
         )
     }));
     let sides =
         "The last scheduled fork is at epoch 9 for operator 0, operator 3; epoch 77 for operator 1. Look up";
-    assert!(remedy(None, [Some(9), Some(77), None, Some(9)]).is_some_and(|text| text.starts_with(sides)));
+    assert!(help(None, [Some(9), Some(77), None, Some(9)]).is_some_and(|text| text.starts_with(sides)));
 }
 
 #[test]

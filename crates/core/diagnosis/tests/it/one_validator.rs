@@ -39,7 +39,7 @@ fn alarms(trial: &Trial, node: usize) -> Vec<String> {
     trial.cluster.read_books(node, |books| books.alerts.alarms.clone())
 }
 
-fn remembered_until_mended(plant: Plant, at: &[usize], subject: Subject) -> Result<(), String> {
+fn remembered_until_fixed(plant: Plant, at: &[usize], subject: Subject) -> Result<(), String> {
     let (mut trial, _) = after_a_block(home_staker(), plant, at)?;
     trial.require_memory(at, subject)?;
     if alarms(&trial, at[0]).len() != 1 {
@@ -75,7 +75,7 @@ fn a_fault_on_the_way_of_a_block_alerts_once_and_is_remembered_until_it_is_mende
     ];
     assert_all(
         situations
-            .map(|(name, plant, at, subject)| (name.to_owned(), remembered_until_mended(plant, at, subject))),
+            .map(|(name, plant, at, subject)| (name.to_owned(), remembered_until_fixed(plant, at, subject))),
     );
 }
 
@@ -172,7 +172,7 @@ fn heads_that_keep_arriving_late_are_named() -> Result<(), String> {
         node.beacon.block_ms = Some(7_000);
     }
     trial.run(2 * trial.epoch())?;
-    trial.require_remedy(ALL, "beacon nodes", "late")
+    trial.require_help(ALL, "beacon nodes", "late")
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl Trial {
 
     /// Rule 2: the first finding at each of the `readers` names the `component`, and leads to the `cause`.
     /// Rule 3: following that finding's step brings the good verdict back, with no further loss.
-    pub(crate) fn require_remedy(
+    pub(crate) fn require_help(
         &mut self,
         readers: &[usize],
         component: &str,

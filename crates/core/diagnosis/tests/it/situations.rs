@@ -60,7 +60,7 @@ impl Situation {
             assert!(trial.cluster.world.inject_fault(self.fault, *node), "{:?} changes nothing", self.fault);
         }
         trial.run(self.epochs * trial.epoch())?;
-        trial.require_remedy(self.readers, self.component, self.cause)
+        trial.require_help(self.readers, self.component, self.cause)
     }
 }
 
@@ -160,14 +160,14 @@ fn wrong_settings_are_named() {
         let second = world.add_duplicate(of, world.backup(of));
         world.start(second);
         trial.run(EPOCH)?;
-        trial.require_remedy(&[0], component, "key")
+        trial.require_help(&[0], component, "key")
     };
     let two_client_rule = |at: &[usize]| {
         let mut setup = BeaconSetup::of(&[Role::Main]);
         setup.rules.two_clients = true;
         let mut trial = Trial::new(Settings { beacon_nodes: vec![setup; at.len()], ..usual() });
         trial.run(4 * EPOCH)?;
-        trial.require_remedy(at, "two-client rule", "requires a second client")
+        trial.require_help(at, "two-client rule", "requires a second client")
     };
     let results = [
         ("a second node with the own key", second_node(0, "A second node")),

@@ -43,7 +43,7 @@ pub enum SharesState {
 
 /// What the operator has to do about the state of the node's key shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Remedy {
+pub enum Fix {
     /// Settle an unfinished ceremony. If any operator has the new lock, copy it from that operator. Otherwise all operators abandon the
     /// change.
     SettleCeremony,
@@ -144,27 +144,27 @@ impl SharesState {
     }
 
     /// Returns what the operator has to do in the epoch `now`, or `None` if the node needs no help.
-    pub fn remedy(&self, now: Epoch) -> Option<Remedy> {
+    pub fn fix(&self, now: Epoch) -> Option<Fix> {
         let is_warning_due = |last: Epoch| now.0.saturating_add(WARNING_EPOCHS) >= last.0;
         match *self {
             SharesState::Current | SharesState::HandingOver(_) | SharesState::Removed(_) => None,
             SharesState::Promised(last) => {
                 if is_warning_due(last) {
-                    Some(Remedy::SettleCeremony)
+                    Some(Fix::SettleCeremony)
                 } else {
                     None
                 }
             }
             SharesState::LacksLock(last) => {
                 if is_warning_due(last) {
-                    Some(Remedy::CopyLock)
+                    Some(Fix::CopyLock)
                 } else {
                     None
                 }
             }
-            SharesState::PromisedElsewhere(_) => Some(Remedy::RunNewNode),
-            SharesState::Behind(_) => Some(Remedy::Restore),
-            SharesState::Contradicted(_) => Some(Remedy::AskPeers),
+            SharesState::PromisedElsewhere(_) => Some(Fix::RunNewNode),
+            SharesState::Behind(_) => Some(Fix::Restore),
+            SharesState::Contradicted(_) => Some(Fix::AskPeers),
         }
     }
 }

@@ -379,7 +379,7 @@ fn a_promise_without_a_lock_gets_its_remedy_eight_epochs_before_the_stop() {
     node.disk.promised = Some(Epoch(20));
     let shares = node.step(Time(0)).findings.shares;
     assert_eq!(shares, SharesState::Promised(Epoch(20)));
-    assert_eq!([11, 12].map(|now| shares.remedy(Epoch(now))), [None, Some(Remedy::SettleCeremony)]);
+    assert_eq!([11, 12].map(|now| shares.fix(Epoch(now))), [None, Some(Fix::SettleCeremony)]);
     node.learn_replacement(Some(Epoch(20)));
     assert_eq!(node.step(Time(0)).findings.shares, SharesState::LacksLock(Epoch(20)));
 }

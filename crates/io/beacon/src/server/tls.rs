@@ -67,7 +67,7 @@ pub enum TlsError {
         /// What is wrong with it.
         why: String,
         /// What to do.
-        remedy: &'static str,
+        help: &'static str,
     },
 }
 
@@ -79,9 +79,9 @@ impl Explain for TlsError {
                     .help("Check that the file exists and that the node can read it")
                     .about_file(path)
             }
-            TlsError::Unusable { what, path, why, remedy } => {
+            TlsError::Unusable { what, path, why, help } => {
                 Explanation::new(format!("cannot use {what} {}: {why}", path.display()))
-                    .help(*remedy)
+                    .help(*help)
                     .about_file(path)
             }
         }
@@ -148,7 +148,7 @@ fn config(files: &TlsFiles) -> Result<ServerConfig, TlsError> {
         what: KEY,
         path: files.key.clone(),
         why: format!("{error}, with the certificate {}", files.certificate.display()),
-        remedy: "Use the key that matches the certificate (RSA, ECDSA P-256 or P-384, or Ed25519), and put the node's own certificate \
+        help: "Use the key that matches the certificate (RSA, ECDSA P-256 or P-384, or Ed25519), and put the node's own certificate \
              first in the file",
     })?;
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -161,7 +161,7 @@ fn build_client_verifier(authority: Option<&Path>) -> Result<Arc<dyn ClientCertV
         what: AUTHORITY,
         path: path.to_owned(),
         why,
-        remedy: "Provide the client certificates, or the certificate of the CA that signed them",
+        help: "Provide the client certificates, or the certificate of the CA that signed them",
     };
     https::client_verifier(read_certificates(AUTHORITY, path)?).map_err(unusable)
 }
@@ -172,7 +172,7 @@ fn read_certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateD
         what,
         path: path.to_owned(),
         why,
-        remedy: "The file must contain at least one -----BEGIN CERTIFICATE----- block",
+        help: "The file must contain at least one -----BEGIN CERTIFICATE----- block",
     };
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     let all = all.map_err(|error| unusable(error.to_string()))?;
@@ -185,7 +185,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         what: KEY,
         path: path.to_owned(),
         why: error.to_string(),
-        remedy: if pem.windows(9).any(|word| word == b"ENCRYPTED") {
+        help: if pem.windows(9).any(|word| word == b"ENCRYPTED") {
             "Decrypt it (openssl pkey -in KEY -out NEW); the node cannot prompt for a password"
         } else {
             "The file must contain a -----BEGIN PRIVATE KEY----- block"

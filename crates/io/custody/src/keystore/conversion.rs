@@ -261,9 +261,6 @@ fn ignore_not_found(removed: io::Result<()>, path: &Path) -> Result<(), Error> {
     if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(Error::io(path, "remove", error)) }
 }
 
-fn rejection(directory: &Path, cause: &str, remedy: &str) -> Error {
-    Error::Conversion {
-        directory: directory.to_owned(),
-        why: error_help::Explanation::new(cause).help(remedy),
-    }
+fn rejection(directory: &Path, cause: &str, help: &str) -> Error {
+    Error::Conversion { directory: directory.to_owned(), why: error_help::Explanation::new(cause).help(help) }
 }

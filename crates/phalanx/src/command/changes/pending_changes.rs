@@ -200,8 +200,8 @@ impl<'a> PendingChanges<'a> {
                 ([], _) if Instant::now() < until => std::thread::sleep(POLL_INTERVAL),
                 ([], _) => {
                     let unknown = prefix.map(|prefix| format!("suggestion {prefix} not found on this node"));
-                    let remedy = absence.as_deref().unwrap_or("`phalanx changes` lists all suggestions");
-                    bail!(Explanation::new(unknown.as_deref().unwrap_or(none)).help(remedy));
+                    let help = absence.as_deref().unwrap_or("`phalanx changes` lists all suggestions");
+                    bail!(Explanation::new(unknown.as_deref().unwrap_or(none)).help(help));
                 }
                 (several, _) => {
                     terminal::say(&super::screen::table(self.pool(), several))?;

@@ -79,9 +79,9 @@ fn text(finding: &Finding) -> String {
         "builders" | "cluster files" | "exit files" | "exposure" | "fork readiness" | "forks" | "Gloas"
         | "liveness" | "margin" | "next block" | "other files" | "permissions" | "slashing ledger"
         | "split" | "to do" | "trouble" | "verdict" => {
-            return finding.remedy.clone();
+            return finding.help.clone();
         }
-        "node" | "spares" => return capitalized(&finding.remedy),
+        "node" | "spares" => return capitalized(&finding.help),
         "blocks" => "Block timing",
         "building" => "Block production",
         "confinement" => "Sandbox",
@@ -91,7 +91,7 @@ fn text(finding: &Finding) -> String {
         "spec" => "Chain config",
         title => &capitalized(title),
     };
-    format!("{label}: {}", finding.remedy)
+    format!("{label}: {}", finding.help)
 }
 
 fn summary(problems: &[&Finding]) -> String {
@@ -117,8 +117,8 @@ mod tests {
     use super::*;
 
     fn probe(topic: Topic, title: &str, level: Level) -> Finding {
-        let (title, remedy, brief) = (title.to_owned(), "seen".to_owned(), format!("{title} fine"));
-        Finding { key: Subject::Probe, topic, level, title, remedy, brief, ..Finding::default() }
+        let (title, help, brief) = (title.to_owned(), "seen".to_owned(), format!("{title} fine"));
+        Finding { key: Subject::Probe, topic, level, title, help, brief, ..Finding::default() }
     }
 
     #[test]

@@ -23,7 +23,7 @@ const GLOAS_EPOCH: Epoch = Epoch(505_600);
 fn beacon_nodes(status: &NodeStatus) -> BeaconNodes {
     let own = &status.beacon_nodes.as_ref().expect("the node has reviewed them").own[0];
     let name = own.name.clone();
-    if own.remedy.is_some() {
+    if own.help.is_some() {
         let endpoints = vec![Endpoint { name, answers: Err("connection refused".to_owned()) }];
         return BeaconNodes { endpoints, ..BeaconNodes::default() };
     }

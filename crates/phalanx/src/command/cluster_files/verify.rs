@@ -105,7 +105,7 @@ async fn of_wallets(definition: &Definition, wallets: &Wallets) -> Vec<Finding> 
     for claim in &claims {
         let found = match verifier.accepts(claim).await {
             Ok(true) => Ok(()),
-            Ok(false) => Err(verifier.remedy(claim)),
+            Ok(false) => Err(verifier.advice(claim)),
             Err(error) => Err(crate::errors::in_full(&error)),
         };
         findings.push((claim.what.to_string(), found));

@@ -43,7 +43,7 @@ impl WalletVerifier {
     }
 
     /// What to do about a signature that was not accepted.
-    pub(super) fn remedy(&self, claim: &WalletClaim<'_>) -> String {
+    pub(super) fn advice(&self, claim: &WalletClaim<'_>) -> String {
         let name = |wallet: Address| format!("sign it with {wallet}");
         let sign = claim.wallet.map_or_else(|| "the definition specifies no wallet for it".to_owned(), name);
         match &self.contracts {
@@ -73,7 +73,7 @@ pub(in crate::command) async fn require_signed(
     let verifier = WalletVerifier::new(definition, wallets).await?;
     for claim in &claims {
         if !verifier.accepts(claim).await? {
-            bail!("{} {}", claim.what, verifier.remedy(claim));
+            bail!("{} {}", claim.what, verifier.advice(claim));
         }
     }
     Ok(())

@@ -47,12 +47,12 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
         directory.join(names::LOCK).exists() && !directory.join(names::SET_UP).exists()
     };
     let (there, joining): (Vec<&String>, Vec<&String>) = invitations.keys().partition(has_node);
-    let remedy = "If that node joined with this invitation, start its service. If it belongs to a different cluster, rename this cluster in the \
+    let help = "If that node joined with this invitation, start its service. If it belongs to a different cluster, rename this cluster in the \
          invitations file";
     rows.extend(
-        there.into_iter().map(|name| {
-            (name.clone(), Row::new(Level::Poor, "Node already exists", vec![remedy.to_owned()]))
-        }),
+        there
+            .into_iter()
+            .map(|name| (name.clone(), Row::new(Level::Poor, "Node already exists", vec![help.to_owned()]))),
     );
 
     eprintln!("Contacting the inviting nodes for {}.", count(joining.len(), "cluster"));

@@ -90,9 +90,9 @@ impl Node {
             Row::failed("Damaged", "The cluster lock is corrupt. Get a copy from another operator")
         })?;
         if DataDirectory::at(&member.directory).node_state().has_left(lock.lock_hash) {
-            let remedy =
+            let help =
                 "You have left this cluster. Remove it from the fleet with `phalanx fleet remove NAME`";
-            return Err(Row::new(Level::Poor, "Left", vec![remedy.to_owned()]));
+            return Err(Row::new(Level::Poor, "Left", vec![help.to_owned()]));
         }
         let address = address
             .ok_or_else(|| Row::failed("No ports", "Run `phalanx fleet add NAME` and start the node"))?;
@@ -201,7 +201,7 @@ fn row(status: &NodeStatus, details: serde_json::Value) -> Row {
 }
 
 fn of_finding(finding: &Finding, nicknames: &Nicknames) -> Cause {
-    let mut text = nicknames.apply(&format!("{}. {}", finding.title, finding.remedy));
+    let mut text = nicknames.apply(&format!("{}. {}", finding.title, finding.help));
     if finding.failed_slot.is_some() {
         text.push_str(" Add --data-dir with the cluster's directory.");
     }

@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn a_wrong_line_is_told_the_right_one() {
-        for (line, remedy) in [
+        for (line, help) in [
             ("exit", "`quit` to end"),
             ("stop", "`stop 2`"),
             ("stop anna", "`phalanx status` lists"),
@@ -272,7 +272,7 @@ mod tests {
             ("phalanx suggest builders https://relay-b.example,trust=1", "you must also give the key"),
             ("rm -rf .charon", "`help`"),
         ] {
-            assert!(parse(line).is_err_and(|why| why.contains(remedy)), "{line}");
+            assert!(parse(line).is_err_and(|why| why.contains(help)), "{line}");
         }
     }
 }

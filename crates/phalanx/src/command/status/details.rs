@@ -166,11 +166,10 @@ fn missed(duties: &[DutyStatus]) -> Vec<String> {
 
 /// `None` unless the duty was missed.
 fn cause(duty: &DutyStatus) -> Option<String> {
-    let mut parts: Vec<String> =
-        duty.reasons.iter().map(|(code, remedy)| format!("{remedy} ({code})")).collect();
+    let mut parts: Vec<String> = duty.reasons.iter().map(|(code, help)| format!("{help} ({code})")).collect();
     let leader = duty.failed_operator.as_ref().or(duty.failed_leader.as_ref());
     parts.extend(leader.map(|name| format!("The consensus round was led by {name}.")));
-    parts.extend(duty.left_out_remedy.clone());
+    parts.extend(duty.left_out_help.clone());
     match &duty.cause {
         Some(cause) => Some(cause.clone()),
         None if !parts.is_empty() => Some(parts.join(" ")),

@@ -66,7 +66,7 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
         .filter_map(|one| made.addresses_of(one)?.fee_recipient.address())
         .collect();
     let amounts = made.deposits_to_sign().unwrap_or_default();
-    for (flag, differs, remedy) in [
+    for (flag, differs, help) in [
         (
             "fee-recipient-addresses",
             paid != cluster.fee_recipient_addresses.iter().copied().collect(),
@@ -95,7 +95,7 @@ pub(super) fn warn_of_late(arguments: &Up, settings: &mut Settings) {
     ] {
         if differs && let Some(flag) = settings.given(flag) {
             let warning = format!(
-                "{flag} has no effect: the cluster already exists with a different value. See `{remedy}`"
+                "{flag} has no effect: the cluster already exists with a different value. See `{help}`"
             );
             settings.warnings.push(warning);
         }

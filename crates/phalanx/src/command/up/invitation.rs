@@ -13,7 +13,7 @@ use setup::joining::{Invitation, InvitationError, MAX_MESSAGE_BYTES};
 
 use crate::arguments::{Secret, Up};
 use crate::errors::Help;
-use crate::settings::remedy::RESTORE;
+use crate::settings::error_hints::RESTORE;
 
 /// The silence after which a pipe counts as ended. A supervisor may keep it open and never write.
 const PIPE_SILENCE: Duration = Duration::from_secs(2);

@@ -297,14 +297,14 @@ fn a_played_newcomer_joins_and_no_process_outlives_a_kill() {
         let exposure = &status["beacon_nodes"]["exposure"];
         exposure["harm"] == "nothing" && exposure["unknown"] == json!([])
     });
-    for (line, remedy) in [
+    for (line, help) in [
         ("wait active", "no validator has been funded"),
         ("start 1", "is already running"),
         ("stop 4", "there is no operator 4"),
         ("phalanx status --data-dir ..", "To protect real nodes"),
         ("phalanx stauts", "(exit code 2)"),
     ] {
-        assert!(reader.enter(line).contains(remedy), "{}", reader.shown_since(0));
+        assert!(reader.enter(line).contains(help), "{}", reader.shown_since(0));
     }
     reader.press("wait\n");
     reader.read_until("Press Ctrl-C to stop waiting.");

@@ -264,7 +264,7 @@ fn a_builder_owes_its_whole_promise_whatever_the_cluster_trusts() {
     assert!(check(Some(listed(OWN + 1))).is_trust_broken());
     let unlisted = check(None);
     assert!(unlisted.text().starts_with("The builder 7 promised 0.08 ETH, but"), "{}", unlisted.text());
-    assert!(unlisted.remedy().starts_with("The cluster does not trust this builder"));
+    assert!(unlisted.advice().starts_with("The cluster does not trust this builder"));
 }
 
 #[test]

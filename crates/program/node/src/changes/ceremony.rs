@@ -302,12 +302,12 @@ async fn watch_deadline(context: Arc<Context>, call_off: CancellationToken) {
         was_called_off_a_slot_ago = call_off.is_cancelled();
         if is_stuck && warned_in != Some(epoch) {
             warned_in = Some(epoch);
-            let remedy = missing_lock_advice(&context);
+            let help = missing_lock_advice(&context);
             let last_epoch_of_the_old_shares = last_epoch.map(|last| last.0);
             tracing::error!(
                 topic = "change",
                 last_epoch_of_the_old_shares,
-                remedy,
+                remedy = help,
                 "Key ceremony is unfinished and this node cannot cancel it"
             );
         }
@@ -387,9 +387,9 @@ fn ceremony_options(context: &Context, content: &Content) -> Result<Options, set
     let keystores = context.keystores(config.replaced_paths().keystores);
     let (shares, keystore_passphrase) =
         protection::open_shares(keystores, lock, own_share).map_err(|why| {
-            let remedy =
+            let help =
                 "If you changed the keystores with `phalanx keys` since the node started, restart the node";
-            setup::Error::Ceremony { why: Explanation::new(why.to_string()).help(remedy) }
+            setup::Error::Ceremony { why: Explanation::new(why.to_string()).help(help) }
         })?;
     let network = ceremony::network_of_chain(lock.definition.fork_version, spec.genesis.genesis_time);
     let present_cluster = (Lock::clone(lock), network, context.key.clone());

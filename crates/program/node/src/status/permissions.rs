@@ -21,7 +21,7 @@ pub(crate) async fn follow(status: Arc<Status>, keeper: Link) {
     loop {
         if let Ok(Answer::ExposedSecrets(paths)) = keeper.ask(Request::ExposedSecrets).await {
             if !is_exposed && let Some(finding) = of_exposed_secrets(&paths) {
-                tracing::warn!(topic = "app", help = %finding.remedy, "Insecure file permissions");
+                tracing::warn!(topic = "app", help = %finding.help, "Insecure file permissions");
             }
             is_exposed = !paths.is_empty();
             status.update(|observed| observed.exposed_secrets = Some(paths));

@@ -250,7 +250,7 @@ impl Files {
             what: "the directory",
             path: directory.to_owned(),
             cause,
-            remedy: "Try again",
+            help: "Try again",
         };
         for entry in entries.map_err(cannot_read)? {
             let name = entry.file_name().to_string_lossy().into_owned();

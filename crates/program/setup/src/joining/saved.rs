@@ -59,5 +59,5 @@ pub(super) fn fill(bytes: &mut [u8]) {
 }
 
 fn unreadable(path: &Path, cause: std::io::Error) -> store::Error {
-    store::Error::Read { what: "set-up", path: path.to_owned(), cause, remedy: "" }
+    store::Error::Read { what: "set-up", path: path.to_owned(), cause, help: "" }
 }

@@ -243,7 +243,7 @@ impl Request {
             let balance = balance_of(one.known);
             let waiting = sum(amounts.iter().copied());
             let index = one.known.index;
-            let (most, remedy) = if one.compounds() {
+            let (most, help) = if one.compounds() {
                 (MAX_STAKE, "")
             } else {
                 (FULL_DEPOSIT, ". To raise the limit, run `phalanx validators compound` first")
@@ -253,7 +253,7 @@ impl Request {
             if is_full {
                 return one.refuse(format!(
                     "has reached its maximum of {} ETH, counting pending deposits, so another deposit would wait in the queue and then \
-                     be paid back out{remedy}",
+                     be paid back out{help}",
                     eth(most)
                 ));
             }
@@ -444,8 +444,8 @@ fn find<'a>(lock: &Lock, facts: &'a Facts, name: Named, must_be_ours: bool) -> R
         ));
     }
     let Some(known) = known else {
-        let remedy = if must_be_ours { ". `phalanx deposit check` shows the next step" } else { "" };
-        return Err(format!("{name} is not on chain{remedy}"));
+        let help = if must_be_ours { ". `phalanx deposit check` shows the next step" } else { "" };
+        return Err(format!("{name} is not on chain{help}"));
     };
     let credentials =
         known.details.withdrawal_credentials.ok_or_else(|| unknown(facts, "the withdrawal credentials"))?;

@@ -20,13 +20,13 @@ const MAX_FETCHED_BYTES: usize = 16 << 20;
 #[derive(Clone, Copy)]
 struct Wanted {
     what: &'static str,
-    remedy: &'static str,
+    help: &'static str,
 }
 
-const EITHER: Wanted = Wanted { what: "cluster file", remedy: "Pass a cluster definition or a cluster lock" };
+const EITHER: Wanted = Wanted { what: "cluster file", help: "Pass a cluster definition or a cluster lock" };
 const DEFINITION: Wanted = Wanted {
     what: "cluster definition",
-    remedy: "One operator creates it with `phalanx create dkg`, and everyone else needs a copy",
+    help: "One operator creates it with `phalanx create dkg`, and everyone else needs a copy",
 };
 
 /// Reads the cluster definition for a key ceremony, but does not verify it. `source` is a file path or an `http(s)` address.
@@ -98,7 +98,7 @@ async fn fetch(url: &Url) -> Result<Vec<u8>, Error> {
 }
 
 fn read(path: &Path, wanted: Wanted) -> Result<Vec<u8>, Error> {
-    super::read(wanted.what, path, wanted.remedy, MAX_BYTES)
+    super::read(wanted.what, path, wanted.help, MAX_BYTES)
 }
 
 /// Returns `source` in a form that messages can show. If it is a URL, any secrets in it are removed.

@@ -48,9 +48,9 @@ impl OldShares {
         let archive_of_present_lock = archive_directory(data, present);
         let listing =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-        let remedy = "Run the command as the user that runs the node";
+        let help = "Run the command as the user that runs the node";
         let archives: BTreeSet<PathBuf> =
-            listing.map_err(|cause| Error::Read { what: "the directory", path, cause, remedy })?;
+            listing.map_err(|cause| Error::Read { what: "the directory", path, cause, help })?;
         for archive in archives.iter().filter(|archive| archive.is_dir()) {
             // Even the `present` lock can have an archive. That happens if a switch to the next lock was interrupted, or if the operator
             // has gone back to the `present` lock by hand. The node still needs the shares in that archive, unless the operator has left

@@ -132,7 +132,7 @@ pub(super) async fn send(to: &Receiver, message: &Message, sender: &str) -> Resu
 }
 
 fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Value) -> Failure {
-    let remedy = match (status.as_u16(), service) {
+    let help = match (status.as_u16(), service) {
         (300..400, _) => "redirects are not followed, because the URL is a secret. Use the final URL",
         (408 | 500.., _) => "the service returned a server error",
         (429, _) => "the service is rate limiting this node",
@@ -142,7 +142,7 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
         (_, Service::Discord | Service::Slack) => "check that the webhook and its channel still exist",
         _ => "check the URL and its credentials",
     };
-    let remedy = named_cause(service, body).unwrap_or_else(|| remedy.to_owned());
+    let help = named_cause(service, body).unwrap_or_else(|| help.to_owned());
     // Discord has the pause in the header and in the body, and Telegram documents it only in the body.
     let demanded = header.or(body["retry_after"].as_f64()).or(body["parameters"]["retry_after"].as_f64());
     let demanded =
@@ -156,7 +156,7 @@ fn failure(service: Service, status: StatusCode, header: Option<f64>, body: &Val
         }
         _ => None,
     };
-    Failure { why: format!("HTTP {status}: {remedy}"), retry_after, is_rejection }
+    Failure { why: format!("HTTP {status}: {help}"), retry_after, is_rejection }
 }
 
 /// The remedy for a cause that the answer names, where the status alone would lead to wrong advice.
@@ -166,7 +166,7 @@ fn named_cause(service: Service, body: &Value) -> Option<String> {
     }
     let says =
         |part: &str| body["description"].as_str().is_some_and(|text| text.to_lowercase().contains(part));
-    let remedy = match (service, body["code"].as_u64()) {
+    let help = match (service, body["code"].as_u64()) {
         (Service::Telegram, _) if says("messages to bots") => {
             "chat_id belongs to a bot, and bots cannot message other bots. Use your own chat_id"
         }
@@ -182,7 +182,7 @@ fn named_cause(service: Service, body: &Value) -> Option<String> {
         (Service::Discord, Some(50_083 | 160_005)) => "the thread is archived or locked",
         _ => return None,
     };
-    Some(remedy.to_owned())
+    Some(help.to_owned())
 }
 
 #[cfg(test)]

@@ -161,11 +161,11 @@ impl Node {
             .find(|it| it.key.starts_with(alert));
         assert_eq!(told.is_some(), finding.is_some(), "{key}");
         assert!(
-            told.zip(finding).is_none_or(|(told, finding)| told.remedy.contains(&finding.cause)
-                || told.title == finding.title && told.remedy.ends_with(&finding.remedy)),
+            told.zip(finding).is_none_or(|(told, finding)| told.help.contains(&finding.cause)
+                || told.title == finding.title && told.help.ends_with(&finding.help)),
             "{key}"
         );
-        finding.map(|finding| finding.remedy.clone())
+        finding.map(|finding| finding.help.clone())
     }
 }
 
@@ -183,8 +183,8 @@ fn each_duty_that_is_lost_at_any_stage_is_shown_with_its_cause_until_it_succeeds
                 Fate::Missed(reason) => reason.text(),
                 _ => "It was published but not included on chain.",
             };
-            let remedy = node.shown(key, alert).unwrap_or_default();
-            assert!(remedy.starts_with(cause), "{kind}, {fate:?}: {remedy}");
+            let help = node.shown(key, alert).unwrap_or_default();
+            assert!(help.starts_with(cause), "{kind}, {fate:?}: {help}");
             node.run(*kind, Fate::Included, 3);
             assert_eq!(node.shown(key, alert), None, "{kind}, {fate:?}");
         }
@@ -210,7 +210,7 @@ fn each_message_about_fees_that_is_refused_is_shown_until_it_is_taken() {
     {
         let mut node = Node::new();
         node.status.note_degradation(degradation, Some("it answers 500".to_owned()));
-        assert!(node.shown(key, key).is_some_and(|remedy| remedy.contains("it answers 500")), "{key}");
+        assert!(node.shown(key, key).is_some_and(|help| help.contains("it answers 500")), "{key}");
         let mut facts = node.facts();
         facts.beacon_nodes[0].1 = Condition::Down;
         assert!(

@@ -21,7 +21,8 @@ pub(super) struct Alert {
     pub(super) level: Level,
     pub(super) title: String,
     /// What to do, in sentences.
-    pub(super) remedy: String,
+    #[serde(rename = "remedy")]
+    pub(super) help: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -79,11 +80,11 @@ impl Message {
         // The title of an outage already has it.
         let margin = self.margin.iter().filter(|margin| !self.title().ends_with(*margin));
         let mut lines = Vec::from_iter(margin.map(|margin| format!("{margin}.")));
-        let mut told_remedies = Vec::new();
+        let mut reported_fixes = Vec::new();
         for (position, alert) in self.alerts.iter().take(SPELLED_OUT).enumerate() {
-            let remedy = if told_remedies.contains(&&alert.remedy) { "" } else { &alert.remedy };
-            told_remedies.push(&alert.remedy);
-            let line = if position == 0 { remedy.to_owned() } else { format!("{}. {remedy}", alert.title) };
+            let help = if reported_fixes.contains(&&alert.help) { "" } else { &alert.help };
+            reported_fixes.push(&alert.help);
+            let line = if position == 0 { help.to_owned() } else { format!("{}. {help}", alert.title) };
             lines.push(line.trim_end().to_owned());
         }
         let more = self.alerts.len().saturating_sub(SPELLED_OUT) + self.left_out;
@@ -126,7 +127,7 @@ pub(super) mod tests {
 
     pub(in crate::alerts) fn alert(key: &str, level: Level, title: &str) -> Alert {
         let state = if level == Level::Good { State::Ended } else { State::Begun };
-        Alert { key: key.to_owned(), state, level, title: title.to_owned(), remedy: "Act.".to_owned() }
+        Alert { key: key.to_owned(), state, level, title: title.to_owned(), help: "Act.".to_owned() }
     }
 
     #[test]

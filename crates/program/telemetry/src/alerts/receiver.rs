@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn an_address_that_cannot_work_is_refused_with_the_right_form() {
-        for (address, remedy) in [
+        for (address, help) in [
             ("ntfy.sh/Hunter2", "https://"),
             ("tgram://Hunter2", "telegram+"),
             ("http://ntfy.sh/Hunter2", "unencrypted"),
@@ -243,7 +243,7 @@ mod tests {
             ("https://a:Hunter2#@example.org", "port"),
         ] {
             let why = address.parse::<Receiver>().err().expect(address);
-            assert!(why.contains(remedy) && !why.contains("Hunter2"), "{why}");
+            assert!(why.contains(help) && !why.contains("Hunter2"), "{why}");
         }
     }
 

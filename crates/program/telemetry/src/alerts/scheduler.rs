@@ -191,7 +191,7 @@ impl AlertScheduler {
                 state: State::Ended,
                 level: Level::Good,
                 title: told.ending.clone(),
-                remedy: match course.relapses {
+                help: match course.relapses {
                     0 => format!("Resolved after {lasted}. No action needed."),
                     _ => format!(
                         "This was intermittent for {lasted}. Find the cause, or it is likely to recur."

@@ -86,9 +86,9 @@ pub(super) struct Concern {
 }
 
 impl Concern {
-    fn new(key: &str, level: Level, title: &str, remedy: &str, ending: &str) -> Concern {
-        let (key, title, remedy) = (key.to_owned(), title.to_owned(), remedy.to_owned());
-        let alert = Alert { key, state: State::Begun, level, title, remedy };
+    fn new(key: &str, level: Level, title: &str, help: &str, ending: &str) -> Concern {
+        let (key, title, help) = (key.to_owned(), title.to_owned(), help.to_owned());
+        let alert = Alert { key, state: State::Begun, level, title, help };
         Concern {
             alert,
             ending: ending.to_owned(),
@@ -141,8 +141,8 @@ impl<'a> Situation<'a> {
 
         let names: Vec<String> = facts.nodes.iter().map(|node| node.operator.clone()).collect();
         let of_concerns =
-            concerns.iter_mut().flat_map(|it| [&mut it.alert.title, &mut it.alert.remedy, &mut it.ending]);
-        for text in of_concerns.chain(events.iter_mut().map(|(_, alert)| &mut alert.remedy)) {
+            concerns.iter_mut().flat_map(|it| [&mut it.alert.title, &mut it.alert.help, &mut it.ending]);
+        for text in of_concerns.chain(events.iter_mut().map(|(_, alert)| &mut alert.help)) {
             *text = nicknames_first(text, &names);
         }
 
@@ -187,12 +187,12 @@ fn make_inert(facts: &mut Facts) {
     }
 }
 
-fn own_node(remedy: &str) -> Concern {
+fn own_node(help: &str) -> Concern {
     Concern::new(
         OWN_NODE,
         Level::Wrong,
         "This node cannot perform its duties",
-        remedy,
+        help,
         "This node is working again",
     )
 }
@@ -215,15 +215,15 @@ fn long_starts(verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Vec<
     {
         let (key, title) =
             (String::from(Subject::Standstill), "The cluster is still waiting for nodes to start");
-        let remedy = "Ask their operators to run `phalanx status`.";
-        concerns.push(Concern::new(&key, Level::Wrong, title, remedy, ENOUGH_NODES).after(debounce_s));
+        let help = "Ask their operators to run `phalanx status`.";
+        concerns.push(Concern::new(&key, Level::Wrong, title, help, ENOUGH_NODES).after(debounce_s));
     }
     concerns
 }
 
 fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &Sources) -> Option<Concern> {
     let epoch_s = epoch_s(spec);
-    let remedy = match finding.key {
+    let help = match finding.key {
         // The standstill's own remedy says whom to call.
         Subject::Peer(_) | Subject::PeerSigning(_) if verdict.has(Subject::Standstill) => String::new(),
         // The titles of these say too little about their cost.
@@ -233,12 +233,12 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         | Subject::Finality
         | Subject::Fork
         | Subject::ForkSchedule
-        | Subject::TwoClientRule => format!("{} {}", finding.consequence, finding.remedy),
-        _ => finding.remedy.clone(),
+        | Subject::TwoClientRule => format!("{} {}", finding.consequence, finding.help),
+        _ => finding.help.clone(),
     };
-    let with = |key: &str, ending: &str| Concern::new(key, finding.level, &finding.title, &remedy, ending);
+    let with = |key: &str, ending: &str| Concern::new(key, finding.level, &finding.title, &help, ending);
     let own_as = |key: String| {
-        let concern = own_node(&finding.remedy);
+        let concern = own_node(&finding.help);
         Concern { alert: Alert { key, ..concern.alert }, ..concern }
     };
     let key = String::from(finding.key);
@@ -258,7 +258,7 @@ fn concern(finding: &Finding, verdict: &Verdict, Sources { facts, spec, .. }: &S
         (Subject::NotReady, Readiness::ValidatorClientSilent | Readiness::KeysMissing) => {
             own_as(Subject::PeerSigning(facts.me).into())
         }
-        (Subject::NotReady, _) => own_node(&finding.remedy),
+        (Subject::NotReady, _) => own_node(&finding.help),
         (Subject::Split, _) => with(&key, "The beacon nodes agree again"),
         (Subject::Peer(position), _) => {
             let is_planned = facts.nodes[position].may_be_restarting && !verdict.has(Subject::Standstill);
@@ -367,7 +367,7 @@ fn is_of_missed_block(failure: &Finding, facts: &Facts) -> bool {
 }
 
 /// The causes and steps of all that has failed at the block of this slot. The last one has the command that ends them all.
-fn remedy_of_block(slot: Slot, facts: &Facts) -> Option<String> {
+fn help_for_block(slot: Slot, facts: &Facts) -> Option<String> {
     let mut failures = remembered(facts);
     failures.retain(|finding| finding.failed_slot == Some(slot));
     if failures.first()?.key != Subject::Loss(DutyKind::Proposer) {
@@ -378,25 +378,25 @@ fn remedy_of_block(slot: Slot, facts: &Facts) -> Option<String> {
     let earlier = failures
         .iter()
         .map(|finding| format!("{} {} ", finding.cause, sentence(&finding.action.to_string())));
-    Some(earlier.chain([last.remedy]).collect())
+    Some(earlier.chain([last.help]).collect())
 }
 
 fn lasting_loss(loss: Loss) -> Concern {
-    let Finding { key, level, title, remedy, .. } = of_loss(&loss);
-    Concern::new(key.name(), level, &title, &remedy, &format!("{} are succeeding again", loss.rule.what))
+    let Finding { key, level, title, help, .. } = of_loss(&loss);
+    Concern::new(key.name(), level, &title, &help, &format!("{} are succeeding again", loss.rule.what))
 }
 
 /// One alert names all causes, and is sent again for a new one.
 fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
     let findings: Vec<&Finding> =
         verdict.problems.iter().filter(|problem| problem.key == Subject::Gloas).collect();
-    let remedies: Vec<&str> = findings.iter().map(|finding| finding.remedy.as_str()).collect();
+    let fixes: Vec<&str> = findings.iter().map(|finding| finding.help.as_str()).collect();
     let Finding { key, level, title, .. } = findings.first()?;
     let concern = Concern::new(
         key.name(),
         *level,
         title,
-        &remedies.join(" "),
+        &fixes.join(" "),
         "No remaining problems found for the Gloas fork",
     );
     Some(Concern { causes: gap_names(facts), ..concern })
@@ -404,15 +404,15 @@ fn gloas(verdict: &Verdict, facts: &Facts) -> Option<Concern> {
 
 /// Mostly the operator's own answer ends it, so its end is no news.
 fn approval((change, task): (&Change, &Finding)) -> Concern {
-    let remedy = format!("Suggested by {}. {}", change.author, task.step);
-    Concern::new(&format!("change/{}", change.id), task.level, &task.title, &remedy, "").after(0)
+    let help = format!("Suggested by {}. {}", change.author, task.step);
+    Concern::new(&format!("change/{}", change.id), task.level, &task.title, &help, "").after(0)
 }
 
 /// The beacon node's rewards and this node's own view give the same key for a block, so it is told by whichever comes first.
 fn block(slot: u64, is_missed: bool, details: String) -> Alert {
     let (outcome, level) = if is_missed { ("missed", Level::Poor) } else { ("proposed", Level::Good) };
     let title = format!("Block {outcome} in slot {slot}");
-    Alert { key: format!("block/{slot}/{outcome}"), state: State::Event, level, title, remedy: details }
+    Alert { key: format!("block/{slot}/{outcome}"), state: State::Event, level, title, help: details }
 }
 
 fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
@@ -428,7 +428,7 @@ fn lost_fee(fee: &Fee) -> Option<(u64, Alert)> {
         state: State::Event,
         level,
         title: format!("The block in slot {} {what}", fee.slot),
-        remedy: format!("{text} {}", fee.remedy()),
+        help: format!("{text} {}", fee.advice()),
     };
     if fee.is_promise_broken()
         && let Some(builder) = &fee.builder
@@ -453,8 +453,8 @@ fn paid_blocks(summary: &Summary, facts: &Facts) -> Vec<(u64, Alert)> {
         let why =
             loss.map(|loss| if is_in_outage { TOO_FEW_NODES } else { earnings::reason_text(&loss.reason) });
         if proposal.is_missed {
-            let remedy = if is_in_outage { None } else { remedy_of_block(Slot(proposal.slot), facts) };
-            details.extend(remedy.or(why.map(sentence)));
+            let help = if is_in_outage { None } else { help_for_block(Slot(proposal.slot), facts) };
+            details.extend(help.or(why.map(sentence)));
         }
         details.extend(
             proposal
@@ -481,7 +481,7 @@ fn seen_block(tally: &Tally, Sources { facts, spec, slot, .. }: &Sources) -> Opt
             let cause = cause(tally, DutyKind::Proposer)?;
             format!(
                 "{} Run `phalanx replay --missed` to see each step.",
-                remedy_of_block(tally.slot, facts).unwrap_or(cause)
+                help_for_block(tally.slot, facts).unwrap_or(cause)
             )
         }
         false if spec.epoch_of(*slot).0 < spec.epoch_of(tally.slot).0 + 2 => return None,
@@ -518,7 +518,7 @@ pub(super) fn new_stage(validators: &[&ValidatorSummary]) -> Option<Alert> {
         state: State::Event,
         level: if is_unpaid { Level::Poor } else { Level::Good },
         title: format!("{subject} now {}", first.stage.label()),
-        remedy: "Run `phalanx validators` to see what happens next, and when.".to_owned(),
+        help: "Run `phalanx validators` to see what happens next, and when.".to_owned(),
     })
 }
 
@@ -537,7 +537,7 @@ mod tests {
         assert!(lost_fee(&paid).is_none());
         let (_, alert) = lost_fee(&Fee { outcome: FeeOutcome::Diverted, ..paid }).expect("an alert");
         assert_eq!((&*alert.key, alert.level), ("fee/7", Level::Wrong));
-        assert!(alert.remedy.contains("The block was chosen by operator 2."), "{}", alert.remedy);
+        assert!(alert.help.contains("The block was chosen by operator 2."), "{}", alert.help);
     }
 
     #[test]
@@ -559,11 +559,7 @@ mod tests {
             let (_, alert) = lost_fee(&fee).expect("an alert");
             assert_eq!((&*alert.key, alert.level), ("fee/7", level));
             assert_eq!(alert.title, "Builder relay.example did not pay what it promised for slot 7");
-            assert!(
-                alert.remedy.contains("`phalanx suggest builders` to lower your trust"),
-                "{}",
-                alert.remedy
-            );
+            assert!(alert.help.contains("`phalanx suggest builders` to lower your trust"), "{}", alert.help);
         }
     }
 }

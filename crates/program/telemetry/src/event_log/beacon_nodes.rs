@@ -31,7 +31,7 @@ pub fn log_beacon_node(
     lasted: Option<Duration>,
 ) {
     let words = beacon_nodes::condition(condition);
-    let text = beacon_nodes::remedy(condition).map(|step| step.to_string());
+    let text = beacon_nodes::next_step(condition).map(|step| step.to_string());
     let condition = condition.name();
     if text.is_none() {
         let after = lasted.map(|lasted| duration(lasted.as_secs()));
@@ -53,7 +53,7 @@ pub fn log_beacon_node(
 /// Reminds of a beacon node that has not been healthy for so long.
 pub fn log_lasting_problem(endpoint: &str, condition: Condition, lasted: Duration) {
     let words = beacon_nodes::condition(condition);
-    let text = beacon_nodes::remedy(condition).map(|step| step.to_string());
+    let text = beacon_nodes::next_step(condition).map(|step| step.to_string());
     let condition = condition.name();
     let minutes = lasted.as_secs() / 60;
     tracing::warn!(target: LOG_TARGET, topic = "beacon", endpoint, condition, minutes, text, "Beacon node is still {words}");

@@ -31,7 +31,7 @@ fn the_operators_who_keep_the_cluster_from_the_fast_protocol_are_named() {
 
 #[test]
 fn a_split_is_wrong_and_exposure_is_at_worst_poor() {
-    let as_in_json = |it: Finding| Finding::probed(it.title, it.level, it.remedy);
+    let as_in_json = |it: Finding| Finding::probed(it.title, it.level, it.help);
     let mut nodes = json!({
         "own": [{ "name": "one", "line": "healthy" }, { "name": "two", "line": "down", "remedy": "Start it." }],
         "operators": [{ "name": "a", "clients": ["Teku + Besu", "Prysm + Geth"] }, { "name": "b", "clients": [] }],

@@ -45,7 +45,7 @@ fn each_party_counts_for_the_readiness() {
         let found = scheduled(change);
         found.assert(READINESS, POOR, "not ready");
         let finding = found.get("Gloas").expect("the cause is named");
-        assert!(finding.key == Subject::Gloas && finding.remedy.ends_with('.'), "{finding:?}");
+        assert!(finding.key == Subject::Gloas && finding.help.ends_with('.'), "{finding:?}");
     }
 }
 

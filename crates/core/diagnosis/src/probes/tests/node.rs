@@ -178,7 +178,7 @@ fn the_running_nodes_margin_troubles_and_tasks_are_passed_on() {
     let with_problem = |key: &str, consequence: &str| {
         let problem = json!({ "key": key, "title": "Down", "consequence": consequence, "remedy": "Fix." });
         let found = with_status(json!({ "verdict": { "is_working": true, "troubles": [problem] } }));
-        found.get("trouble").map(|finding| (finding.key, finding.remedy.clone())).expect("it is passed on")
+        found.get("trouble").map(|finding| (finding.key, finding.help.clone())).expect("it is passed on")
     };
     assert_eq!(
         with_problem("lido_fees", "It costs."),

@@ -1,19 +1,19 @@
 //! What the operators do after the faults. Each follows the remedy that its own node names.
 
-use reconfiguration::lifecycle::{Remedy, SharesState};
+use reconfiguration::lifecycle::{Fix, SharesState};
 
 use super::disk::Journal;
 use super::world::World;
 
 impl World {
     /// Returns whether any node has needed help.
-    pub(super) fn follow_remedies(&mut self) -> bool {
+    pub(super) fn apply_fixes(&mut self) -> bool {
         let mut has_helped = false;
         for at in self.running() {
             let machine = &self.machines[at];
             let Some(process) = &machine.process else { continue };
-            match process.shares.remedy(self.epoch) {
-                Some(remedy) => self.follow(at, remedy),
+            match process.shares.fix(self.epoch) {
+                Some(fix) => self.follow(at, fix),
                 // The status then says that the node's lock differs from its peers', with the same remedy.
                 None if process.shares == SharesState::Current && machine.disk.lock != self.latest() => {
                     self.restore_or_stop(at);
@@ -27,22 +27,22 @@ impl World {
     }
 
     /// The other operators truthfully answer the questions that a remedy asks.
-    fn follow(&mut self, at: usize, remedy: Remedy) {
+    fn follow(&mut self, at: usize, fix: Fix) {
         let disk = &self.machines[at].disk;
         let has_changed = self.shares(disk.lock) != self.shares(self.latest());
         let can_take_lock = matches!(disk.journal, Some(Journal { lock: Some(_) }));
-        self.note(format!("operator {} follows the remedy {remedy:?}", disk.operator));
-        if !self.remedies.contains(&remedy) {
-            self.remedies.push(remedy);
+        self.note(format!("operator {} follows the remedy {fix:?}", disk.operator));
+        if !self.fixes.contains(&fix) {
+            self.fixes.push(fix);
         }
-        match remedy {
-            Remedy::SettleCeremony => self.settle_ceremony(at),
-            Remedy::CopyLock if can_take_lock => self.settle_ceremony(at),
-            Remedy::CopyLock | Remedy::RunNewNode | Remedy::Restore | Remedy::AskPeers if has_changed => {
+        match fix {
+            Fix::SettleCeremony => self.settle_ceremony(at),
+            Fix::CopyLock if can_take_lock => self.settle_ceremony(at),
+            Fix::CopyLock | Fix::RunNewNode | Fix::Restore | Fix::AskPeers if has_changed => {
                 self.restore_or_stop(at);
             }
-            Remedy::CopyLock | Remedy::RunNewNode | Remedy::Restore => self.void_replacements(at),
-            Remedy::AskPeers => self.machines[at].process = None,
+            Fix::CopyLock | Fix::RunNewNode | Fix::Restore => self.void_replacements(at),
+            Fix::AskPeers => self.machines[at].process = None,
         }
     }
 

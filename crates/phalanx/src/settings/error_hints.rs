@@ -52,10 +52,10 @@ impl Place {
 
 impl Settings {
     /// The error, or a better one.
-    pub(crate) fn with_remedy(&self, mut error: Explanation) -> Explanation {
+    pub(crate) fn with_help(&self, mut error: Explanation) -> Explanation {
         let Some(place) = self.place() else { return error };
         // The cause may be a flag that the operator has not typed this time.
-        error.remedies.extend(self.unmigrated_note(&place.directory));
+        error.help_lines.extend(self.unmigrated_note(&place.directory));
         if place.has_node && *error.about == About::TakenPort && self.follows(Rule::StartsNode) {
             return place.with_taken_port(error);
         }
@@ -75,7 +75,7 @@ impl Settings {
     }
 
     /// A node that has started needs no flag for its beacon node. So this says why the flag is missed.
-    pub(crate) fn remedy_for_missing_beacon_node(&self, usage: &clap::Error) -> Option<String> {
+    pub(crate) fn help_for_missing_beacon_node(&self, usage: &clap::Error) -> Option<String> {
         let place = self.place()?;
         if !self.lacks_beacon_node(usage) {
             return None;

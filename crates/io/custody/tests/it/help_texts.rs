@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 
-use custody::{Error, remedy};
+use custody::{Error, help};
 use rusqlite::ffi;
 
 #[test]
@@ -15,12 +15,12 @@ fn each_reason_of_the_system_has_its_remedy() {
         (ErrorKind::StorageFull, "Free up disk space"),
         (ErrorKind::QuotaExceeded, "Free up disk space"),
     ] {
-        let advice = remedy(&io::Error::from(kind)).unwrap_or_default();
+        let advice = help(&io::Error::from(kind)).unwrap_or_default();
         assert!(advice.contains(part), "{kind:?}: {advice}");
         let error = Error::Io { path: "here".into(), action: "write", cause: kind.into() }.to_string();
         assert!(error.starts_with("cannot write here: ") && error.ends_with(advice), "{error}");
     }
-    assert_eq!(remedy(&ErrorKind::Interrupted.into()), None);
+    assert_eq!(help(&ErrorKind::Interrupted.into()), None);
 }
 
 #[test]
