@@ -253,9 +253,9 @@ mod tests {
         ] {
             assert!(listed.contains(line), "{line} in\n{listed}");
         }
-        let told = output(release.command("dpkg-deb").arg("--info").arg(&files[0])).expect("a package");
+        let reported = output(release.command("dpkg-deb").arg("--info").arg(&files[0])).expect("a package");
         for line in [&format!("Version: {}", release.version), "Architecture: amd64", "conffiles"] {
-            assert!(told.contains(line), "{line} in\n{told}");
+            assert!(reported.contains(line), "{line} in\n{reported}");
         }
         let sums = checksums(&release, &files).expect("checksums");
         assert_eq!(read(&sums).lines().count(), files.len());

@@ -16,7 +16,7 @@ pub enum Mistake {
     /// A proposal may take any prepared value that is proven, not only the highest.
     NotTheHighest,
     /// A ROUND_CHANGE lacks the prepared value of its sender.
-    PreparedUntold,
+    PreparedUnreported,
     /// Two messages are a quorum.
     SmallQuorum,
     /// A restarted node votes again without its memory.

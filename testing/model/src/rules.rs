@@ -45,8 +45,9 @@ pub fn apply(scope: &Scope, state: &State, action: Action) -> State {
         }
         Action::GiveUp { node, round } => {
             let node = &mut after.nodes[node];
-            let told = if scope.makes(Mistake::PreparedUntold) { Prepared::NOTHING } else { node.prepared };
-            node.changes[round - 1].add(told);
+            let reported =
+                if scope.makes(Mistake::PreparedUnreported) { Prepared::NOTHING } else { node.prepared };
+            node.changes[round - 1].add(reported);
             node.round = round as u8;
         }
         Action::Decide { node, value } => after.nodes[node].decided.add(value),

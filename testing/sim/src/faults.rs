@@ -325,7 +325,7 @@ impl World {
 
     fn repair_beacon(&mut self, node: usize) {
         self.nodes[node].beacons_mut().for_each(|beacon| *beacon = Beacon::default());
-        self.tell_beacon_the_recipient(node);
+        self.send_recipient_to_beacon(node);
     }
 
     /// Changes the speed of the clock without a jump.

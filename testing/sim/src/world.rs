@@ -409,7 +409,7 @@ impl World {
         self.read_brake(node);
         self.name_clients(node);
         self.learn_fee_changes(node);
-        self.tell_beacon_the_recipient(node);
+        self.send_recipient_to_beacon(node);
         for peer in self.peers_of(node) {
             self.connect(node, peer);
         }
@@ -490,8 +490,8 @@ impl World {
         self.keep_watermarks();
         for node in 0..self.nodes.len() {
             self.node_begins_slot(node);
-            self.tell_slashings(node);
-            self.tell_beacon_the_recipient(node);
+            self.report_slashings(node);
+            self.send_recipient_to_beacon(node);
             self.endpoints_begin_slot(node, slot);
             self.client_begins_slot(node, slot);
         }

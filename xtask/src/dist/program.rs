@@ -99,8 +99,8 @@ fn run(command: &mut Command) -> Result<(), String> {
 
 /// The target of this machine.
 pub(super) fn host() -> Result<String, String> {
-    let told = output(Command::new("rustc").arg("-vV"))?;
-    let host = told.lines().find_map(|line| line.strip_prefix("host: "));
+    let reported = output(Command::new("rustc").arg("-vV"))?;
+    let host = reported.lines().find_map(|line| line.strip_prefix("host: "));
     host.map(str::to_owned).ok_or_else(|| "rustc does not name its host".to_owned())
 }
 

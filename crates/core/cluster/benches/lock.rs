@@ -77,7 +77,7 @@ fn timed<T>(step: &str, work: impl FnOnce() -> T) -> T {
 
 /// The processor time of this thread.
 fn processor_ms() -> f64 {
-    let told = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let ran_ns: Option<f64> = told.split(' ').next().and_then(|number| number.parse().ok());
+    let reported = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    let ran_ns: Option<f64> = reported.split(' ').next().and_then(|number| number.parse().ok());
     ran_ns.unwrap_or(f64::NAN) / 1e6
 }

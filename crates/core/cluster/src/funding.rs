@@ -73,16 +73,16 @@ pub enum NodeState {
     /// It runs the lock, and says that it cannot do its duties.
     Unable,
     /// It runs the lock, but does not tell whether it can do its duties: a validator client signs, or its program is another.
-    Untold,
+    Unreported,
     /// It runs the lock, and says that it can do its duties.
     Able,
 }
 
 impl NodeState {
     /// Whether the node counts for [`has_enough_nodes`]. Whoever shows the advice has to name the nodes that are
-    /// [`NodeState::Untold`], so that their operators are asked.
+    /// [`NodeState::Unreported`], so that their operators are asked.
     pub fn counts(self) -> bool {
-        matches!(self, NodeState::Able | NodeState::Untold)
+        matches!(self, NodeState::Able | NodeState::Unreported)
     }
 }
 

@@ -396,18 +396,18 @@ impl History {
         let first = || Planned { unknown: duties.unknown.clone(), ..Planned::default() };
         let planned = self.planned.entry(duties.epoch).or_insert_with(first);
         // As in the engine, what was known stays if an answer lacks it.
-        let is_told = |kind| !duties.unknown.contains(&kind);
-        planned.unknown.retain(|kind| !is_told(*kind));
-        if is_told(DutyKind::Proposer) {
+        let is_reported = |kind| !duties.unknown.contains(&kind);
+        planned.unknown.retain(|kind| !is_reported(*kind));
+        if is_reported(DutyKind::Proposer) {
             planned.proposals = duties.proposers.iter().map(|duty| (duty.slot, duty.validator)).collect();
         }
-        if is_told(DutyKind::Attester) {
+        if is_reported(DutyKind::Attester) {
             planned.attesting = duties.attesters.iter().map(|duty| duty.slot).collect();
         }
-        if is_told(DutyKind::PayloadAttestation) {
+        if is_reported(DutyKind::PayloadAttestation) {
             planned.payload_votes = duties.payload_committee.iter().map(|duty| duty.slot).collect();
         }
-        if is_told(DutyKind::SyncMessage) {
+        if is_reported(DutyKind::SyncMessage) {
             planned.sync_members = duties.sync_members.len();
         }
         while self.planned.len() > EPOCHS as usize {

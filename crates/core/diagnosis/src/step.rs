@@ -99,7 +99,7 @@ pub enum Step {
     Described(String),
     /// The finding has come as JSON, which has only the words.
     #[default]
-    Untold,
+    Unreported,
 }
 
 impl Step {
@@ -209,7 +209,7 @@ impl fmt::Display for Step {
                 reason.step_for(*kind).unwrap_or("run `phalanx replay --missed` to see each step")
             }
             Step::Suggest(_, words) | Step::Described(words) => words,
-            Step::Untold => "",
+            Step::Unreported => "",
         };
         f.write_str(words)
     }

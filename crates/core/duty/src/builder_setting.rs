@@ -85,9 +85,12 @@ mod tests {
     /// Node 0, after its peers have told `+` for on, `-` for off, `f` for following with builders, or `?` for nothing.
     fn after(own: Option<bool>, learned: bool, peers: &str) -> BuilderSetting {
         let mut setting = BuilderSetting::new(PeerIndex(0), peers.len() + 1, own, learned);
-        for (peer, told) in (1..).zip(peers.chars()).filter(|(_, told)| *told != '?') {
-            let stance =
-                if told == 'f' { BuilderStance::Followed(true) } else { BuilderStance::Chosen(told == '+') };
+        for (peer, reported) in (1..).zip(peers.chars()).filter(|(_, reported)| *reported != '?') {
+            let stance = if reported == 'f' {
+                BuilderStance::Followed(true)
+            } else {
+                BuilderStance::Chosen(reported == '+')
+            };
             setting.note_peer(PeerIndex(peer), stance);
         }
         setting

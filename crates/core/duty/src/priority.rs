@@ -65,8 +65,11 @@ impl CommonPriorities {
     pub fn against_builders(&self) -> BTreeSet<&str> {
         let takes_none =
             |topic: &Topic| topic.topic == PROPOSALS && !topic.priorities.iter().any(|kind| kind == BUILDER);
-        let told = self.reports.iter().map(|signed| &signed.preferences);
-        told.filter(|told| told.topics.iter().any(takes_none)).map(|told| told.peer_id.as_str()).collect()
+        let reported = self.reports.iter().map(|signed| &signed.preferences);
+        reported
+            .filter(|reported| reported.topics.iter().any(takes_none))
+            .map(|reported| reported.peer_id.as_str())
+            .collect()
     }
 
     /// Whether so many peers refuse builders' blocks that the others are fewer than the threshold. The leader chooses whose priorities
@@ -77,14 +80,14 @@ impl CommonPriorities {
 
     /// Whether all reports are for this duty, and the scored topics follow from them. The order of the topics does not matter.
     pub(crate) fn is_right(&self, duty: crate::Duty, minimum: usize) -> bool {
-        let told: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
+        let reported: Vec<&PeerPriorities> = self.reports.iter().map(|signed| &signed.preferences).collect();
         let by_topic = |scored: &Scored| (scored.topic.clone(), scored.priorities.clone());
         let claimed: BTreeMap<String, _> = self.topics.iter().map(by_topic).collect();
-        let is_for_it = told.iter().all(|preferences| preferences.duty == duty);
+        let is_for_it = reported.iter().all(|preferences| preferences.duty == duty);
         // Topics are keyed by name, not by hash: any key that is unique to a topic will do here.
         is_for_it
             && claimed.len() == self.topics.len()
-            && add_up(&told, minimum, str::to_owned)
+            && add_up(&reported, minimum, str::to_owned)
                 .is_ok_and(|right| right.values().map(by_topic).collect::<BTreeMap<_, _>>() == claimed)
     }
 }

@@ -124,11 +124,11 @@ impl Schedule {
 
     /// Whether it is known which of the cluster's validators have the duty.
     pub(crate) fn knows(&self, window: &Window, duty: Duty) -> bool {
-        let told = resolved_with(duty.kind);
+        let reported = resolved_with(duty.kind);
         // The sync committee that signs in a slot is the one of the next slot.
-        let slot = duty.slot.0.saturating_add(u64::from(told == DutyKind::SyncMessage));
+        let slot = duty.slot.0.saturating_add(u64::from(reported == DutyKind::SyncMessage));
         let resolved = self.epochs.get(&window.spec().epoch_of(Slot(slot)));
-        resolved.is_some_and(|resolved| !resolved.unknown.contains(&told))
+        resolved.is_some_and(|resolved| !resolved.unknown.contains(&reported))
     }
 
     /// Adds the known duties that a response omits. Duties only grow while their dependent root stands.

@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn others_are_told_public_addresses_first_and_loopback_only_if_there_is_nothing_else() {
-        let told = |listening: &[&str]| -> Vec<String> {
+        let reported = |listening: &[&str]| -> Vec<String> {
             for_others(listening.iter().map(|text| text.parse().expect("a multiaddr")))
                 .iter()
                 .map(ToString::to_string)
@@ -194,8 +194,8 @@ mod tests {
         };
         let [local, link, private, public] =
             ["/ip4/127.0.0.1/tcp/1", "/ip6/fe80::1/tcp/1", "/ip4/10.0.0.1/tcp/1", "/ip6/2001:db8::1/tcp/1"];
-        assert_eq!(told(&[local, link, private, public]), [public, private]);
-        assert_eq!(told(&[link, local]), [local]);
+        assert_eq!(reported(&[local, link, private, public]), [public, private]);
+        assert_eq!(reported(&[link, local]), [local]);
     }
 
     #[test]

@@ -110,14 +110,14 @@ impl PortMapping {
         own: Vec<(Transport, SocketAddr)>,
         gateway: impl Fn() -> Option<Gateway> + Send + 'static,
     ) -> PortMapping {
-        let (told, state) = watch::channel(Mapping::None);
+        let (reported, state) = watch::channel(Mapping::None);
         let (stop, stopped) = oneshot::channel();
         let (report, progress) = mpsc::sync_channel(1);
         if !own.is_empty() {
             let mut mapper = Mapper::new(own);
             let work = async move {
                 let removes = tokio::select! {
-                    never = mapper.keep_mapped(gateway, &told, &report) => never,
+                    never = mapper.keep_mapped(gateway, &reported, &report) => never,
                     removes = stopped => removes.unwrap_or(true),
                 };
                 if removes {

@@ -28,7 +28,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::driver::{Driver, Told};
+use self::driver::{Driver, HostSenders};
 use crate::config::{HostConfig, OtherShares, Purpose, Software};
 use crate::error::Error;
 use crate::event::ConnectedPeers;
@@ -117,7 +117,7 @@ async fn open_subprotocol(
     }
     let others = host.peers.iter().filter(|peer| peer.index != host.me);
     let peers = others.map(|peer| (peer_id(&peer.public_key), (peer.index, peer.addresses.clone())));
-    let (told, connected) = watch::channel(ConnectedPeers::new());
+    let (reported, connected) = watch::channel(ConnectedPeers::new());
     let shutdown = shutdown.clone();
     let has_recovery_links = carrier.has_recovery_links;
     let subprotocol = Opening {
@@ -125,7 +125,7 @@ async fn open_subprotocol(
         protocols,
         peers: peers.collect(),
         has_recovery_links,
-        connected: told,
+        connected: reported,
         shutdown,
     };
     let control =
@@ -168,20 +168,20 @@ async fn connect(
         has_recovery_links: false,
     };
     let (found, other_programs) = mpsc::channel(REQUESTS);
-    let told = Told {
+    let to_host = HostSenders {
         connected: watch::Sender::default(),
         other_programs: found,
         other_shares: watch::Sender::default(),
     };
-    let connected = told.connected.subscribe();
-    let other_shares = told.other_shares.subscribe();
+    let connected = to_host.connected.subscribe();
+    let other_shares = to_host.other_shares.subscribe();
     let queries = Queries::start(&host.relays, tasks, shutdown);
     let queries = queries.map_err(|error| Error::Transport(error.to_string()))?;
     let driver = Driver::new(
         started,
         (host, software.purpose),
         Arc::clone(&peer_map),
-        told,
+        to_host,
         (dials, subprotocols, queries),
         metrics.clone(),
     );

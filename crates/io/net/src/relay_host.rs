@@ -116,15 +116,15 @@ impl RelayHost {
     pub async fn start(config: RelayHostConfig, registry: &mut Registry) -> Result<RelayHost, Error> {
         let mut swarm = build_swarm(&config)?;
         let early = listeners::listen(&mut swarm, &config.listen).await?.early;
-        let (told, addresses) = watch::channel(Vec::new());
+        let (published, addresses) = watch::channel(Vec::new());
         let mut relaying = Relaying {
             swarm,
             listen: config.listen,
             external: config.external,
-            told,
+            published,
             metrics: Metrics::register(registry),
         };
-        relaying.tell_addresses();
+        relaying.publish_addresses();
         for event in early {
             relaying.on_event(event);
         }
@@ -153,7 +153,7 @@ struct Relaying {
     swarm: Swarm<Behaviour>,
     listen: Vec<Multiaddr>,
     external: Vec<Multiaddr>,
-    told: watch::Sender<Vec<Multiaddr>>,
+    published: watch::Sender<Vec<Multiaddr>>,
     metrics: Metrics,
 }
 
@@ -168,7 +168,7 @@ impl Relaying {
     }
 
     /// Reservations name these addresses, and nodes may ask for them.
-    fn tell_addresses(&mut self) {
+    fn publish_addresses(&mut self) {
         let listening: Vec<Multiaddr> = self.swarm.listeners().cloned().collect();
         let addresses = if self.external.is_empty() {
             let exposure = crate::Exposure::of_listener(&self.listen);
@@ -179,7 +179,7 @@ impl Relaying {
         self.swarm.behaviour_mut().relay.enable(&addresses);
         let id = *self.swarm.local_peer_id();
         let addresses = addresses.into_iter().map(|address| address.with(Protocol::P2p(id)));
-        self.told.send_replace(addresses.collect());
+        self.published.send_replace(addresses.collect());
     }
 
     fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
@@ -187,9 +187,9 @@ impl Relaying {
         match event {
             SwarmEvent::NewListenAddr { address, .. } => {
                 tracing::info!(topic = "relay", %address, "Listening");
-                self.tell_addresses();
+                self.publish_addresses();
             }
-            SwarmEvent::ExpiredListenAddr { .. } => self.tell_addresses(),
+            SwarmEvent::ExpiredListenAddr { .. } => self.publish_addresses(),
             SwarmEvent::ConnectionEstablished { .. } => {
                 metrics.connections.inc();
                 metrics.connections_made.inc();

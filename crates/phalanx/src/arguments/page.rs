@@ -167,10 +167,10 @@ fn row(flag: &Arg) -> String {
     let sentences = text.split("\n\n").map(|paragraph| paragraph.trim_end().trim_end_matches('.'));
     let text = sentences.collect::<Vec<_>>().join(". ").replace(". [default: ", " [default: ");
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let (text, told) = text.split_once(" [default: ").unwrap_or((&text, ""));
+    let (text, reported) = text.split_once(" [default: ").unwrap_or((&text, ""));
     let given: Vec<_> = flag.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
     let default = if given.is_empty() || flag.is_hide_default_value_set() {
-        told.trim_end_matches(['.', ']']).to_owned()
+        reported.trim_end_matches(['.', ']']).to_owned()
     } else {
         given.join(",")
     };

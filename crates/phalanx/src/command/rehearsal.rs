@@ -73,7 +73,7 @@ async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<Ex
         anyhow::anyhow!(Explanation::new(why.to_string()).help("Choose a different --address"))
     })?;
     let spec = chain.spec();
-    let mut told = Verdict::default();
+    let mut reported = Verdict::default();
     let mut beacon_nodes = Vec::new();
     for operator in 0..scene::OPERATORS {
         beacon_nodes.push(scene::beacon_node(&chain, operator).await?);
@@ -82,10 +82,10 @@ async fn serve(config: ChainConfig, measured: Option<Pace>) -> anyhow::Result<Ex
     let delay = Duration::from_millis(spec.slot_duration_ms / 2);
     while stop.run_until_cancelled(tokio::time::sleep(delay)).await.is_some() {
         let verdict = chain.verdict();
-        text::updates(&told, &verdict, spec.slots_per_epoch)
+        text::updates(&reported, &verdict, spec.slots_per_epoch)
             .iter()
             .try_for_each(|line| terminal::say(line))?;
-        told = verdict;
+        reported = verdict;
     }
     terminal::say(&format!("\n{}", text::whole(&chain.verdict())))?;
     Ok(ExitCode::SUCCESS)

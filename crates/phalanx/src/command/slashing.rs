@@ -210,9 +210,9 @@ fn network(file: &NodeFiles, lock: &Lock, history: &Interchange) -> anyhow::Resu
     if exists(&file.ledger())? {
         return Ok(open(file)?.genesis_validators_root());
     }
-    let told = history.metadata.genesis_validators_root;
+    let reported = history.metadata.genesis_validators_root;
     let known = Network::from_fork_version(lock.definition.fork_version);
-    let root = known.and_then(|network| network.genesis_validators_root()).unwrap_or(told);
+    let root = known.and_then(|network| network.genesis_validators_root()).unwrap_or(reported);
     if root.is_zero() {
         bail!(
             Explanation::new("the signing history does not identify its network, and the cluster lock is for an unknown network")
@@ -236,8 +236,8 @@ fn complete(
         history.metadata.genesis_validators_root = owner.genesis_validators_root;
     }
     history.drop_empty();
-    let told = history.keys();
-    if !is_confirmed && owner.validators.iter().any(|key| told.contains(&key.0)) {
+    let reported = history.keys();
+    if !is_confirmed && owner.validators.iter().any(|key| reported.contains(&key.0)) {
         // Another history may be about the other validators.
         return Ok(history);
     }
@@ -251,7 +251,7 @@ fn complete(
         }
         None => {}
     }
-    silent.retain(|key| !told.contains(&key.0));
+    silent.retain(|key| !reported.contains(&key.0));
     histories::confirm_never_signed(&silent, is_confirmed)?;
     history.add_never_signed(silent.into_iter().map(|key| key.0));
     Ok(history)

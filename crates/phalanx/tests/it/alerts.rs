@@ -102,7 +102,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
     all_have(1);
     assert!(ask("status").well().stdout.starts_with("Degraded: 3 of 4 nodes online."));
     wait_until(|| {
-        fs::read_to_string(directory(0).join("alerts.json")).is_ok_and(|told| told.contains("node/2"))
+        fs::read_to_string(directory(0).join("alerts.json")).is_ok_and(|reported| reported.contains("node/2"))
     });
     let (_, log) = first.end("TERM");
     assert!(!log.contains(SECRET), "{log}");

@@ -19,13 +19,13 @@ const PASSPHRASE: &str = "a sample, and no secret";
 
 /// Waits until the node with this monitoring address knows whether operator 1 has a backup.
 fn has_backup_by(address: &str) -> bool {
-    let mut told = None;
+    let mut reported = None;
     wait_until(|| {
         let status: Value = serde_json::from_str(&get(address, "/status.json").1).unwrap_or_default();
-        told = status["peers"][1]["has_backup"].as_bool();
-        told.is_some()
+        reported = status["peers"][1]["has_backup"].as_bool();
+        reported.is_some()
     });
-    told == Some(true)
+    reported == Some(true)
 }
 
 /// How many of the two shares of operator 1 come out of the backup's keystores.
@@ -54,7 +54,7 @@ fn a_node_tells_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_sha
     };
     let _running = start(&node, ["--p2p-tcp-address", &p2p, "--monitoring-address", &monitoring]);
     // A peer asks as soon as it connects, and later only at long intervals.
-    let is_told = |expected: bool, case: &str| {
+    let is_reported = |expected: bool, case: &str| {
         wait_until(|| has_backup_by(&monitoring) == expected);
         let (peers, own) = (format!("1={p2p}"), free_address());
         let peer = start(&cluster.join("node0"), ["--p2p-peers", &peers, "--monitoring-address", &own]);
@@ -99,12 +99,12 @@ fn a_node_tells_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_sha
         assert_eq!(shares_in(&opened, &node), shares, "{flags:?}");
         assert_eq!(opened.file(names::RECOVERY_KEYS), Some(&noted.to_json()[..]), "{flags:?}");
         assert_eq!(noted.recipients(Root::ZERO, false).len(), recipients, "{flags:?}");
-        is_told(shares == 2, &format!("{flags:?}"));
+        is_reported(shares == 2, &format!("{flags:?}"));
         fs::remove_file(&file).expect("it was there");
         // The next answer is a change, so it cannot come from an earlier reading of the disk.
         backups::note_backup(&data, lock_hash, &[lock_hash]).expect("written");
         wait_until(|| has_backup_by(&monitoring));
     }
     backups::note_backup(&data, Root([1; 32]), &[Root([1; 32])]).expect("written");
-    is_told(false, "the backup is of an older lock");
+    is_reported(false, "the backup is of an older lock");
 }

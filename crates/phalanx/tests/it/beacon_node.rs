@@ -33,11 +33,11 @@ struct World {
     /// The deposit queue, if the mock tells it.
     queue: Option<Vec<Value>>,
     exits: Arc<Mutex<Vec<Value>>>,
-    told: Told,
+    reported: ReportedSpec,
 }
 
 /// The configuration that a mock reports in place of Hoodi's.
-type Told = Arc<Mutex<Option<Spec>>>;
+type ReportedSpec = Arc<Mutex<Option<Spec>>>;
 
 /// Hoodi's configuration. Nodes refuse a beacon node of Hoodi that has another.
 pub(crate) fn hoodi() -> Spec {
@@ -80,9 +80,9 @@ pub(crate) fn start_with_queue(validators: Vec<Value>, queue: Vec<Value>) -> Str
 }
 
 /// Starts a mock that reports this configuration, until the test replaces it.
-pub(crate) fn start_telling(spec: Spec) -> (String, Told) {
-    let (fork_version, told) = (spec.genesis.genesis_fork_version, Arc::new(Mutex::new(Some(spec))));
-    (serve_all(fork_version, Vec::new(), None, Arc::default(), Arc::clone(&told)), told)
+pub(crate) fn start_reporting(spec: Spec) -> (String, ReportedSpec) {
+    let (fork_version, reported) = (spec.genesis.genesis_fork_version, Arc::new(Mutex::new(Some(spec))));
+    (serve_all(fork_version, Vec::new(), None, Arc::default(), Arc::clone(&reported)), reported)
 }
 
 fn serve_all(
@@ -90,12 +90,12 @@ fn serve_all(
     validators: Vec<Value>,
     queue: Option<Vec<Value>>,
     exits: Arc<Mutex<Vec<Value>>>,
-    told: Told,
+    reported: ReportedSpec,
 ) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let genesis = Genesis { genesis_fork_version: fork_version, ..hoodi().genesis };
-    let world = Arc::new(World { genesis, validators, queue, exits, told });
+    let world = Arc::new(World { genesis, validators, queue, exits, reported });
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let world = Arc::clone(&world);
@@ -161,8 +161,8 @@ fn serve(stream: TcpStream, world: &World) {
 }
 
 fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
-    let told = world.told.lock().expect("no test panics here").clone();
-    let spec = told.unwrap_or_else(|| Spec { genesis: world.genesis, ..hoodi() });
+    let reported = world.reported.lock().expect("no test panics here").clone();
+    let spec = reported.unwrap_or_else(|| Spec { genesis: world.genesis, ..hoodi() });
     let genesis = spec.genesis;
     let path = match path.strip_prefix(LIMITED) {
         Some(_) if body.len() > 1 << 20 => return ("413 Request Entity Too Large", String::new()),

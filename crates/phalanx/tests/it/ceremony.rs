@@ -36,8 +36,8 @@ impl Operators {
     pub(crate) fn new(validators: usize) -> Operators {
         let free = devnet::run::ports::free(4).expect("free ports");
         let addresses: Vec<String> = free.iter().map(ToString::to_string).collect();
-        let told = format!("--p2p-addresses={}", addresses.join(","));
-        let (place, cluster) = create(&[&told, &format!("--num-validators={validators}")]);
+        let reported = format!("--p2p-addresses={}", addresses.join(","));
+        let (place, cluster) = create(&[&reported, &format!("--num-validators={validators}")]);
         for node in 0..4 {
             let directory = cluster.join(format!("node{node}"));
             let definition = lock(&directory).definition.to_json();

@@ -21,13 +21,13 @@ fn a_node_killed_at_any_message_resumes_the_ceremony() {
     // The system calls that send messages, and those that write the journal before.
     for (call, every) in [("writev", every), ("fsync", every.div_ceil(8))] {
         let reached = (1..).step_by(every).take_while(|at| is_killed(call, *at)).count();
-        tell(&format!("killed at {reached} calls of {call}"));
+        report(&format!("killed at {reached} calls of {call}"));
         assert!(reached > 1, "a DKG takes more than {every} calls of {call}");
     }
 }
 
 #[expect(clippy::print_stderr, reason = "a test says what it did, and what it left out")]
-fn tell(what: &str) {
+fn report(what: &str) {
     eprintln!("{what}");
 }
 

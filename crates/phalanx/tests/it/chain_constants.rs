@@ -5,7 +5,7 @@ use std::fs;
 use eth::{Genesis, Spec};
 use serde_json::json;
 
-use crate::beacon_node::{GENESIS_VALIDATORS_ROOT, HOODI, current_epoch, hoodi, start, start_telling};
+use crate::beacon_node::{GENESIS_VALIDATORS_ROOT, HOODI, current_epoch, hoodi, start, start_reporting};
 use crate::program::{Running, finish, json, keys, node_directory, phalanx, run, run_in, slashing};
 
 #[test]
@@ -17,7 +17,7 @@ fn a_beacon_node_with_other_constants_than_the_public_network_is_refused() {
         (earlier, "genesis_time is 1000, but the chain has 1742213400"),
         (faster, "SLOT_DURATION_MS is 6000, but the chain has 12000"),
     ] {
-        let (place, url) = (node_directory(), start_telling(spec).0);
+        let (place, url) = (node_directory(), start_reporting(spec).0);
         finish(&mut run_in(place.path(), &url)).refused(&[&url, difference]);
         assert!(!place.path().join("slashing-ledger.sqlite").exists());
 
@@ -35,7 +35,8 @@ fn a_beacon_node_with_other_constants_than_the_public_network_is_refused() {
 
 #[test]
 fn a_fallback_with_other_constants_is_named_and_the_node_runs() {
-    let (place, fallback) = (node_directory(), start_telling(Spec { slot_duration_ms: 6_000, ..hoodi() }).0);
+    let (place, fallback) =
+        (node_directory(), start_reporting(Spec { slot_duration_ms: 6_000, ..hoodi() }).0);
     let mut command = run_in(place.path(), &start(HOODI));
     let mut running = Running::start(command.args(["--fallback-beacon-node-endpoints", &fallback]));
     let named = running.wait_for("is not being used because its SLOT_DURATION_MS is 6000");

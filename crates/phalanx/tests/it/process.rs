@@ -36,7 +36,7 @@ fn metric(address: &str, name: &str) -> u64 {
 fn a_node_cannot_be_dumped_also_after_it_has_restarted_itself() {
     let (place, address) = (node_directory(), free_address());
     let mut spec = beacon_node::hoodi();
-    let (url, told) = beacon_node::start_telling(spec.clone());
+    let (url, reported) = beacon_node::start_reporting(spec.clone());
     let epoch = eth::Epoch(beacon_node::current_epoch() + 1_000);
     spec.forks.push(eth::ScheduledFork {
         epoch,
@@ -55,7 +55,7 @@ fn a_node_cannot_be_dumped_also_after_it_has_restarted_itself() {
         let of_dumpable = fs::metadata(format!("/proc/{}", running.id())).expect("it runs");
         assert_ne!((owner.uid(), owner.gid()), (of_dumpable.uid(), of_dumpable.gid()));
         assert!(metric(&address, "process_open_fds") > 3);
-        *told.lock().expect("the mock does not panic") = Some(spec.clone());
+        *reported.lock().expect("the mock does not panic") = Some(spec.clone());
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use eth::{Fork, Genesis, Preset, Spec, Version};
 use tempfile::TempDir;
 
-use crate::beacon_node::start_telling;
+use crate::beacon_node::start_reporting;
 use crate::program::{Running, finish, json, run, run_in};
 
 /// Copies a sample, because opening a ledger writes to it.
@@ -82,7 +82,7 @@ fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
         genesis_fork_version: Version([0, 0, 0, 1]),
     };
     let spec = Spec::local(Preset::Minimal, genesis, 60_000, Fork::Fulu);
-    let (url, told) = start_telling(spec.clone());
+    let (url, reported) = start_reporting(spec.clone());
     fs::remove_dir_all(path("record")).expect("it was there");
     let mut running = Running::start(&mut run_in(place.path(), &url));
     running.wait_for("Node started");
@@ -99,7 +99,7 @@ fn a_node_starts_in_a_released_directory_and_holds_to_its_chain_from_then_on() {
     let witness = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples/8878174/witness.json");
     assert_eq!(json(&path("witness.json"))["peers"], json(&witness)["peers"]);
 
-    *told.lock().expect("the mock does not panic") = Some(Spec { slot_duration_ms: 30_000, ..spec });
+    *reported.lock().expect("the mock does not panic") = Some(Spec { slot_duration_ms: 30_000, ..spec });
     let difference = "SLOT_DURATION_MS is 30000, but the chain has 60000";
     finish(&mut run_in(place.path(), &url)).refused(&[difference, "chain.json"]);
     run(["exit", "list", &lock, "--beacon-node-endpoints", &url]).refused(&[difference]);

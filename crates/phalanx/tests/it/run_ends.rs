@@ -161,13 +161,13 @@ fn a_ledger_that_was_deleted_does_not_look_new() {
 fn a_node_restarts_when_its_beacon_node_reports_another_fork_schedule() {
     let place = node_directory();
     let mut spec = beacon_node::hoodi();
-    let (url, told) = beacon_node::start_telling(spec.clone());
+    let (url, reported) = beacon_node::start_reporting(spec.clone());
     let mut running = Running::start(&mut run_in(place.path(), &url));
     running.wait_for("Node started");
     // A more distant fork would let the node wait for its turn.
     let epoch = Epoch(beacon_node::current_epoch() + 2);
     spec.forks.push(ScheduledFork { epoch, version: Version([0x80, 0, 0x09, 0x10]), fork: Fork::Gloas });
-    *told.lock().expect("the mock does not panic") = Some(spec);
+    *reported.lock().expect("the mock does not panic") = Some(spec);
     running.wait_for("reports a new fork schedule");
     running.wait_for("Node started");
     let (code, said) = running.end("TERM");

@@ -83,13 +83,13 @@ fn status_reads_the_nodes_of_earlier_releases() {
 
 #[test]
 fn no_payment_is_advised_while_the_nodes_restart_in_turns() {
-    let (place, mut told) = (node_directory(), status("0.2.0-healthy"));
+    let (place, mut reported) = (node_directory(), status("0.2.0-healthy"));
     // The chain has not begun, so the next epochs are known.
-    (told["genesis_time"], told["slot_ms"], told["slots_per_epoch"]) =
+    (reported["genesis_time"], reported["slot_ms"], reported["slots_per_epoch"]) =
         (json!(4_102_444_800_u64), json!(12_000), json!(5));
-    [1, 2].into_iter().for_each(|peer| told["peers"][peer]["is_switching"] = json!(true));
+    [1, 2].into_iter().for_each(|peer| reported["peers"][peer]["is_switching"] = json!(true));
     let directory = format!("--data-dir={}", place.path().display());
-    let said = asking(told, &["deposit", "check", &directory, "--beacon-node", &nowhere()]);
+    let said = asking(reported, &["deposit", "check", &directory, "--beacon-node", &nowhere()]);
     assert_screen("deposit-in-turns", &said.stdout);
     assert_eq!(said.code, Some(1));
 }

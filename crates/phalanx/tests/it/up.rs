@@ -127,10 +127,10 @@ fn operators_compare_a_number_before_keys_are_made() {
         .stdout(File::create(&page).expect("a file"))
         .spawn()
         .expect("it starts");
-    let told = written(&page, |text| text.contains(INSTRUCTION));
-    let invitations: Vec<&str> = told.lines().filter(|line| line.starts_with("PHALANX1")).collect();
-    assert_eq!(invitations.len(), 3, "{told}");
-    assert!(told.contains("fill every other seat and control the keys"), "{told}");
+    let reported = written(&page, |text| text.contains(INSTRUCTION));
+    let invitations: Vec<&str> = reported.lines().filter(|line| line.starts_with("PHALANX1")).collect();
+    assert_eq!(invitations.len(), 3, "{reported}");
+    assert!(reported.contains("fill every other seat and control the keys"), "{reported}");
     // As an argument, from a file, and on standard input.
     let file = machines.place.path().join("invitation");
     fs::write(&file, invitations[1]).expect("written");
@@ -157,7 +157,7 @@ fn operators_compare_a_number_before_keys_are_made() {
     nodes.extend((1..3).map(|machine| Running::start(&mut machines.up(machine, &accept))));
     // The hash of the terms confirms too, with a warning.
     let hash =
-        told.split_whitespace().skip_while(|word| *word != "--accept-terms:").nth(1).expect("the hash");
+        reported.split_whitespace().skip_while(|word| *word != "--accept-terms:").nth(1).expect("the hash");
     nodes.push(Running::start(&mut machines.up(3, &["--accept-terms", hash])));
     nodes[3].wait_for("fill every other seat and control the keys");
     machines.check(&mut nodes);
@@ -365,7 +365,7 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
     (0..4).for_each(|machine| drop(machines.back_up(machine, machines.place.path()).well()));
     let _others = [1, 2, 3].map(|machine| Running::start(&mut machines.up(machine, &[])));
     let remaining = machines.data(0).join("remaining-deposits/deposit-data.json");
-    let mut told = |beacon_node: String, flags: &[&str], end: &str| {
+    let mut reported = |beacon_node: String, flags: &[&str], end: &str| {
         machines.beacon_node = beacon_node;
         let first = Terminal::start(&machines.up(0, flags));
         let screen = first.shows(end);
@@ -374,18 +374,18 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
     };
     let (now, end) = ("make the deposits now", "do not need to do anything.");
 
-    let none = told(empty, &["--withdrawal-address", ADDRESS], end);
+    let none = reported(empty, &["--withdrawal-address", ADDRESS], end);
     assert!(
         none.contains(now) && none.contains("node0/deposit-data.json") && !none.contains("no effect"),
         "{none}"
     );
 
-    let some = told(one_missing, &[], end);
+    let some = reported(one_missing, &[], end);
     assert!(some.contains("remaining-deposits/") && !some.contains("node0/deposit-data.json"), "{some}");
     let entries = read_json(&remaining);
     assert!(entries[0]["pubkey"] == keys[2][2..] && entries.get(1).is_none(), "{entries}");
 
-    let queued = told(complete, &[], "No action needed.");
+    let queued = reported(complete, &[], "No action needed.");
     assert!(
         queued.contains("2 of 3 validators are in the deposit queue")
             && !queued.contains(now)
@@ -394,7 +394,7 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
     );
 
     let other = format!("--withdrawal-address=0x{}", "1".repeat(40));
-    let unknown = told(without_queue, &[&other], "block explorer");
+    let unknown = reported(without_queue, &[&other], "block explorer");
     assert!(!unknown.contains(now) && !unknown.contains("deposit-data"), "{unknown}");
     assert!(unknown.contains("--withdrawal-addresses has no effect"), "{unknown}");
 }

@@ -116,8 +116,8 @@ impl Journal {
             }
             EngineEvent::Over(report) => self.note(report.duty, now, spec, |seen| {
                 let miss = report.missed.map(|reason| {
-                    let tells = reason.peers_could_sign() && !report.participants.is_empty();
-                    Miss { reason, absent: tells.then(|| report.absent.clone()) }
+                    let reports = reason.peers_could_sign() && !report.participants.is_empty();
+                    Miss { reason, absent: reports.then(|| report.absent.clone()) }
                 });
                 seen.ended.push(ShortKey::of(&report.key));
                 if let Some(miss) = miss {

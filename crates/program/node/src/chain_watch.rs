@@ -56,31 +56,31 @@ impl BeaconNodes {
         // A hung beacon node does not delay the start once a main one confirms the known schedule. Anything else is decided only when
         // all have had their time, as in `watch`, or by the first main one if nothing is known.
         let names = self.main_names();
-        let is_enough = |told: &[Option<&Spec>]| match known {
+        let is_enough = |reported: &[Option<&Spec>]| match known {
             Some(known) => {
                 let mut known = known.clone();
-                let main = &told[..self.main];
+                let main = &reported[..self.main];
                 known.record_forks(&names, main);
                 let chosen = known.choose(&names, main, present(&known.spec));
                 chosen.is_some_and(|spec| known.spec.require_same(&spec, FAR_FUTURE_EPOCH).is_ok())
             }
-            None => told[0].is_some(),
+            None => reported[0].is_some(),
         };
         // The first round ends at the usual timeout, so that a hung beacon node does not hold up a start that the others can serve.
         let hurried = self.client.until(tokio::time::Instant::now());
-        let mut told = hurried.specs_until(is_enough).await;
-        let is_late = |told: &ReportedSpec| {
-            told.as_ref().is_err_and(|failure| matches!(failure.problem, beacon::Problem::TimedOut(_)))
+        let mut reported = hurried.specs_until(is_enough).await;
+        let is_late = |reported: &ReportedSpec| {
+            reported.as_ref().is_err_and(|failure| matches!(failure.problem, beacon::Problem::TimedOut(_)))
         };
-        if choose(known, &names, &answers(&told)).is_none() && told.iter().any(is_late) {
-            told = self.client.specs_until(is_enough).await;
+        if choose(known, &names, &answers(&reported)).is_none() && reported.iter().any(is_late) {
+            reported = self.client.specs_until(is_enough).await;
         }
-        let Some(mut chain) = choose(known, &names, &answers(&told)) else {
-            return Err(self.explain(known, told));
+        let Some(mut chain) = choose(known, &names, &answers(&reported)) else {
+            return Err(self.explain(known, reported));
         };
         self.client.follow(&chain.spec);
         // The running node settles the forks in each epoch, so a lost request must not hold up its start.
-        let _ = tokio::time::timeout(SETTLING_AT_START, self.settle(&mut chain, &told)).await;
+        let _ = tokio::time::timeout(SETTLING_AT_START, self.settle(&mut chain, &reported)).await;
         Ok(chain)
     }
 
@@ -93,12 +93,12 @@ impl BeaconNodes {
         names.iter().enumerate().map(distinct).collect()
     }
 
-    fn explain(&self, known: Option<&KnownChain>, mut told: Vec<ReportedSpec>) -> NoChain {
-        let has_fallbacks = told.len() > self.main;
+    fn explain(&self, known: Option<&KnownChain>, mut reported: Vec<ReportedSpec>) -> NoChain {
+        let has_fallbacks = reported.len() > self.main;
         if known.is_none() {
-            told.truncate(self.main);
+            reported.truncate(self.main);
         }
-        let failure = |(told, endpoint): (ReportedSpec, String)| match told {
+        let failure = |(reported, endpoint): (ReportedSpec, String)| match reported {
             Err(failure) => Some(failure),
             Ok(spec) => {
                 let known = known?;
@@ -106,7 +106,7 @@ impl BeaconNodes {
                 Some(EndpointFailure { endpoint, problem: beacon::Problem::OtherChain(same.err()?.into()) })
             }
         };
-        let failures = told.into_iter().zip(self.client.endpoints()).filter_map(failure).collect();
+        let failures = reported.into_iter().zip(self.client.endpoints()).filter_map(failure).collect();
         let cause = beacon::Error::Failed { request: "spec", failures };
         if cause.is_wrong_network() {
             let path = self.file.path();
@@ -124,12 +124,12 @@ impl BeaconNodes {
     /// Settles the forks that all main beacon nodes have finalized. The client does not use a beacon node whose forks differ, so
     /// that node reports no finalized epoch. Therefore nothing is settled while the main beacon nodes disagree, or while one of
     /// them is unreachable and might disagree. Returns the latest epoch that any of them has finalized.
-    async fn settle(&self, chain: &mut KnownChain, told: &[ReportedSpec]) -> Option<Epoch> {
-        if told[..self.main].iter().any(Result::is_err) {
+    async fn settle(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
+        if reported[..self.main].iter().any(Result::is_err) {
             return None;
         }
         let is_admitted =
-            |position: &usize| told[*position].as_ref().is_ok_and(|spec| chain.admit(spec).is_ok());
+            |position: &usize| reported[*position].as_ref().is_ok_and(|spec| chain.admit(spec).is_ok());
         let asked =
             (0..self.main).filter(is_admitted).map(|position| self.client.finalized_epoch_at(position));
         let answers = join_all(asked).await;
@@ -157,13 +157,13 @@ impl BeaconNodes {
         let names = self.main_names();
         loop {
             ticks.tick().await;
-            let told = self.client.specs().await;
+            let announced = self.client.specs().await;
             let epoch = present(&chain.spec);
             if chain.spec.fork_at(epoch) != chain.spec.fork_at(settled_in) {
                 self.client.recheck_idle_spares();
             }
             // A restart is due exactly when a start would choose another schedule.
-            let main = answers(&told[..self.main]);
+            let main = answers(&announced[..self.main]);
             if chain.record_forks(&names, &main) {
                 self.store(chain.clone()).await;
             }
@@ -177,7 +177,11 @@ impl BeaconNodes {
                 if changed == ANSWERS {
                     // The next start may not wait for this schedule if a main one confirms the old one. Otherwise it waits for all, and
                     // one that is away now keeps its say.
-                    if main.iter().flatten().any(|told| chain.spec.require_same(told, epoch).is_ok()) {
+                    if main
+                        .iter()
+                        .flatten()
+                        .any(|announced| chain.spec.require_same(announced, epoch).is_ok())
+                    {
                         self.store(KnownChain { spec, ..chain.clone() }).await;
                     }
                     wait_for_turn(reported.clone()).await;
@@ -186,18 +190,18 @@ impl BeaconNodes {
                 continue;
             }
             changed = 0;
-            let found = self.find_dissent(&chain, &told, &mut dissent);
+            let found = self.find_dissent(&chain, &announced, &mut dissent);
             status.update(|state| state.fork_dissent = found);
             if std::mem::replace(&mut settled_in, epoch) != epoch {
-                let finalized = self.settle_and_store(&mut chain, &told).await;
+                let finalized = self.settle_and_store(&mut chain, &announced).await;
                 status.update(|state| state.finality = finalized.map(|finalized| (epoch, finalized)));
             }
         }
     }
 
-    async fn settle_and_store(&self, chain: &mut KnownChain, told: &[ReportedSpec]) -> Option<Epoch> {
+    async fn settle_and_store(&self, chain: &mut KnownChain, reported: &[ReportedSpec]) -> Option<Epoch> {
         let before = chain.settled;
-        let finalized = self.settle(chain, told).await;
+        let finalized = self.settle(chain, reported).await;
         if chain.settled != before {
             self.store(chain.clone()).await;
         }
@@ -205,7 +209,7 @@ impl BeaconNodes {
     }
 
     async fn store(&self, chain: KnownChain) {
-        if let Err(error) = self.keeper.tell(Request::StoreChain(chain_file::to_json(&chain))).await {
+        if let Err(error) = self.keeper.notify(Request::StoreChain(chain_file::to_json(&chain))).await {
             chain_file::warn_of_disk(&error);
         }
     }
@@ -215,14 +219,14 @@ impl BeaconNodes {
     fn find_dissent(
         &self,
         chain: &KnownChain,
-        told: &[ReportedSpec],
+        reported: &[ReportedSpec],
         dissent: &mut BTreeMap<usize, Difference>,
     ) -> Option<ForkDissent> {
         let endpoints = self.client.endpoints();
         let before = dissent.clone();
         let mut agreeing = Vec::new();
-        for (position, told) in told.iter().enumerate() {
-            let Ok(spec) = told else { continue };
+        for (position, reported) in reported.iter().enumerate() {
+            let Ok(spec) = reported else { continue };
             match chain.spec.require_same(spec, FAR_FUTURE_EPOCH) {
                 // A beacon node of another chain is a trouble of its own.
                 Err(difference) if chain.admit(spec).is_ok() => _ = dissent.insert(position, difference),
@@ -254,8 +258,8 @@ impl BeaconNodes {
 }
 
 /// The chain to follow, if the answers of the main beacon nodes with these names, and then of the others, yield one.
-fn choose(known: Option<&KnownChain>, names: &[String], told: &[Option<&Spec>]) -> Option<KnownChain> {
-    let main = &told[..names.len()];
+fn choose(known: Option<&KnownChain>, names: &[String], reported: &[Option<&Spec>]) -> Option<KnownChain> {
+    let main = &reported[..names.len()];
     let first = || Some(KnownChain::new((*main.iter().flatten().next()?).clone(), Epoch(0)));
     let mut known = known.cloned().or_else(first)?;
     let epoch = present(&known.spec);
@@ -264,12 +268,13 @@ fn choose(known: Option<&KnownChain>, names: &[String], told: &[Option<&Spec>]) 
         return Some(KnownChain { spec, ..known });
     }
     // A fallback or an outdated beacon node that agrees with what is known lets the node start with that.
-    let agrees = |told: &Spec| known.admit(told).is_ok() && known.spec.require_same(told, epoch).is_ok();
-    if told.iter().copied().flatten().any(agrees) { Some(known) } else { None }
+    let agrees =
+        |reported: &Spec| known.admit(reported).is_ok() && known.spec.require_same(reported, epoch).is_ok();
+    if reported.iter().copied().flatten().any(agrees) { Some(known) } else { None }
 }
 
-fn answers(told: &[ReportedSpec]) -> Vec<Option<&Spec>> {
-    told.iter().map(|told| told.as_ref().ok()).collect()
+fn answers(reported: &[ReportedSpec]) -> Vec<Option<&Spec>> {
+    reported.iter().map(|reported| reported.as_ref().ok()).collect()
 }
 
 fn present(spec: &Spec) -> Epoch {

@@ -20,7 +20,7 @@ use earnings::{
 use eth::{Epoch, Slot};
 pub(crate) use fee_check::FeeCheck;
 use qbft::PeerIndex;
-use query::{RewardsQuery, SyncCommittee, Untold};
+use query::{RewardsQuery, SyncCommittee, Unreported};
 use store::cluster_files::Membership;
 use store::names;
 
@@ -247,20 +247,21 @@ impl Collector {
         payments.epoch = epoch;
         payments.proposers = payments.proposers.take().or(seen.proposers(epoch));
         let mut query = RewardsQuery { source: &source, pace: &mut self.pace, spec, head };
-        let (is_complete, untold) = match query.complete(&mut payments, validators, &mut self.committee).await
-        {
-            Ok(rejection) => {
-                journal.note_empty_slots(epoch, payments.empty_slots(spec), spec);
-                let operators = (self.names)().len();
-                let accounts = Accounts::of(&payments, &seen, validators, operators, self.threshold, spec);
-                let is_complete = accounts.is_complete();
-                if is_complete || !is_inherited {
-                    self.on_disk(move |file| file.store(&accounts)).await?;
+        let (is_complete, unreported) =
+            match query.complete(&mut payments, validators, &mut self.committee).await {
+                Ok(rejection) => {
+                    journal.note_empty_slots(epoch, payments.empty_slots(spec), spec);
+                    let operators = (self.names)().len();
+                    let accounts =
+                        Accounts::of(&payments, &seen, validators, operators, self.threshold, spec);
+                    let is_complete = accounts.is_complete();
+                    if is_complete || !is_inherited {
+                        self.on_disk(move |file| file.store(&accounts)).await?;
+                    }
+                    (is_complete, rejection)
                 }
-                (is_complete, rejection)
-            }
-            Err(untold) => (false, Some(untold)),
-        };
+                Err(unreported) => (false, Some(unreported)),
+            };
         // A node that was stopped has not seen these blocks published.
         let own = payments.blocks.iter().filter(|(_, block)| validators.contains_key(&block.proposer));
         self.chain.state.unchecked_blocks.lock().extend(own.map(|(slot, block)| (*slot, block.root)));
@@ -272,15 +273,16 @@ impl Collector {
             let not_before = Slot(self.chain.current_slot().0 + spec.slots_per_epoch / 4);
             self.unfinished
                 .insert(epoch, Unfinished { payments, tries: tries + 1, not_before, is_inherited });
-            self.explain(epoch, untold, is_latest && tries + 1 == TRIES);
+            self.explain(epoch, unreported, is_latest && tries + 1 == TRIES);
         }
         Ok(true)
     }
 
     /// Says why an epoch is a gap. The log is told once, until an epoch is complete again.
-    fn explain(&mut self, epoch: Epoch, untold: Option<Untold>, is_notable: bool) {
-        let error =
-            untold.map_or("the response is missing some validators".to_owned(), |untold| untold.to_string());
+    fn explain(&mut self, epoch: Epoch, unreported: Option<Unreported>, is_notable: bool) {
+        let error = unreported.map_or("the response is missing some validators".to_owned(), |unreported| {
+            unreported.to_string()
+        });
         tracing::debug!(topic = "tracker", %epoch, error, "Beacon node returned incomplete rewards");
         let note = format!(
             "Epoch {epoch} is missing because the beacon node did not return all rewards ({error}). If this persists, update the \

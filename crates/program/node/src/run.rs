@@ -114,7 +114,7 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
             Err(error) => Ended::Failed(Failure::of(&error)),
         };
         log_refused_calls();
-        Ok(keeper.tell(Request::End(ended)).await?)
+        Ok(keeper.notify(Request::End(ended)).await?)
     })
 }
 

@@ -68,7 +68,7 @@ pub(crate) async fn start_and_run(
     let membership = Membership::load(&config.membership())?;
     log_cluster(&membership);
     let preloaded = PreloadedFiles(Some((Arc::clone(&membership.lock), membership.key.clone())));
-    keeper.tell(Request::Prepare(preloaded)).await?;
+    keeper.notify(Request::Prepare(preloaded)).await?;
     let mut setup = Setup::prepare(&config, membership, false, &shutdown).await?;
     // Not earlier: a second process, which finds the ports in use, must not remove the mapping of the node that runs.
     let mapping = map_port(&config);
@@ -90,7 +90,7 @@ pub(crate) async fn start_and_run(
     let file = ChainFile::of(&config.data);
     let known = file.known(membership.lock.definition.fork_version)?;
     let client = Client::new(settings::client(&config, membership, known.clone()), &mut registry)?;
-    keeper.tell(Request::Prepared).await?;
+    keeper.notify(Request::Prepared).await?;
     let beacon_nodes =
         BeaconNodes { client, main: config.beacon_node_endpoints.len(), file, keeper: keeper.clone() };
 
@@ -104,7 +104,7 @@ pub(crate) async fn start_and_run(
     let mut unused_since = None;
     if let Some(first_start) = setup.first_start.take() {
         if first_start.is_far(&known.spec) {
-            keeper.tell(Request::DecryptAhead).await?;
+            keeper.notify(Request::DecryptAhead).await?;
         }
         setup.monitoring.show_begin(first_start.time(&known.spec));
         first_start.wait(&known.spec, &shutdown).await;
@@ -125,7 +125,7 @@ pub(crate) async fn start_and_run(
         tracing::info!(topic = "app", %url, "Dashboard available");
     }
     node.carrier().follow(mapping.watch()).await;
-    keeper.tell(Request::Prepared).await?;
+    keeper.notify(Request::Prepared).await?;
     drop(stops_at_once);
     node.run(shutdown, &restart).await?;
     tracing::info!(topic = "app", "Node stopped");

@@ -116,7 +116,7 @@ impl Line {
             Input::Connected(peer) => Line::Connected(peer.0),
             Input::Disconnected(peer) => Line::Disconnected(peer.0),
             Input::PeerInfo { peer, reads_plural_contributions } => {
-                Line::PeerTold { peer: peer.0, plural: *reads_plural_contributions }
+                Line::PeerReported { peer: peer.0, plural: *reads_plural_contributions }
             }
             Input::Consulted { duty, value, refused } => Line::Consulted {
                 duty: duty_name(*duty),
@@ -314,7 +314,7 @@ impl Line {
             }
             Line::Connected(peer) => Input::Connected(PeerIndex(peer)),
             Line::Disconnected(peer) => Input::Disconnected(PeerIndex(peer)),
-            Line::PeerTold { peer, plural } => {
+            Line::PeerReported { peer, plural } => {
                 Input::PeerInfo { peer: PeerIndex(peer), reads_plural_contributions: plural }
             }
             Line::Ask { request, question } => Input::Ask { request: RequestId(request), question },

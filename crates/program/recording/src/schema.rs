@@ -267,7 +267,8 @@ pub(crate) enum Line {
     },
     Connected(u8),
     Disconnected(u8),
-    PeerTold {
+    #[serde(rename = "peer_told")]
+    PeerReported {
         peer: u8,
         plural: bool,
     },

@@ -373,7 +373,7 @@ impl Writer {
             Line::FeeRecipients(_) => drop(self.context.insert("fees".to_owned(), packed()?)),
             Line::TakesBuilders(_) => drop(self.context.insert("takes builders".to_owned(), packed()?)),
             Line::Builders(_) => drop(self.context.insert("builders".to_owned(), packed()?)),
-            Line::PeerTold { peer, .. } => drop(self.context.insert(format!("told {peer}"), packed()?)),
+            Line::PeerReported { peer, .. } => drop(self.context.insert(format!("told {peer}"), packed()?)),
             _ => {}
         }
         Ok(())

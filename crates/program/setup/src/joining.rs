@@ -107,7 +107,7 @@ pub enum Progress {
 /// The operator at the terminal, or a test in that role.
 pub trait Operator: Send {
     /// Shows progress.
-    fn tell(&mut self, progress: Progress);
+    fn show(&mut self, progress: Progress);
 
     /// Why this machine cannot run a node on the cluster's chain, if it cannot. An invited node asks before it takes its place.
     fn objection(&self, network: &Network) -> Option<String>;

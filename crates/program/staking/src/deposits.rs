@@ -59,7 +59,7 @@ impl ClusterView {
             (None, _) => NodeState::Absent,
             (Some(hash), _) if hash != lock.lock_hash => NodeState::OtherLock,
             _ if self.has_failed(position) => NodeState::Unable,
-            (_, None) => NodeState::Untold,
+            (_, None) => NodeState::Unreported,
             (_, Some(false)) => NodeState::Unable,
             (_, Some(true)) => NodeState::Able,
         };
@@ -86,10 +86,10 @@ impl ClusterView {
 
     /// The operators whose nodes report that they have no backup of their key shares of this lock (`Some(false)`), or tell nothing of one
     /// (`None`).
-    pub fn with_backup(&self, lock: &Lock, told: Option<bool>) -> Vec<OperatorName> {
+    pub fn with_backup(&self, lock: &Lock, reported: Option<bool>) -> Vec<OperatorName> {
         let fits = |(_, peer): &(usize, &Peer)| {
             let has_backup = if peer.lock_hash == Some(lock.lock_hash) { peer.has_backup } else { None };
-            has_backup == told
+            has_backup == reported
         };
         self.peers.iter().enumerate().filter(fits).map(|(position, _)| OperatorName::at(position)).collect()
     }

@@ -107,7 +107,9 @@ impl Alerts {
             warn_unless_stored,
         )));
         tokio::spawn(
-            shutdown.clone().run_until_cancelled_owned(alerts.clone().tell(outboxes, delivered, memory)),
+            shutdown
+                .clone()
+                .run_until_cancelled_owned(alerts.clone().send_alert(outboxes, delivered, memory)),
         );
         alerts
     }
@@ -122,7 +124,7 @@ impl Alerts {
         let _ = self.0.node.set(monitor);
     }
 
-    async fn tell(
+    async fn send_alert(
         self,
         outboxes: Vec<Arc<Outbox>>,
         delivered: Arc<AtomicU64>,

@@ -143,21 +143,22 @@ async fn events(State(monitor): State<Monitor>) -> Response {
         )
             .into_response();
     };
-    let events = futures::stream::unfold((monitor, None, follower), |(monitor, told, follower)| async move {
-        loop {
-            tokio::time::sleep(BETWEEN_EVENTS).await;
-            let now = monitor.clock.now();
-            let count = monitor.observed().history.changes();
-            let verdict = diagnose(&monitor.facts());
-            let state = Some((count, verdict.title, monitor.spec.slot_at_ns(now.0)));
-            if state != told {
-                return Some((
-                    Ok::<_, Infallible>(Event::default().event("change").data(count.to_string())),
-                    (monitor, state, follower),
-                ));
+    let events =
+        futures::stream::unfold((monitor, None, follower), |(monitor, reported, follower)| async move {
+            loop {
+                tokio::time::sleep(BETWEEN_EVENTS).await;
+                let now = monitor.clock.now();
+                let count = monitor.observed().history.changes();
+                let verdict = diagnose(&monitor.facts());
+                let state = Some((count, verdict.title, monitor.spec.slot_at_ns(now.0)));
+                if state != reported {
+                    return Some((
+                        Ok::<_, Infallible>(Event::default().event("change").data(count.to_string())),
+                        (monitor, state, follower),
+                    ));
+                }
             }
-        }
-    });
+        });
     Sse::new(events).keep_alive(KeepAlive::default()).into_response()
 }
 

@@ -28,7 +28,7 @@ const OWN_SELECTION_MISSING: &str = "This selection proof was not signed. The no
     remote signer did not respond: check the log. If you also use an external validator client, enable its distributed mode.";
 
 /// Rounds whose timeout or skipping is logged as information. Later ones are only logged for debugging.
-const TOLD_ROUNDS: u64 = 4;
+const INFO_ROUNDS: u64 = 4;
 
 /// Logs a notice. If the leader of a round is not connected, the timeout is expected and not logged as information.
 pub fn log(
@@ -42,7 +42,7 @@ pub fn log(
     };
     // Without a quorum each duty continues for an epoch with a round each second: the first rounds are enough.
     let is_new = |round: &Round, leader: Option<PeerIndex>| {
-        round.number() <= TOLD_ROUNDS && leader.is_none_or(&is_connected)
+        round.number() <= INFO_ROUNDS && leader.is_none_or(&is_connected)
     };
     match event {
         EngineEvent::LedgerBehind { .. }

@@ -132,7 +132,7 @@ pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, Explana
     };
     // When debugging, repeated lines matter too.
     let level = options.level.trim_end_matches(MISSED_DUTIES).to_ascii_lowercase();
-    let tells_all = ["debug", "trace"].contains(&level.as_str());
+    let reports_all = ["debug", "trace"].contains(&level.as_str());
     let lines = |writer: Arc<Output>, ansi: bool| -> Box<dyn Layer<Registered> + Send + Sync> {
         let lines = layer::layer().with_writer(writer);
         let lines: Box<dyn Layer<Registered> + Send + Sync> = match options.format {
@@ -140,7 +140,7 @@ pub fn start(options: &Options, file: Option<&Path>) -> Result<Counters, Explana
             Format::Logfmt => Box::new(lines.event_format(Logfmt)),
             Format::Json => Box::new(lines.json().flatten_event(true)),
         };
-        let repeats = if tells_all { None } else { Some(Repeats::default()) };
+        let repeats = if reports_all { None } else { Some(Repeats::default()) };
         Box::new(lines.with_filter(repeats))
     };
     let stderr = output("standard error", std::io::stderr(), &counters)?;

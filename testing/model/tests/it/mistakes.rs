@@ -45,7 +45,7 @@ fn a_proposal_of_another_than_the_highest_prepared_value_breaks_agreement_in_the
 
 #[test]
 fn a_round_change_that_hides_what_was_prepared_breaks_agreement() {
-    assert_eq!(broken(two_rounds(1), Mistake::PreparedUntold).0, Property::Agreement);
+    assert_eq!(broken(two_rounds(1), Mistake::PreparedUnreported).0, Property::Agreement);
 }
 
 #[test]

@@ -95,7 +95,7 @@ pub struct LyingOperator {
     /// It lies once in so many times.
     pub chance: u64,
     /// How often it has lied.
-    pub told: u64,
+    pub lies_told: u64,
     /// Its key for the ceremony, to sign changed messages.
     key: Option<SecretKey>,
 }
@@ -103,7 +103,7 @@ pub struct LyingOperator {
 impl LyingOperator {
     pub(super) fn draw(random: &mut Random, kinds: &[CeremonyLie]) -> LyingOperator {
         let lies = (0..=random.below(2)).map(|_| kinds[random.below(kinds.len())]).collect();
-        LyingOperator { lies, chance: [1, 2, 8][random.below(3)], told: 0, key: None }
+        LyingOperator { lies, chance: [1, 2, 8][random.below(3)], lies_told: 0, key: None }
     }
 
     /// Takes the key for the ceremony from its node's seed.
@@ -127,14 +127,14 @@ impl LyingOperator {
                 let message = if other == *message { message } else { Arc::new(sign(other, key)) };
                 vec![Output::Pedersen { to, message }]
             }
-            (output, _) => tell(lie, output, random),
+            (output, _) => lie_to(lie, output, random),
         };
-        self.told += u64::from(said != [truth]);
+        self.lies_told += u64::from(said != [truth]);
         said
     }
 }
 
-fn tell(lie: CeremonyLie, output: Output, random: &mut Random) -> Vec<Output> {
+fn lie_to(lie: CeremonyLie, output: Output, random: &mut Random) -> Vec<Output> {
     let byte = random.below(32);
     vec![match (lie, output) {
         (CeremonyLie::Silence, output) if is_for_a_peer(&output) => return Vec::new(),

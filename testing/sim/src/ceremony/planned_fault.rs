@@ -48,9 +48,9 @@ impl PlannedFault {
     }
 
     pub(super) fn is_due(&self, simulation: &Simulation, peer: PeerIndex) -> bool {
-        let told =
+        let reported =
             simulation.nodes.iter().find(|node| node.plan.me() == peer).map_or(0, |node| node.journal.len());
-        self.who == peer && told >= self.moment
+        self.who == peer && reported >= self.moment
     }
 
     /// How many outputs it still carries out, if it is killed.

@@ -27,7 +27,7 @@ pub(super) struct World {
     /// The same, until all nodes reconnect.
     pub(super) cut_for_now: BTreeSet<(PeerIndex, PeerIndex)>,
     /// The operators that have told the others that they failed.
-    has_told: BTreeSet<PeerIndex>,
+    has_reported: BTreeSet<PeerIndex>,
     disturbances: u64,
     hash: [u8; 32],
     lines: Vec<String>,
@@ -49,7 +49,7 @@ impl World {
             planned_fault: None,
             cut: BTreeSet::new(),
             cut_for_now: BTreeSet::new(),
-            has_told: BTreeSet::new(),
+            has_reported: BTreeSet::new(),
             disturbances: 0,
             hash: [0; 32],
             lines: Vec::new(),
@@ -126,7 +126,7 @@ impl World {
             self.note(&format!("{to} breaks off: {due:?}"));
             self.inject(due);
         }
-        self.tell_ends();
+        self.report_failures();
         if let Some(cluster) = &mut self.cluster {
             cluster.watch(&mut self.simulation, &self.liars, &mut self.random);
         }
@@ -147,17 +147,17 @@ impl World {
     }
 
     /// A node that has failed tells all others, as the host does.
-    fn tell_ends(&mut self) {
+    fn report_failures(&mut self) {
         for node in &self.simulation.nodes {
             let me = node.plan.me();
-            let Some(failure) = node.failure.as_ref().filter(|_| !self.has_told.contains(&me)) else {
+            let Some(failure) = node.failure.as_ref().filter(|_| !self.has_reported.contains(&me)) else {
                 continue;
             };
-            self.has_told.insert(me);
+            self.has_reported.insert(me);
             let why = failure.cause.to_string();
             let others = self.simulation.nodes.iter().map(|node| node.plan.me()).filter(|peer| *peer != me);
-            let told = others.map(|peer| (peer, Input::GaveUp { peer: me, why: why.clone() }));
-            self.simulation.in_flight.extend(told);
+            let reported = others.map(|peer| (peer, Input::GaveUp { peer: me, why: why.clone() }));
+            self.simulation.in_flight.extend(reported);
         }
     }
 
@@ -165,7 +165,7 @@ impl World {
     pub(super) fn start_over(&mut self) {
         self.note("all start over");
         self.simulation.start_over(1);
-        self.has_told.clear();
+        self.has_reported.clear();
         self.planned_fault = None;
         for (peer, liar) in &mut self.liars {
             liar.learn(&self.simulation.node(*peer).seed);
@@ -216,7 +216,7 @@ impl World {
     }
 
     pub(super) fn outcome(self, purpose: Purpose, end: End, broken: Option<(Invariant, String)>) -> Outcome {
-        let lies = self.liars.values().map(|liar| liar.told).sum();
+        let lies = self.liars.values().map(|liar| liar.lies_told).sum();
         let World { disturbances, hash, lines, .. } = self;
         Outcome { purpose, end, broken, disturbances, lies, hash, lines }
     }

@@ -59,7 +59,7 @@ pub(super) struct Liar<'a> {
 
 impl Liar<'_> {
     /// An answer for each of so many nodes.
-    pub(super) fn tell(&mut self, lie: Lie, nodes: usize) -> Vec<Vec<SignedMessage>> {
+    pub(super) fn lie_to(&mut self, lie: Lie, nodes: usize) -> Vec<Vec<SignedMessage>> {
         match lie {
             Lie::Suggests | Lie::ApprovesAll => vec![self.answer(lie); nodes],
             _ => (0..nodes)

@@ -247,7 +247,7 @@ impl World<'_> {
         self.note(format!("liar {me}: {lie:?}"));
         let World { cluster, now, overheard, topics, checker, random, nodes, in_flight, .. } = self;
         let answers =
-            Liar { me, cluster, now: *now, overheard, topics, checker, random }.tell(lie, nodes.len());
+            Liar { me, cluster, now: *now, overheard, topics, checker, random }.lie_to(lie, nodes.len());
         in_flight.extend(nodes.keys().copied().zip(answers).filter(|(_, answer)| !answer.is_empty()));
     }
 

@@ -140,7 +140,7 @@ impl World {
     /// What each operator's node tells the one on this machine.
     pub(super) fn operators(&self, at: usize) -> BTreeMap<PeerIndex, Operator> {
         let own = &self.machines[at];
-        let told = |operator: usize| {
+        let reported = |operator: usize| {
             let attested_in =
                 own.process.as_ref().and_then(|process| process.attested.get(&operator).copied());
             match self.visible_machine(own, operator) {
@@ -172,7 +172,7 @@ impl World {
                 },
             }
         };
-        self.locks[own.disk.lock].positions().map(|(peer, operator)| (peer, told(operator))).collect()
+        self.locks[own.disk.lock].positions().map(|(peer, operator)| (peer, reported(operator))).collect()
     }
 
     fn carry_out(&mut self, at: usize, action: Action) {

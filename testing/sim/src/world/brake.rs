@@ -15,9 +15,9 @@ pub struct BrakeState {
     /// What its disk has.
     pub stored: BrakeRecord,
     /// Whether its present engine was told of a slashing.
-    is_told: bool,
+    is_notified: bool,
     /// Whether any of its engines was.
-    was_told: bool,
+    was_notified: bool,
 }
 
 /// The only validator that beacon nodes of worlds report as slashed.
@@ -28,7 +28,7 @@ fn reported() -> BTreeSet<ValidatorIndex> {
 impl World {
     /// Gives a new engine the brake of its disk.
     pub(super) fn read_brake(&mut self, node: usize) {
-        self.nodes[node].brake.is_told = false;
+        self.nodes[node].brake.is_notified = false;
         let stored = self.nodes[node].brake.stored.clone();
         if stored != BrakeRecord::default() {
             self.step(node, Input::Brake(stored));
@@ -37,11 +37,11 @@ impl World {
 
     /// Tells the engine what its beacon node says of slashings, if that has changed. Paired worlds go without, since the old rules have no
     /// brake.
-    pub(super) fn tell_slashings(&mut self, node: usize) {
+    pub(super) fn report_slashings(&mut self, node: usize) {
         let it = &mut self.nodes[node];
         let is_slashed = it.beacon.reports_slashing && self.settings.paired.is_none();
-        if it.engine.is_some() && std::mem::replace(&mut it.brake.is_told, is_slashed) != is_slashed {
-            it.brake.was_told = true;
+        if it.engine.is_some() && std::mem::replace(&mut it.brake.is_notified, is_slashed) != is_slashed {
+            it.brake.was_notified = true;
             self.step(node, Input::Slashed(if is_slashed { reported() } else { BTreeSet::new() }));
         }
     }
@@ -65,7 +65,7 @@ impl World {
     }
 
     pub(crate) fn knows_of_a_slashing(&self) -> bool {
-        self.nodes.iter().any(|node| node.brake.was_told)
+        self.nodes.iter().any(|node| node.brake.was_notified)
     }
 
     /// The node's operator acknowledges the slashing.

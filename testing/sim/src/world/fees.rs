@@ -60,11 +60,11 @@ impl World {
 
     /// A beacon node pays a new recipient from the first, second or third epoch after the change on, so some pay the former one for
     /// as long as that is allowed. One that pays a stranger goes on doing so.
-    pub(crate) fn tell_beacon_the_recipient(&mut self, node: usize) {
+    pub(crate) fn send_recipient_to_beacon(&mut self, node: usize) {
         let epoch = self.spec.epoch_of(self.slot());
         let it = &mut self.nodes[node];
         let delay = node as u64 % (GRACE_EPOCHS + 1);
-        let Some((told, _)) = self.fee_changes.iter().rfind(|(_, changed)| changed.0 + delay < epoch.0)
+        let Some((reported, _)) = self.fee_changes.iter().rfind(|(_, changed)| changed.0 + delay < epoch.0)
         else {
             return;
         };
@@ -72,7 +72,7 @@ impl World {
         let is_ours = |paid| paid == first || self.fee_changes.iter().any(|(address, _)| *address == paid);
         it.beacons_mut()
             .filter(|beacon| is_ours(beacon.fee_recipient))
-            .for_each(|beacon| beacon.fee_recipient = *told);
+            .for_each(|beacon| beacon.fee_recipient = *reported);
     }
 
     /// Whether the node may sign that the proposer of the slot is paid at that address.

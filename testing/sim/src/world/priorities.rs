@@ -25,11 +25,11 @@ impl World {
         let all: Vec<PeerPriorities> = peers.iter().map(of_peer).collect();
         let topics =
             priority::score(&all, qbft::quorum(self.settings.nodes), |topic| hash(&[topic.as_bytes()]));
-        let told = all
+        let reported = all
             .into_iter()
             .map(|preferences| SignedPriorities { preferences, signature: Vec::new() })
             .collect();
-        let common = CommonPriorities { reports: told, topics: topics.expect("each peer is there once") };
+        let common = CommonPriorities { reports: reported, topics: topics.expect("each peer is there once") };
         let after_ms = match peers.len() == self.settings.nodes {
             true => 2 * self.settings.delay_ms.1,
             false => timeout_ns / 1_000_000,

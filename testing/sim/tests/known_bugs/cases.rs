@@ -20,10 +20,10 @@ pub(crate) enum Finding {
     /// An invariant of the simulator breaks.
     Broken(Invariant),
     /// The test's own assertion fails, with this message.
-    Told(&'static str),
+    Panics(&'static str),
 }
 
-use Finding::{Broken, Told};
+use Finding::{Broken, Panics};
 
 /// Every bug.
 pub(crate) fn cases() -> Vec<Case> {
@@ -41,7 +41,7 @@ fn of_qbft() -> Vec<Case> {
         of(
             "qbft::ZeroIsAValue",
             test(leaders::a_proposal_of_no_value_costs_one_round),
-            Told("it does not double the round"),
+            Panics("it does not double the round"),
         ),
         of(
             "qbft::FirstCommitNamesTheValue",
@@ -51,7 +51,7 @@ fn of_qbft() -> Vec<Case> {
         of(
             "qbft::CommitsCountAcrossRounds",
             test(votes::commits_of_different_rounds_decide_nothing),
-            Told("three COMMITs of three rounds are no quorum"),
+            Panics("three COMMITs of three rounds are no quorum"),
         ),
         of(
             "qbft::DuplicatesCount",
@@ -66,37 +66,37 @@ fn of_qbft() -> Vec<Case> {
         of(
             "qbft::RefusalWaivesJustification",
             test(leaders::a_refusal_waives_no_justification_of_the_next_round),
-            Told("without a quorum of ROUND_CHANGEs it is no proposal"),
+            Panics("without a quorum of ROUND_CHANGEs it is no proposal"),
         ),
         of(
             "qbft::RoundChangesMustAgree",
             test(votes::a_leader_proposes_upon_any_quorum_of_round_changes),
-            Told("one of the three has prepared, two have not"),
+            Panics("one of the three has prepared, two have not"),
         ),
         of(
             "qbft::CommitsBeforeTheProposalAreDropped",
             test(votes::a_node_without_the_proposal_decides_with_the_others),
-            Told("the others' COMMITs are enough"),
+            Panics("the others' COMMITs are enough"),
         ),
         of(
             "qbft::DecidedIsSilent",
             test(rounds::a_node_that_was_away_receives_the_decision),
-            Told("node 3 decides in round 1"),
+            Panics("node 3 decides in round 1"),
         ),
         of(
             "qbft::MessagesBeforeTheStartAreDropped",
             test(rounds::messages_from_before_the_start_count),
-            Told("decides in round 1"),
+            Panics("decides in round 1"),
         ),
         of(
             "qbft::RoundsBeginWithTheNode",
             test(rounds::nodes_that_begin_at_different_times_change_rounds_together),
-            Told("decides in round 2"),
+            Panics("decides in round 2"),
         ),
         of(
             "qbft::TimerBeatsMessage",
             test(rounds::a_received_message_comes_before_an_expired_timer),
-            Told("the proposal was here before the timer was looked at"),
+            Panics("the proposal was here before the timer was looked at"),
         ),
         of(
             "qbft::TwoFPlusOneIsAQuorum",
@@ -117,17 +117,17 @@ fn of_slashing() -> Vec<Case> {
         of(
             "slashing::OnlyTheSameTargetIsCompared",
             test(ledgers::a_vote_after_a_fork_must_not_surround_an_earlier_one),
-            Told("the vote from 0 to 3 surrounds the one from 1 to 2"),
+            Panics("the vote from 0 to 3 surrounds the one from 1 to 2"),
         ),
         of(
             "slashing::RepeatedSignaturesAreRefused",
             test(ledgers::a_restarted_node_signs_the_same_again),
-            Told("what was permitted once is permitted again"),
+            Panics("what was permitted once is permitted again"),
         ),
         of(
             "slashing::SecondRegistrationDropsTheHistory",
             test(ledgers::a_validator_that_is_registered_again_keeps_its_history),
-            Told("it has voted for that target before"),
+            Panics("it has voted for that target before"),
         ),
     ]
 }
@@ -139,13 +139,13 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::OwnValueIsLostWithARefusal",
             test(leaders::a_node_that_refused_a_value_still_proposes_its_own),
-            Told("the next leader has a value"),
+            Panics("the next leader has a value"),
         ),
         of("duty::SharesAreNotBoundToTheirPeer", test(partials::a_peer_cannot_sign_for_another), missed),
         of(
             "duty::OneBadPartialDropsTheSet",
             test(partials::one_invalid_partial_never_drops_the_others),
-            Told("of three partials two were good"),
+            Panics("of three partials two were good"),
         ),
         of(
             "duty::AggregatesHaveNoCommittee",
@@ -165,7 +165,7 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::RequestsForNothingAreHeld",
             test(clients::a_request_without_a_duty_is_refused_at_once),
-            Told("the client does not wait"),
+            Panics("the client does not wait"),
         ),
         of(
             "duty::DutiesAreResolvedOnce",
@@ -200,7 +200,7 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::BlocksWaitForTheOwnClient",
             test(clients::a_node_without_its_client_still_proposes),
-            Told("the peers' RANDAO reveals are enough"),
+            Panics("the peers' RANDAO reveals are enough"),
         ),
         of("duty::PartialsAreSentOnce", test(partials::reveals_lost_in_a_partition_are_sent_again), missed),
         of(
@@ -216,7 +216,7 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::SecondRoundOfABlockIsShort",
             test(rounds::the_second_round_of_a_block_is_long_enough_for_slow_networks),
-            Told("the second leader's block is in time"),
+            Panics("the second leader's block is in time"),
         ),
         of(
             "duty::QuestionsStayDue",
@@ -226,12 +226,12 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::VotesSayNothingOfPayloads",
             test(payloads::a_vote_for_an_older_block_tells_of_its_payload),
-            Told("the block before has its payload"),
+            Panics("the block before has its payload"),
         ),
         of(
             "duty::PayloadsComeBeforeTheirVotes",
             test(payloads::no_vote_says_that_the_payload_of_its_own_slot_was_there),
-            Told("the network rejects such a vote"),
+            Panics("the network rejects such a vote"),
         ),
         of(
             "duty::TheFirstPayloadsGetNoVotes",
@@ -246,7 +246,7 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::PreferencesAreSignedOnce",
             test(payloads::preferences_are_signed_anew_after_a_reorganisation),
-            Told("builders ignore those for the old block"),
+            Panics("builders ignore those for the old block"),
         ),
         of(
             "duty::PreferencesBeginWithTheFork",
@@ -261,12 +261,12 @@ fn of_duty() -> Vec<Case> {
         of(
             "duty::DueTimesOutliveTheFork",
             test(payloads::votes_are_due_earlier_since_the_fork),
-            Told("a quarter of the slot"),
+            Panics("a quarter of the slot"),
         ),
         of(
             "duty::TheQuickestAnswerConfirms",
             test(ledgers::a_quick_fallback_on_an_invalid_fork_binds_no_ledger),
-            Told("the main beacon nodes reject that fork"),
+            Panics("the main beacon nodes reject that fork"),
         ),
     ]
 }
@@ -277,19 +277,19 @@ fn of_lives() -> Vec<Case> {
         of(
             "duty::TheBrakeShowsSignsOfLife",
             test(lives::a_threshold_of_releases_restarts_a_cluster_with_a_restored_node),
-            Told("ClusterAttests"),
+            Panics("ClusterAttests"),
         ),
         of(
             "reconfiguration::DroppedExitsReturn",
             test(lives::a_dropped_exit_stays_dropped),
-            Told("ExitHasConsent"),
+            Panics("ExitHasConsent"),
         ),
         of(
             "reconfiguration::ExitsOutliveTheirThreshold",
             test(lives::a_removal_completes_no_exit),
-            Told("ExitHasConsent"),
+            Panics("ExitHasConsent"),
         ),
-        of("reconfiguration::VoidEndsAreForgotten", test(lives::a_void_end_stays_void), Told("TrueEnd")),
+        of("reconfiguration::VoidEndsAreForgotten", test(lives::a_void_end_stays_void), Panics("TrueEnd")),
     ]
 }
 

@@ -38,8 +38,8 @@ pub(crate) fn a_request_without_a_duty_is_refused_at_once() {
     assert!(world.chain.attesters(slot).is_empty());
     let committee = CommitteeIndex(0);
     world.put(0, Asked::Attestation(slot), Question::AttestationData { slot, committee });
-    let told = (world.now, Asked::Attestation(slot), Reason::NotOurDuty);
-    assert_eq!(world.nodes[0].rejections.last(), Some(&told), "the client does not wait");
+    let reported = (world.now, Asked::Attestation(slot), Reason::NotOurDuty);
+    assert_eq!(world.nodes[0].rejections.last(), Some(&reported), "the client does not wait");
 }
 
 #[test]

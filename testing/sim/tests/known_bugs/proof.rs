@@ -40,7 +40,7 @@ fn assert_all_fail(of_crate: &str) {
 fn survivor(case: &Case) -> Option<String> {
     let expected = match case.finding {
         Finding::Broken(invariant) => format!("{invariant:?}: "),
-        Finding::Told(words) => words.to_owned(),
+        Finding::Panics(words) => words.to_owned(),
     };
     let Case { bug, test, run, .. } = case;
     if during("no bug", run).is_err() {

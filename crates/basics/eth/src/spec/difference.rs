@@ -8,38 +8,38 @@ use crate::{Epoch, Fork};
 
 /// The first value in which a beacon node's configuration differs from the chain's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{key} is {told}, but the chain has {known}")]
+#[error("{key} is {reported}, but the chain has {known}")]
 pub struct Difference {
     /// The name of the value in the Beacon API.
     pub key: String,
     /// What the chain has.
     pub known: String,
     /// What the beacon node says.
-    pub told: String,
+    pub reported: String,
 }
 
 impl Spec {
-    /// Checks that `told` describes the same chain up to and including an epoch: it has the same constants, and the same forks
+    /// Checks that `reported` describes the same chain up to and including an epoch: it has the same constants, and the same forks
     /// until then. Later forks may differ, because beacon nodes learn of them with their updates.
     ///
     /// # Errors
     /// The first [`Difference`].
-    pub fn require_same(&self, told: &Spec, until: Epoch) -> Result<(), Difference> {
-        self.require_same_constants(told)?;
+    pub fn require_same(&self, reported: &Spec, until: Epoch) -> Result<(), Difference> {
+        self.require_same_constants(reported)?;
         for fork in Fork::ALL {
             let epoch_in = |spec: &Spec| {
                 let scheduled = spec.forks.iter().find(|scheduled| scheduled.fork == fork);
                 scheduled.map_or(FAR_FUTURE_EPOCH, |scheduled| scheduled.epoch)
             };
-            if !has_begun(epoch_in(self).min(epoch_in(told)), until) {
+            if !has_begun(epoch_in(self).min(epoch_in(reported)), until) {
                 continue;
             }
-            same(&epoch_key(fork), shown(epoch_in(self)), shown(epoch_in(told)))?;
-            same(&version_key(fork), self.version_of(fork), told.version_of(fork))?;
+            same(&epoch_key(fork), shown(epoch_in(self)), shown(epoch_in(reported)))?;
+            same(&version_key(fork), self.version_of(fork), reported.version_of(fork))?;
         }
-        let [ours, theirs] =
-            [self, told].map(|spec| spec.newer_fork.as_ref().map_or(FAR_FUTURE_EPOCH, |newer| newer.epoch));
-        match told.newer_fork.as_ref().or(self.newer_fork.as_ref()) {
+        let [ours, theirs] = [self, reported]
+            .map(|spec| spec.newer_fork.as_ref().map_or(FAR_FUTURE_EPOCH, |newer| newer.epoch));
+        match reported.newer_fork.as_ref().or(self.newer_fork.as_ref()) {
             Some(newer) if has_begun(ours.min(theirs), until) => {
                 same(&format!("{}_FORK_EPOCH", newer.name.to_uppercase()), shown(ours), shown(theirs))
             }
@@ -47,19 +47,19 @@ impl Spec {
         }
     }
 
-    fn require_same_constants(&self, told: &Spec) -> Result<(), Difference> {
+    fn require_same_constants(&self, reported: &Spec) -> Result<(), Difference> {
         let ours = &self.genesis;
-        let theirs = &told.genesis;
+        let theirs = &reported.genesis;
         same("genesis_fork_version", ours.genesis_fork_version, theirs.genesis_fork_version)?;
         same("genesis_validators_root", ours.genesis_validators_root, theirs.genesis_validators_root)?;
         same("genesis_time", ours.genesis_time, theirs.genesis_time)?;
-        same("PRESET_BASE", self.preset, told.preset)?;
-        same("SLOT_DURATION_MS", self.slot_duration_ms, told.slot_duration_ms)?;
-        same("SLOTS_PER_EPOCH", self.slots_per_epoch, told.slots_per_epoch)?;
+        same("PRESET_BASE", self.preset, reported.preset)?;
+        same("SLOT_DURATION_MS", self.slot_duration_ms, reported.slot_duration_ms)?;
+        same("SLOTS_PER_EPOCH", self.slots_per_epoch, reported.slots_per_epoch)?;
         let key = "EPOCHS_PER_SYNC_COMMITTEE_PERIOD";
-        same(key, self.epochs_per_sync_committee_period, told.epochs_per_sync_committee_period)?;
+        same(key, self.epochs_per_sync_committee_period, reported.epochs_per_sync_committee_period)?;
         // The due times of Gloas are not compared: honest clients report different ones, and a wrong one loses nothing for good.
-        same_due_times(&self.due, &told.due)
+        same_due_times(&self.due, &reported.due)
     }
 }
 
@@ -71,17 +71,17 @@ fn shown(epoch: Epoch) -> String {
     if epoch == FAR_FUTURE_EPOCH { "none".to_owned() } else { epoch.to_string() }
 }
 
-fn same_due_times(known: &DueTimes, told: &DueTimes) -> Result<(), Difference> {
+fn same_due_times(known: &DueTimes, reported: &DueTimes) -> Result<(), Difference> {
     let key = |name: &str| format!("{name}_DUE_BPS");
-    same(&key("ATTESTATION"), known.attestation_bps, told.attestation_bps)?;
-    same(&key("AGGREGATE"), known.aggregate_bps, told.aggregate_bps)?;
-    same(&key("SYNC_MESSAGE"), known.sync_message_bps, told.sync_message_bps)?;
-    same(&key("CONTRIBUTION"), known.contribution_bps, told.contribution_bps)
+    same(&key("ATTESTATION"), known.attestation_bps, reported.attestation_bps)?;
+    same(&key("AGGREGATE"), known.aggregate_bps, reported.aggregate_bps)?;
+    same(&key("SYNC_MESSAGE"), known.sync_message_bps, reported.sync_message_bps)?;
+    same(&key("CONTRIBUTION"), known.contribution_bps, reported.contribution_bps)
 }
 
-fn same<T: PartialEq + Display>(key: &str, known: T, told: T) -> Result<(), Difference> {
-    if known == told {
+fn same<T: PartialEq + Display>(key: &str, known: T, reported: T) -> Result<(), Difference> {
+    if known == reported {
         return Ok(());
     }
-    Err(Difference { key: key.to_owned(), known: known.to_string(), told: told.to_string() })
+    Err(Difference { key: key.to_owned(), known: known.to_string(), reported: reported.to_string() })
 }

@@ -58,13 +58,13 @@ impl KnownChain {
     /// `None` for one that does not answer. Returns whether that is news.
     pub fn record_forks(&mut self, names: &[String], main: &[Option<&Spec>]) -> bool {
         let mut received = Vec::new();
-        for (name, told) in names.iter().zip(main) {
+        for (name, reported) in names.iter().zip(main) {
             let is_its = |known: &&Announcement| known.beacon_node == *name && known.epoch > self.settled;
             let mut its: Vec<Announcement> = self.announcements.iter().filter(is_its).cloned().collect();
-            if let Some(told) = told.filter(|told| self.admit(told).is_ok()) {
+            if let Some(reported) = reported.filter(|reported| self.admit(reported).is_ok()) {
                 its.iter_mut().for_each(|known| known.is_withdrawn = true);
                 for (fork, epoch) in
-                    told.scheduled_forks().into_iter().filter(|(_, epoch)| *epoch > self.settled)
+                    reported.scheduled_forks().into_iter().filter(|(_, epoch)| *epoch > self.settled)
                 {
                     its.retain(|known| (&known.fork, known.epoch) != (&fork, epoch));
                     its.push(Announcement { beacon_node: name.clone(), fork, epoch, is_withdrawn: false });
@@ -79,7 +79,8 @@ impl KnownChain {
     /// first.
     pub fn choose(&self, names: &[String], main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
         // A beacon node that is away stands for the followed forks, which it may be the only one to know.
-        let is_current = |told: &Option<&Spec>| !self.has_withdrawn_fork(told.unwrap_or(&self.spec), names);
+        let is_current =
+            |reported: &Option<&Spec>| !self.has_withdrawn_fork(reported.unwrap_or(&self.spec), names);
         self.follow_at_start(&main.iter().copied().filter(is_current).collect::<Vec<_>>(), present)
     }
 
@@ -104,8 +105,8 @@ impl KnownChain {
     ///
     /// # Errors
     /// The first [`Difference`].
-    pub fn admit(&self, told: &Spec) -> Result<(), Difference> {
-        self.spec.require_same(told, self.settled)
+    pub fn admit(&self, reported: &Spec) -> Result<(), Difference> {
+        self.spec.require_same(reported, self.settled)
     }
 
     /// The configuration to follow in the present epoch. `main` has what the beacon nodes say that may teach forks, in order of
@@ -114,13 +115,15 @@ impl KnownChain {
     /// The forks up to the present stay as they are while one of these beacon nodes confirms them. Of the forks that lie ahead
     /// the newest schedule counts, since beacon nodes are updated one after the other.
     pub fn follow(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
-        let admitted = || main.iter().flatten().copied().filter(|told| self.admit(told).is_ok());
-        let confirming = admitted().find(|told| self.spec.require_same(told, present).is_ok());
+        let admitted = || main.iter().flatten().copied().filter(|reported| self.admit(reported).is_ok());
+        let confirming = admitted().find(|reported| self.spec.require_same(reported, present).is_ok());
         let first = confirming.or_else(|| admitted().next())?;
-        let alike = admitted().filter(|told| first.require_same(told, present).is_ok());
+        let alike = admitted().filter(|reported| first.require_same(reported, present).is_ok());
         // If each schedules a fork that the other does not, neither is newer, and the order decides.
-        let is_newer = |told: &Spec, than: &Spec| than.is_outdated_by(told) && !told.is_outdated_by(than);
-        let newest = alike.fold(first, |newest, told| if is_newer(told, newest) { told } else { newest });
+        let is_newer =
+            |reported: &Spec, than: &Spec| than.is_outdated_by(reported) && !reported.is_outdated_by(than);
+        let newest =
+            alike.fold(first, |newest, reported| if is_newer(reported, newest) { reported } else { newest });
         // A fork is dropped only when all have answered: the one that is away may be the one that knows of it.
         let may_be_missing = confirming.is_some() && main.contains(&None) && is_newer(&self.spec, newest);
         Some(if may_be_missing { with_forks_of(&self.spec, newest) } else { newest.clone() })
@@ -129,14 +132,14 @@ impl KnownChain {
     /// The same for a node that starts, and may have missed a fork. A beacon node that was not updated confirms the old forks, so
     /// the first one is believed if it only adds a fork that this release knows.
     pub fn follow_at_start(&self, main: &[Option<&Spec>], present: Epoch) -> Option<Spec> {
-        let adds_a_fork = |told: &&Spec| {
-            self.admit(told).is_ok()
-                && told.check_known(present).is_ok()
-                && self.spec.is_outdated_by(told)
-                && !told.is_outdated_by(&self.spec)
+        let adds_a_fork = |reported: &&Spec| {
+            self.admit(reported).is_ok()
+                && reported.check_known(present).is_ok()
+                && self.spec.is_outdated_by(reported)
+                && !reported.is_outdated_by(&self.spec)
         };
         match main.first().copied().flatten().filter(adds_a_fork) {
-            Some(told) => KnownChain::new(told.clone(), self.settled).follow(main, present),
+            Some(reported) => KnownChain::new(reported.clone(), self.settled).follow(main, present),
             None => self.follow(main, present),
         }
     }
@@ -149,14 +152,14 @@ impl KnownChain {
     }
 }
 
-/// The configuration `told`, with the forks of `known` and the due times that come with them.
-fn with_forks_of(known: &Spec, told: &Spec) -> Spec {
+/// The configuration `reported`, with the forks of `known` and the due times that come with them.
+fn with_forks_of(known: &Spec, reported: &Spec) -> Spec {
     Spec {
         forks: known.forks.clone(),
         newer_fork: known.newer_fork.clone(),
         due_gloas: known.due_gloas,
         payload_due_bps: known.payload_due_bps,
         payload_attestation_due_bps: known.payload_attestation_due_bps,
-        ..told.clone()
+        ..reported.clone()
     }
 }

@@ -172,13 +172,13 @@ fn a_false_summary_does_not_match_the_envelope() {
     for form in forms().filter(|(_, fork)| *fork == Fork::Gloas) {
         let (whole, held) = (built(form, USUAL).0, blinded(form, USUAL));
         let summary = held.envelope_summary().expect("a block of Gloas has one");
-        for told in [
+        for reported in [
             EnvelopeSummary { root: Root([9; 32]), ..summary },
             EnvelopeSummary { fee_recipient: Address([9; 20]), ..summary },
             EnvelopeSummary { is_empty: true, ..summary },
         ] {
-            let lie = received(&held, Some(told)).expect("the block does not show these fields");
-            assert!(!lie.is_blinded_form_of(&whole), "{told:?}");
+            let lie = received(&held, Some(reported)).expect("the block does not show these fields");
+            assert!(!lie.is_blinded_form_of(&whole), "{reported:?}");
         }
     }
 }

@@ -58,10 +58,10 @@ fn no_constant_and_no_settled_fork_can_be_changed() {
         ("genesis_fork_version", born(Genesis { genesis_fork_version: Version([9; 4]), ..fulu().genesis })),
         ("PRESET_BASE", Spec { preset: Preset::Mainnet, ..fulu() }),
     ];
-    for (key, told) in keys.map(|(key, value)| (key, with(key, value))).into_iter().chain(others) {
-        assert_eq!(known(fulu()).admit(&told).map_err(|difference| difference.key), Err(key.to_owned()));
-        assert_eq!(known(fulu()).follow(&[Some(&told)], PRESENT), None, "{key}");
-        assert_eq!(known(fulu()).follow(&[Some(&told), Some(&fulu())], PRESENT), Some(fulu()), "{key}");
+    for (key, reported) in keys.map(|(key, value)| (key, with(key, value))).into_iter().chain(others) {
+        assert_eq!(known(fulu()).admit(&reported).map_err(|difference| difference.key), Err(key.to_owned()));
+        assert_eq!(known(fulu()).follow(&[Some(&reported)], PRESENT), None, "{key}");
+        assert_eq!(known(fulu()).follow(&[Some(&reported), Some(&fulu())], PRESENT), Some(fulu()), "{key}");
     }
     let missed = known(gloas_at(400)).admit(&fulu()).expect_err("it has missed a fork");
     assert_eq!(missed.to_string(), "GLOAS_FORK_EPOCH is none, but the chain has 400");
@@ -70,12 +70,12 @@ fn no_constant_and_no_settled_fork_can_be_changed() {
 
 #[test]
 fn the_version_of_a_fork_may_change_until_the_fork_begins() {
-    let mut told = with("GLOAS_FORK_VERSION", "0x07000002");
-    assert_eq!(fulu().require_same(&told, FAR_FUTURE_EPOCH), Ok(()), "the fork is not scheduled");
-    told.forks.last_mut().expect("Gloas").epoch = Epoch(600);
-    assert_eq!(gloas_at(600).require_same(&told, Epoch(599)), Ok(()));
+    let mut reported = with("GLOAS_FORK_VERSION", "0x07000002");
+    assert_eq!(fulu().require_same(&reported, FAR_FUTURE_EPOCH), Ok(()), "the fork is not scheduled");
+    reported.forks.last_mut().expect("Gloas").epoch = Epoch(600);
+    assert_eq!(gloas_at(600).require_same(&reported, Epoch(599)), Ok(()));
     assert_eq!(
-        gloas_at(600).require_same(&told, Epoch(600)).expect_err("it has begun").key,
+        gloas_at(600).require_same(&reported, Epoch(600)).expect_err("it has begun").key,
         "GLOAS_FORK_VERSION"
     );
 }
@@ -83,9 +83,9 @@ fn the_version_of_a_fork_may_change_until_the_fork_begins() {
 #[test]
 fn a_beacon_node_with_other_due_times_of_gloas_is_still_of_the_chain() {
     for key in ["ATTESTATION_DUE_BPS_GLOAS", "PAYLOAD_DUE_BPS", "PAYLOAD_ATTESTATION_DUE_BPS"] {
-        let mut told = with(key, 9_000);
-        told.forks.last_mut().expect("Gloas").epoch = Epoch(400);
-        assert_eq!(known(gloas_at(400)).admit(&told), Ok(()), "{key}");
+        let mut reported = with(key, 9_000);
+        reported.forks.last_mut().expect("Gloas").epoch = Epoch(400);
+        assert_eq!(known(gloas_at(400)).admit(&reported), Ok(()), "{key}");
     }
 }
 
@@ -105,7 +105,7 @@ fn at_a_start_the_first_main_beacon_node_may_add_a_fork_that_has_begun_but_drop_
 
 #[test]
 fn forks_after_the_settled_epoch_are_learned_postponed_and_dropped() {
-    for (before, told, story) in [
+    for (before, reported, story) in [
         (fulu(), gloas_at(2_000), "it is scheduled"),
         (fulu(), gloas_at(501), "it came while the node was off, or its beacon node out of date"),
         (fulu(), with("ZETA_FORK_EPOCH", 501), "the release is too old for it"),
@@ -113,7 +113,7 @@ fn forks_after_the_settled_epoch_are_learned_postponed_and_dropped() {
         (gloas_at(900), gloas_at(3_000), "it was postponed while the node was off"),
         (gloas_at(2_000), fulu(), "it is dropped"),
     ] {
-        assert_eq!(known(before).follow(&[Some(&told)], PRESENT), Some(told), "{story}");
+        assert_eq!(known(before).follow(&[Some(&reported)], PRESENT), Some(reported), "{story}");
     }
 }
 

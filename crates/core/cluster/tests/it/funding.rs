@@ -103,8 +103,8 @@ fn what_is_paid_is_the_balance_and_every_queued_deposit_of_the_validator() {
         let queue: Vec<_> = later.iter().map(|eth| deposit(OWNER, *eth)).chain([of_another]).collect();
         let paid = 4 + later.iter().sum::<u64>();
         let with_the_first = [&[deposit(OWNER, 4)], &queue[..]].concat();
-        for told in [advice(waiting(OWNER, 4, 4), &queue), advice(None, &with_the_first)] {
-            let top_up = told.expect("advice").top_ups[0];
+        for reported in [advice(waiting(OWNER, 4, 4), &queue), advice(None, &with_the_first)] {
+            let top_up = reported.expect("advice").top_ups[0];
             assert_eq!((top_up.paid, top_up.missing), (paid * ETH, (32 - paid) * ETH), "{later:?}");
         }
     }
@@ -137,12 +137,12 @@ fn credentials_are_the_owners_if_they_are_of_a_kind_with_an_address() {
 fn the_first_valid_deposit_decides_and_later_ones_count_unchecked() {
     let key = lock().validators[0].group_key;
     for address in [OWNER, STRANGER] {
-        let told = advice(None, &[unsigned(address, 32)]).expect("the chain will drop it");
-        assert_eq!((told.unpaid, told.dropped, told.queued), (vec![key], vec![key], 0));
+        let reported = advice(None, &[unsigned(address, 32)]).expect("the chain will drop it");
+        assert_eq!((reported.unpaid, reported.dropped, reported.queued), (vec![key], vec![key], 0));
     }
-    let told =
+    let reported =
         advice(None, &[unsigned(STRANGER, 31), deposit(OWNER, 1)]).expect("the valid one is the owner's");
-    assert_eq!(told.top_ups, [TopUp { key, paid: ETH, missing: 31 * ETH, is_registered: false }]);
+    assert_eq!(reported.top_ups, [TopUp { key, paid: ETH, missing: 31 * ETH, is_registered: false }]);
     let queued = Ok(Advice { queued: 1, ..Advice::default() });
     assert_eq!(advice(None, &[deposit(OWNER, 1), unsigned(STRANGER, 31)]), queued);
     assert_eq!(advice(waiting(OWNER, 1, 1), &[unsigned(STRANGER, 31)]), queued);
@@ -207,9 +207,14 @@ fn split_amounts_are_asked_for_in_an_order_that_activates() {
         (&[1; 32], &[1; 33]),
     ];
     for (given, expected) in cases {
-        let told = advise(&lock_with(given, 1), &ABLE, &[seen(None, &[])]).expect("advice");
-        assert_eq!(told.amounts.iter().map(|gwei| gwei / ETH).collect::<Vec<_>>(), expected);
-        assert!(told.amounts.iter().all(|gwei| told.deposits.iter().any(|deposit| deposit.amount == *gwei)));
+        let reported = advise(&lock_with(given, 1), &ABLE, &[seen(None, &[])]).expect("advice");
+        assert_eq!(reported.amounts.iter().map(|gwei| gwei / ETH).collect::<Vec<_>>(), expected);
+        assert!(
+            reported
+                .amounts
+                .iter()
+                .all(|gwei| reported.deposits.iter().any(|deposit| deposit.amount == *gwei))
+        );
     }
 }
 
@@ -224,8 +229,9 @@ fn only_a_verified_head_that_is_fresh_by_the_clock_gives_advice() {
         (1_002, true, false),
         (1_000, false, false),
     ] {
-        let told = advise(&lock, &ABLE, &[Observation { head: Slot(head), is_verified, ..seen(None, &[]) }]);
-        assert_eq!(told.err(), (!is_fresh).then_some(Blocker::NoFreshHead), "{head}");
+        let reported =
+            advise(&lock, &ABLE, &[Observation { head: Slot(head), is_verified, ..seen(None, &[]) }]);
+        assert_eq!(reported.err(), (!is_fresh).then_some(Blocker::NoFreshHead), "{head}");
     }
     assert_eq!(advise(&lock, &ABLE, &[]), Err(Blocker::NoFreshHead));
 }
@@ -246,7 +252,7 @@ fn no_beacon_node_alone_gets_a_payment_asked_for() {
         assert_eq!(advise(&lock, &ABLE, &[other, empty.clone()]), expected);
     }
     let behind = Observation { head: Slot(980), ..empty.clone() };
-    assert_eq!(advise(&lock, &ABLE, &[behind, paid]).map(|told| told.queued), Ok(1));
+    assert_eq!(advise(&lock, &ABLE, &[behind, paid]).map(|reported| reported.queued), Ok(1));
     assert_eq!(advise(&lock, &ABLE, &[without_queue(empty)]), Err(Blocker::UnknownQueue));
     assert_eq!(
         advise(&lock, &ABLE, &[without_queue(seen(waiting(OWNER, 32, 32), &[]))]),
@@ -259,7 +265,7 @@ fn a_payment_needs_enough_nodes_that_run_the_lock_and_are_able() {
     let mut lock = lock();
     for missing in [NodeState::Absent, NodeState::OtherLock, NodeState::Unable] {
         let (three, two) =
-            ([ABLE[0], ABLE[0], NodeState::Untold, missing], [ABLE[0], ABLE[0], missing, missing]);
+            ([ABLE[0], ABLE[0], NodeState::Unreported, missing], [ABLE[0], ABLE[0], missing, missing]);
         for needs_money in [seen(None, &[]), seen(waiting(OWNER, 1, 1), &[])] {
             assert!(advise(&lock, &three, std::slice::from_ref(&needs_money)).is_ok());
             assert_eq!(advise(&lock, &two, &[needs_money]), Err(Blocker::TooFewNodes));
@@ -302,8 +308,8 @@ fn other_credentials_of_a_funded_split_key_are_named_and_hold_up_no_other_valida
         let named = BTreeMap::from([(split, credentials)]);
         let blocker = Err(Blocker::ForeignCredentials(named.clone()));
         lock.validators[1].deposits.clear();
-        let told = advise(&lock, &ABLE, &chain(None)).expect("the split key needs no payment");
-        assert_eq!((told.unpaid, told.other_credentials), (vec![new], named));
+        let reported = advise(&lock, &ABLE, &chain(None)).expect("the split key needs no payment");
+        assert_eq!((reported.unpaid, reported.other_credentials), (vec![new], named));
         assert_eq!(advise(&lock, &ABLE, &chain(Some(Balance::of_first_deposit(ETH)))), blocker);
         lock.validators[1].deposits.push(deposit(OWNER, 32));
         assert_eq!(advise(&lock, &ABLE, &chain(None)), blocker);

@@ -209,8 +209,8 @@ pub fn fork_dissent_text(ForkDissent { differing, agreeing }: &ForkDissent) -> S
     } else {
         format!("matching {}", agreeing.join(", "))
     };
-    let sentence = |(name, Difference { key, known, told }): &(String, Difference)| {
-        format!("Beacon node {name} reports {key} = {told}, but this node uses {known}, {side}.")
+    let sentence = |(name, Difference { key, known, reported }): &(String, Difference)| {
+        format!("Beacon node {name} reports {key} = {reported}, but this node uses {known}, {side}.")
     };
     differing.iter().map(sentence).collect::<Vec<_>>().join(" ")
 }

@@ -120,7 +120,7 @@ mod tests {
             std::cell::RefCell::new(History::default()),
         );
         let key = GroupKey(PublicKeyBytes([7; 48]));
-        let tell = |payload_committee, unknown: DutyKind| {
+        let report = |payload_committee, unknown: DutyKind| {
             let duties = EpochDuties {
                 epoch: Epoch(0),
                 attester_dependent_root: Root::ZERO,
@@ -135,9 +135,9 @@ mod tests {
             history.borrow_mut().happened(&Input::Resolved(duties), Time(0), &spec);
         };
         let at = |slot| Outlook::of(&history.borrow(), Slot(slot), &spec, Some(Restart::Survived));
-        tell(vec![PayloadMember { slot: Slot(20), key, validator: ValidatorIndex(1) }], DutyKind::Proposer);
+        report(vec![PayloadMember { slot: Slot(20), key, validator: ValidatorIndex(1) }], DutyKind::Proposer);
         assert_eq!(at(5).quiet_slots, 0, "a proposal may be due");
-        tell(Vec::new(), DutyKind::PayloadAttestation);
+        report(Vec::new(), DutyKind::PayloadAttestation);
         assert_eq!([5, 19, 20, 21].map(|slot| at(slot).quiet_slots), [14, 0, 0, 10]);
         assert_eq!(at(5).lines[1], "Safe to restart for the next 2 minutes", "168 seconds are not 3 minutes");
         assert_eq!(Outlook::of(&history.borrow(), Slot(5), &spec, None).lines, ["No upcoming proposals"]);

@@ -280,7 +280,7 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
         let mut facts = healthy(4);
         facts.fork_dissent = dissent.map(|name| {
             let difference =
-                Difference { key: "GLOAS_FORK_EPOCH".into(), known: "9".into(), told: "8".into() };
+                Difference { key: "GLOAS_FORK_EPOCH".into(), known: "9".into(), reported: "8".into() };
             ForkDissent { differing: vec![(name.to_owned(), difference)], agreeing: vec!["two".to_owned()] }
         });
         facts

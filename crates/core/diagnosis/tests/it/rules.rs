@@ -32,12 +32,12 @@ pub(crate) fn home_staker() -> Settings {
 pub(crate) struct Trial {
     pub(crate) cluster: Cluster,
     /// For each node, the first slot with a loss since it last gave a verdict that was not good.
-    untold_since: BTreeMap<usize, u64>,
+    unreported_since: BTreeMap<usize, u64>,
 }
 
 impl Trial {
     pub(crate) fn new(settings: Settings) -> Trial {
-        Trial { cluster: Cluster::new(settings), untold_since: BTreeMap::new() }
+        Trial { cluster: Cluster::new(settings), unreported_since: BTreeMap::new() }
     }
 
     /// A cluster that has run until its start explains nothing any more.
@@ -60,9 +60,9 @@ impl Trial {
             let has_lost = self.cluster.has_lost(slot);
             for node in self.cluster.running() {
                 if self.cluster.verdict(node).level != Level::Good {
-                    self.untold_since.remove(&node);
+                    self.unreported_since.remove(&node);
                 } else if has_lost
-                    && slot + 1 >= *self.untold_since.entry(node).or_insert(slot) + 2 * self.epoch()
+                    && slot + 1 >= *self.unreported_since.entry(node).or_insert(slot) + 2 * self.epoch()
                 {
                     return Err(format!("node {node} has a good verdict after two epochs of losses"));
                 }
@@ -110,7 +110,7 @@ impl Trial {
             world.run_until(world.now.plus_ms(days * 86_400_000));
             nodes.iter().for_each(|node| world.start(*node));
 
-            self.untold_since.clear();
+            self.unreported_since.clear();
             self.run(4 * self.epoch())?;
             if let Some(node) = readers.iter().find(|node| !self.cluster.verdict(**node).has(subject)) {
                 return Err(format!("{when}, node {node} has forgotten {subject:?}"));

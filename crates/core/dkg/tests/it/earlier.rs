@@ -170,17 +170,17 @@ fn who_leaves_keeps_its_promise_as_soon_as_the_others_may_have_a_lock() {
 #[test]
 fn nothing_a_peer_says_takes_away_a_complete_lock() {
     let mut simulation = Simulation::new(4, 1);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     while let Some((to, input)) = simulation.in_flight.pop_front() {
         simulation.deliver(to, input, &mut |_, output| vec![output]);
-        let has_it = |peer: &PeerIndex| !told.contains(peer);
+        let has_it = |peer: &PeerIndex| !reported.contains(peer);
         let complete = simulation.nodes.iter().filter(|node| node.made.is_some()).map(|node| node.plan.me());
         for peer in complete.filter(has_it).collect::<Vec<_>>() {
-            told.push(peer);
+            reported.push(peer);
             let nonsense = Input::Unreadable { from: LIAR, why: "nonsense".to_owned() };
             simulation.deliver(peer, nonsense, &mut |_, output| vec![output]);
         }
     }
-    assert_eq!(told.len(), 4);
+    assert_eq!(reported.len(), 4);
     simulation.agreed();
 }

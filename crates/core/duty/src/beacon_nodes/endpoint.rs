@@ -118,12 +118,12 @@ impl Endpoint {
 
     pub(super) fn note_status(&mut self, status: Option<SyncStatus>, now: Time) {
         self.has_no_status = status.is_none();
-        if let Some(told) = status {
+        if let Some(reported) = status {
             self.keeps_lacking_execution =
-                told.lacks_execution && self.status.is_none_or(|previous| previous.lacks_execution);
+                reported.lacks_execution && self.status.is_none_or(|previous| previous.lacks_execution);
             self.status = status;
             self.last_response_at = Some(now);
-            self.is_optimistic = told.lacks_execution;
+            self.is_optimistic = reported.lacks_execution;
         }
     }
 
@@ -312,8 +312,8 @@ impl Endpoint {
         if let Some((tip, slot)) = self.tip.and_then(|tip| Some((tip, tip.timely_slot?))) {
             return is_passed(slot) && !tip.is_shared_with(id) && (in_doubt || was_received(slot));
         }
-        let told = self.status.filter(|status| !status.lacks_execution).map(|status| status.head_slot);
-        told.is_some_and(|slot| {
+        let reported = self.status.filter(|status| !status.lacks_execution).map(|status| status.head_slot);
+        reported.is_some_and(|slot| {
             is_passed(slot) && was_received(slot) && other.heads.iter().all(|head| head.slot != slot)
         })
     }

@@ -31,12 +31,12 @@ impl Engine {
             && self.is_before_head(data.beacon_block_root)
     }
 
-    /// The head for the slot's sync committee messages, if a beacon node has answered `told`. A newer verified head from a recent event
+    /// The head for the slot's sync committee messages, if a beacon node has answered `reported`. A newer verified head from a recent event
     /// is as good as a second answer.
-    pub(super) fn freshest_head(&self, slot: Slot, told: Root) -> Root {
-        let Some(head) = self.schedule.head() else { return told };
+    pub(super) fn freshest_head(&self, slot: Slot, reported: Root) -> Root {
+        let Some(head) = self.schedule.head() else { return reported };
         let is_recent = head.slot <= slot && slot.0 <= head.slot.0.saturating_add(1);
-        if is_recent && !head.is_optimistic && self.is_before_head(told) { head.root } else { told }
+        if is_recent && !head.is_optimistic && self.is_before_head(reported) { head.root } else { reported }
     }
 
     /// Whether the block was announced for an earlier slot than the followed head's.

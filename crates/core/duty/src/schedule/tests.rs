@@ -104,10 +104,10 @@ fn only_the_slots_in_which_wrong_duties_counted_stay_in_doubt() {
         let (window, mut schedule) = (window_of(Fork::Fulu), Schedule::default());
         schedule.resolve(&window, at(24, 0), duties(3, 1, &[]));
         // The beacon node restarts in slot 26. In slot 28 it has caught up, which the node learns only from the next head.
-        for (slot, told) in
+        for (slot, reported) in
             [(26, duties(3, first_root, &[])), (28, EpochDuties { unknown, ..duties(3, 1, &[]) })]
         {
-            schedule.resolve(&window, at(slot, 0), told);
+            schedule.resolve(&window, at(slot, 0), reported);
             schedule.note_unhealthy_source(&window, Epoch(3), None);
         }
         schedule.set_head(&window, head(29, 1));
@@ -295,9 +295,9 @@ fn proposers_depend_on_either_root_of_a_head() {
     };
     // The second version of the endpoint names the older of the two, the first version the younger one.
     for root in [previous, current] {
-        let told = EpochDuties { proposer_dependent_root: root, ..duties(1, 1, &[9]) };
+        let reported = EpochDuties { proposer_dependent_root: root, ..duties(1, 1, &[9]) };
         schedule.wanted(&window, at(8, 0));
-        schedule.resolve(&window, at(8, 1), told);
+        schedule.resolve(&window, at(8, 1), reported);
         schedule.set_head(&window, head(previous, current));
         assert_eq!(schedule.wanted(&window, at(8, 2)), []);
     }
@@ -406,16 +406,16 @@ fn what_is_known_of_a_slot_depends_on_the_kind_of_duty() {
         let known = [6, 7, 14, 15].map(|slot| schedule.knows(&window, of(kind, slot)));
         assert_eq!(known, [false, true, true, false], "{kind}: the committee of the next slot signs");
     }
-    for (told, kinds) in [
+    for (reported, kinds) in [
         (DutyKind::Attester, &attests[..]),
         (DutyKind::Proposer, &proposes[..]),
         (DutyKind::SyncMessage, &signs[..]),
     ] {
         let mut schedule = Schedule::default();
-        schedule.resolve(&window, at(8, 0), EpochDuties { unknown: [told].into(), ..duties(1, 1, &[]) });
+        schedule.resolve(&window, at(8, 0), EpochDuties { unknown: [reported].into(), ..duties(1, 1, &[]) });
         let unknown = attests.into_iter().chain(proposes).chain(signs);
         let unknown: Vec<_> = unknown.filter(|kind| !schedule.knows(&window, of(*kind, 9))).collect();
-        assert_eq!(unknown, kinds, "{told}");
+        assert_eq!(unknown, kinds, "{reported}");
     }
 }
 
@@ -489,13 +489,13 @@ fn the_next_event_lies_ahead() {
 fn members_of_a_payload_committee_vote_once_they_are_told_and_stay_told() {
     let (window, mut schedule) = (window_of(Fork::Gloas), Schedule::default());
     let voting = Duty::new(Slot(9), DutyKind::PayloadAttestation);
-    let untold = || EpochDuties { unknown: [DutyKind::PayloadAttestation].into(), ..duties(1, 1, &[]) };
+    let unreported = || EpochDuties { unknown: [DutyKind::PayloadAttestation].into(), ..duties(1, 1, &[]) };
     let member = PayloadMember { slot: Slot(9), key: GroupKey(KEY), validator: ValidatorIndex(3) };
-    schedule.resolve(&window, at(8, 0), untold());
+    schedule.resolve(&window, at(8, 0), unreported());
     assert!(schedule.knows(&window, attesting(9)) && !schedule.knows(&window, voting));
     assert_eq!(schedule.payload_committee(&window, Slot(9)), None);
     schedule.resolve(&window, at(8, 1), EpochDuties { payload_committee: vec![member], ..duties(1, 1, &[]) });
-    schedule.resolve(&window, at(8, 2), untold());
+    schedule.resolve(&window, at(8, 2), unreported());
     assert!(schedule.knows(&window, voting));
     let members = BTreeMap::from([(GroupKey(KEY), ValidatorIndex(3))]);
     assert_eq!(schedule.payload_committee(&window, Slot(9)), Some(&members));
@@ -523,8 +523,8 @@ fn a_payload_committee_that_was_refused_at_the_fork_is_requested_again_with_the_
         assert!(!requests(&mut schedule, at(slot, 1_010)), "a block causes one request");
 
         let member = PayloadMember { slot: Slot(slot), key: GroupKey(KEY), validator: ValidatorIndex(3) };
-        let told = EpochDuties { payload_committee: vec![member], ..duties(1, 1, &[]) };
-        schedule.resolve(&window, at(slot, 1_020), told);
+        let reported = EpochDuties { payload_committee: vec![member], ..duties(1, 1, &[]) };
+        schedule.resolve(&window, at(slot, 1_020), reported);
         let voting = Duty::new(Slot(slot), DutyKind::PayloadAttestation);
         assert_eq!(schedule.begin(&window, window.due(voting)), [voting]);
         schedule.set_head(&window, head(slot + 1, 1));

@@ -251,11 +251,11 @@ pub(super) fn intrinsic(
     // cluster sees. From Gloas on the builder's bid names the fee recipient, and the chain enforces the payment. Beacon nodes fall back
     // on such a bid even if the request was for a block without builders.
     // A block that a node has blinded itself is no builder's, and must pay the fee recipient like a full one.
-    let is_told = !proposal.blinded() || proposal.is_payload_held() || fork >= Fork::Gloas;
-    if !is_told && !takes_builders {
+    let is_reported = !proposal.blinded() || proposal.is_payload_held() || fork >= Fork::Gloas;
+    if !is_reported && !takes_builders {
         return Err(Reason::BuilderNotWanted);
     }
-    if is_told && !fee_recipients.contains(&proposal.fee_recipient()) {
+    if is_reported && !fee_recipients.contains(&proposal.fee_recipient()) {
         return Err(Reason::WrongFeeRecipient);
     }
     if !proposal.has_payload() {

@@ -182,10 +182,10 @@ fn what_a_vote_says_of_a_payload_is_held_against_the_block_and_the_own_view() {
         ((1, 1), Some(BlockStatus::Unknown), false, Validity::Accept),
     ];
     let on_duty = on_duty();
-    let validated = |root, (told, own), head, is_late| {
+    let validated = |root, (reported, own), head, is_late| {
         let mut set = set();
         each(&mut set, |datum| {
-            datum.data.index.0 = told;
+            datum.data.index.0 = reported;
             datum.data.beacon_block_root = root;
         });
         let own = AttestationData { index: eth::CommitteeIndex(own), ..data() };

@@ -72,10 +72,10 @@ fn beacon_nodes_are_told_who_aggregates_before_the_votes_come() {
     assert!(!expected.is_empty());
     for node in &world.nodes {
         let of_slot = node.subscriptions.iter().filter(|duty| duty.slot == Slot(9));
-        let mut told: Vec<_> = of_slot.copied().collect();
-        told.sort_unstable();
-        told.dedup();
-        assert_eq!(told, expected);
+        let mut reported: Vec<_> = of_slot.copied().collect();
+        reported.sort_unstable();
+        reported.dedup();
+        assert_eq!(reported, expected);
     }
 }
 
@@ -343,8 +343,8 @@ fn a_majority_cannot_make_a_node_sign_two_aggregates_of_one_committee() {
     world.inject(0, sim::world::from_signer(ConsensusMessage { duty, message, values: vec![value] }));
     world.run_until_slot(20);
     assert!(world.decided_in(0, duty).is_some() && !world.has_signed(0, duty));
-    let told: Vec<Reason> = world.nodes[0].rejections.iter().map(|(_, _, reason)| *reason).collect();
-    assert_eq!(told, [Reason::AggregatesDiffer; 4], "one question for each committee");
+    let reported: Vec<Reason> = world.nodes[0].rejections.iter().map(|(_, _, reason)| *reason).collect();
+    assert_eq!(reported, [Reason::AggregatesDiffer; 4], "one question for each committee");
     let published = |why: &Option<Reason>| why.is_none();
     assert!(why(&world, 0, duty).iter().all(published), "it has the others' shares, and passes them on");
 }

@@ -299,11 +299,11 @@ fn a_head_that_is_not_verified_is_asked_about_until_it_is_and_no_longer() {
             position: Default::default(),
         })
     };
-    let told = EngineEvent::BlockOptimistic { duty: DUTY, block };
+    let reported = EngineEvent::BlockOptimistic { duty: DUTY, block };
     let is_check = |output: &Output| matches!(output, Output::CheckBlock { .. });
     for turn in 0..3 {
         let outputs = checked(&mut node, BlockStatus::Optimistic);
-        assert_eq!(outputs.has(&told), turn == 0, "it is said once");
+        assert_eq!(outputs.has(&reported), turn == 0, "it is said once");
         assert!(outputs.consulted().is_empty());
         let again = node.wake_until(node.time(10, 9_000), is_check).expect("it is asked about again");
         assert_eq!(again.checked_blocks(), [block]);

@@ -229,7 +229,7 @@ fn a_withheld_decision_goes_to_the_ledger_in_the_step_that_ends_the_rollback_che
     #[derive(Clone, Copy, Debug)]
     enum Start {
         Decision,
-        Tells(u8),
+        Reports(u8),
         Head,
         LedgerWrites,
     }
@@ -240,7 +240,7 @@ fn a_withheld_decision_goes_to_the_ledger_in_the_step_that_ends_the_rollback_che
     for (fork, kind) in agreed_kinds().filter(|(_, kind)| kind.is_slashable()) {
         let case = Case::new(fork, SLOT, kind);
         for order in
-            orders(&[Start::Decision, Start::Tells(1), Start::Tells(2), Start::Head, Start::LedgerWrites])
+            orders(&[Start::Decision, Start::Reports(1), Start::Reports(2), Start::Head, Start::LedgerWrites])
         {
             let mut scene = Scene::started(fork, SLOT, |config| config.trusts_ledger = false);
             scene.hold_back(Responder::Ledger);
@@ -251,7 +251,7 @@ fn a_withheld_decision_goes_to_the_ledger_in_the_step_that_ends_the_rollback_che
                 assert!(!is_early, "{fork} {kind}: asked before {event:?} of {order:?}");
                 match event {
                     Start::Decision => scene.fulfil(&case.sample),
-                    Start::Tells(peer) => scene.peer_tells(*peer, Watermarks::from([(key(0), seen)])),
+                    Start::Reports(peer) => scene.peer_reports(*peer, Watermarks::from([(key(0), seen)])),
                     Start::Head => scene.step(sim::world::head_slot(SLOT - 1)),
                     Start::LedgerWrites => scene.release(Responder::Ledger),
                 }

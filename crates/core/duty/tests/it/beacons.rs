@@ -241,8 +241,8 @@ fn duties_that_come_late_are_begun_when_they_come() {
     world.nodes.iter_mut().for_each(|node| node.beacon.is_up = true);
     world.run_until_slot(18);
     world.assert_nothing_missed(12..16);
-    let told = (world.at(10, 0), Asked::Attestation(Slot(8)), Reason::DutiesUnknown);
-    assert!(world.nodes[0].rejections.contains(&told), "{:?}", world.nodes[0].rejections);
+    let reported = (world.at(10, 0), Asked::Attestation(Slot(8)), Reason::DutiesUnknown);
+    assert!(world.nodes[0].rejections.contains(&reported), "{:?}", world.nodes[0].rejections);
 }
 
 #[test]

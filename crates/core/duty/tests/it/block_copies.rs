@@ -11,7 +11,7 @@ use sim::world::chain::{FEE_RECIPIENT, block_root};
 use sim::world::{Settings, World, head_event, leader, proposing};
 
 use crate::fast_blocks::{DUTY, built, published, reports};
-use crate::homes::{fast_node, homes, messages, running, tell};
+use crate::homes::{fast_node, homes, messages, running, send};
 use crate::node::{Node, Outputs};
 
 /// How many requests for blocks, and how many copies, all nodes have sent.
@@ -63,7 +63,7 @@ fn blocks_that_appear_and_those_of_gloas_are_never_requested() {
 fn the_builder_sends_one_copy_when_f_plus_one_peers_have_requested_its_block() {
     let (mut node, _, signed) = built();
     let mut copies = |peer, root| {
-        let outputs = tell(&mut node, peer, PeerMessage::BlockRequest { slot: DUTY.slot, root });
+        let outputs = send(&mut node, peer, PeerMessage::BlockRequest { slot: DUTY.slot, root });
         let copy =
             |(to, message): (To, &PeerMessage)| matches!(message, PeerMessage::WholeBlock(_)).then_some(to);
         let copies: Vec<To> = messages(&outputs).into_iter().filter_map(copy).collect();
@@ -125,18 +125,18 @@ fn a_block_that_a_beacon_node_has_announced_is_not_requested() {
 fn only_the_requested_block_is_published_and_only_once() {
     let (mut node, whole) = signed_at(300);
     let copy = || PeerMessage::WholeBlock(Arc::clone(&whole));
-    assert_eq!(published(&tell(&mut node, 1, copy())), [false; 0], "before the request");
+    assert_eq!(published(&send(&mut node, 1, copy())), [false; 0], "before the request");
     assert!(has_requested(&node.wake_through(node.time(12, 2_100))));
     let other = PeerMessage::WholeBlock(whole_block(&node, Slot(10)).into());
-    let outputs = tell(&mut node, 2, other);
+    let outputs = send(&mut node, 2, other);
     assert!(outputs.has(&EngineEvent::Fault {
         peer: PeerIndex(2),
         duty: DUTY,
         why: DutyFault::WrongPayload
     }));
     assert_eq!(published(&outputs), [false; 0]);
-    assert_eq!(published(&tell(&mut node, 1, copy())), [true]);
-    assert_eq!(published(&tell(&mut node, 3, copy())), [false; 0]);
+    assert_eq!(published(&send(&mut node, 1, copy())), [true]);
+    assert_eq!(published(&send(&mut node, 3, copy())), [false; 0]);
 }
 
 #[test]

@@ -242,8 +242,8 @@ fn a_block_that_all_beacon_nodes_build_wrongly_is_missed_for_that_reason() {
     let mut world = world(4, false, false);
     world.nodes.iter_mut().for_each(|node| node.beacon.fee_recipient = eth::Address([9; 20]));
     world.run_until_slot(SLOT + 3);
-    let is_told = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == proposing(SLOT) && report.missed == Some(Reason::WrongFeeRecipient));
-    assert!((0..4).all(|node| world.when(node, is_told).is_some()));
+    let is_reported = |event: &EngineEvent| matches!(event, EngineEvent::Over(report) if report.duty == proposing(SLOT) && report.missed == Some(Reason::WrongFeeRecipient));
+    assert!((0..4).all(|node| world.when(node, is_reported).is_some()));
 }
 
 /// After a round with a proposal the timer skips as many rounds as have passed, so liars that lead rounds 1, 3 and 7 follow

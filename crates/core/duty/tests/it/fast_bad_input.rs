@@ -6,7 +6,7 @@ use qbft::{Hash, Kind, Message};
 use sim::byzantine::Liar;
 use sim::world::{Settings, World, attesting, index, leader, of_kind, proposing};
 
-use crate::homes::{completed_ms, fast_node, homes, running, tell};
+use crate::homes::{completed_ms, fast_node, homes, running, send};
 use crate::node::said;
 
 const LIAR: usize = 0;
@@ -105,7 +105,7 @@ fn a_peer_that_poses_as_old_to_some_is_named_by_these_and_delays_a_split_slot_by
 fn a_value_that_was_not_requested_is_not_kept() {
     let (mut node, duty) = (fast_node(Fork::Fulu, (10, 4_000)), attesting(10));
     let value = node.vote(10, 1);
-    assert!(tell(&mut node, 1, PeerMessage::Value { duty, value }).0.is_empty());
+    assert!(send(&mut node, 1, PeerMessage::Value { duty, value }).0.is_empty());
     assert_eq!(node.engine.holdings().values, 0);
 }
 
@@ -115,7 +115,7 @@ fn messages_for_distant_duties_create_no_state() {
     let before = node.engine.holdings();
     for slot in [0, 12, u64::MAX] {
         assert!(
-            tell(&mut node, 1, PeerMessage::Skip { duty: attesting(slot), round: qbft::Round::FIRST.next() })
+            send(&mut node, 1, PeerMessage::Skip { duty: attesting(slot), round: qbft::Round::FIRST.next() })
                 .0
                 .is_empty()
         );

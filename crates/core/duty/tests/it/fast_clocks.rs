@@ -34,12 +34,12 @@ fn with_clocks(settings: Settings, ahead_ms: [i64; 4]) -> World {
     for (node, peer) in
         (0..4).flat_map(|node| (0..4).map(move |peer| (node, peer))).filter(|(node, peer)| node != peer)
     {
-        tell_clock(&mut world, node, peer, ahead_ms[peer] - ahead_ms[node]);
+        report_clock(&mut world, node, peer, ahead_ms[peer] - ahead_ms[node]);
     }
     world
 }
 
-fn tell_clock(world: &mut World, node: usize, peer: usize, ahead_ms: i64) {
+fn report_clock(world: &mut World, node: usize, peer: usize, ahead_ms: i64) {
     let sample = ClockSample { ahead_ns: ahead_ms * 1_000_000, ..ClockSample::default() };
     world.inject(node, Input::PeerClock { peer: PeerIndex(peer as u8), sample });
 }
@@ -108,7 +108,7 @@ fn a_fast_node_does_not_help_a_leader_with_a_tiny_bid_to_the_fees() {
 fn peers_whose_wall_time_is_an_hour_back_delay_no_request() {
     let mut world = run(ConsensusRules::FAST, [0; 4], 0);
     for peer in [2, 3] {
-        tell_clock(&mut world, 0, peer, -3_600_000);
+        report_clock(&mut world, 0, peer, -3_600_000);
     }
     world.run_until_slot(SLOTS.end + 2);
     assert!(requested_ms(&world, 0, Duty::new(Slot(SLOTS.end + 1), DutyKind::Proposer)) < 200);

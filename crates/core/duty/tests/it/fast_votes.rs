@@ -8,7 +8,7 @@ use sim::world::beacon::{Beacon, value};
 use sim::world::{BeaconSetup, attesting, head_event};
 use slashing::Rejection;
 
-use crate::homes::{fast_node, homes, messages, running, tell};
+use crate::homes::{fast_node, homes, messages, running, send};
 use crate::node::{ME, Node, Outputs, said};
 
 /// Its first round is led by peer 1.
@@ -88,8 +88,8 @@ fn a_node_that_asks_to_skip_goes_on_voting_and_repeats_that_on_a_new_connection(
 fn one_peer_cannot_start_a_skip_and_two_can() {
     let (mut node, duty, _) = prepared();
     let skip = |round| PeerMessage::Skip { duty, round: Round::new(round).expect("not zero") };
-    assert!((2..100).chain([u64::MAX]).all(|round| tell(&mut node, 1, skip(round)).0.is_empty()));
-    let second = tell(&mut node, 2, skip(2));
+    assert!((2..100).chain([u64::MAX]).all(|round| send(&mut node, 1, skip(round)).0.is_empty()));
+    let second = send(&mut node, 2, skip(2));
     assert_eq!((skips(&second), second.said(duty)), (vec![(To::All, 2)], vec![(Kind::RoundChange, None)]));
 }
 
@@ -132,7 +132,7 @@ fn a_decided_value_is_requested_from_one_voter_after_the_other() {
         [3, 2, 1].map(|peer| node.receive(duty, said(Kind::Commit, peer, 1, Some(other.hash)), &[]));
     assert_eq!(commits.each_ref().map(asked), [vec![], vec![], vec![To::Peer(PeerIndex(3))]]);
     assert_eq!(asked(&node.wake_through(node.time(SLOT, 4_120))), [To::Peer(PeerIndex(2))]);
-    assert_eq!(tell(&mut node, 2, PeerMessage::Value { duty, value: other }).permits().len(), 1);
+    assert_eq!(send(&mut node, 2, PeerMessage::Value { duty, value: other }).permits().len(), 1);
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn an_old_peer_gets_a_vote_whose_value_came_late_whatever_was_sent_in_between() 
             assert_eq!(said.last(), Some(&(Kind::Prepare, Some(own.hash))));
         }
         let arrived = match is_requested {
-            true => tell(&mut node, 1, PeerMessage::Value { duty, value: other }),
+            true => send(&mut node, 1, PeerMessage::Value { duty, value: other }),
             false => node.receive(duty, said(Kind::Commit, 1, 1, Some(other.hash)), &[&other]),
         };
         let is_repeated =

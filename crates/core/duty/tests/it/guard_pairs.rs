@@ -112,7 +112,7 @@ impl Guarded {
     }
 
     fn peers_witness(&mut self) {
-        (1..4).for_each(|peer| self.scene.peer_tells(peer, Watermarks::new()));
+        (1..4).for_each(|peer| self.scene.peer_reports(peer, Watermarks::new()));
     }
 
     fn end(&mut self, guard: Guard) {

@@ -164,7 +164,7 @@ fn with_duties_alive(
 ) -> (Scene, Vec<Sample>, Vec<Input>) {
     let mut scene = Scene::started(fork, 10, |config| config.trusts_ledger = false);
     scene.learn_duties();
-    [1, 2].into_iter().for_each(|peer| scene.peer_tells(peer, Watermarks::new()));
+    [1, 2].into_iter().for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
     scene.wake_through(scene.node.time(now, 4_000));
     let samples: Vec<Sample> =
         duties.iter().map(|(slot, kind)| Sample::new(&scene.node, *slot, *kind)).collect();
@@ -209,7 +209,7 @@ fn what_a_former_process_has_signed_is_stopped_in_every_stage_of_every_duty_that
                     let height = heights.entry(*key).or_default();
                     *height = height.raised_to(height_of(signed));
                 }
-                scene.peer_tells(3, heights);
+                scene.peer_reports(3, heights);
                 permits.into_iter().for_each(|permit| scene.step(permit));
                 scene.release(Responder::Workers);
                 for (place, sample) in samples.iter().enumerate() {

@@ -70,7 +70,7 @@ pub(crate) fn node_at_a_distance(
 /// The peer sends a status that shows this round trip.
 pub(crate) fn is_ready(node: &mut Node, peer: u8, round_trip_ms: i64) -> Outputs {
     let status = ready(node, round_trip_ms);
-    tell(node, peer, PeerMessage::Status(status))
+    send(node, peer, PeerMessage::Status(status))
 }
 
 /// That status.
@@ -86,7 +86,7 @@ pub(crate) fn ready(node: &Node, round_trip_ms: i64) -> PeerStatus {
     }
 }
 
-pub(crate) fn tell(node: &mut Node, peer: u8, message: PeerMessage) -> Outputs {
+pub(crate) fn send(node: &mut Node, peer: u8, message: PeerMessage) -> Outputs {
     node.step(Input::Message { from: PeerIndex(peer), message })
 }
 

@@ -36,8 +36,8 @@ fn a_client_is_told_that_the_ledger_cannot_write() {
     world.run_until_slot(9);
     world.nodes[0].disk = Disk::Full;
     world.run_until_slot(12);
-    let told = (world.at(11, 0), Asked::Attestation(Slot(9)), Reason::LedgerUnavailable);
-    assert!(world.nodes[0].rejections.contains(&told), "{:?}", world.nodes[0].rejections);
+    let reported = (world.at(11, 0), Asked::Attestation(Slot(9)), Reason::LedgerUnavailable);
+    assert!(world.nodes[0].rejections.contains(&reported), "{:?}", world.nodes[0].rejections);
     world.assert_nothing_missed(9..11);
 }
 
@@ -113,11 +113,11 @@ fn a_majority_cannot_make_a_node_pay_a_stranger() {
     world.run_until_slot(9);
     assert!(world.decided_in(0, proposing(8)).is_some(), "three of four decide");
     assert!(!world.has_signed(0, proposing(8)), "and still this node does not sign");
-    let told = world.nodes[0]
+    let reported = world.nodes[0]
         .rejections
         .iter()
         .any(|(_, what, why)| (*what, *why) == (Asked::Block(Slot(8)), Reason::WrongFeeRecipient));
-    assert!(told, "{:?}", world.nodes[0].rejections);
+    assert!(reported, "{:?}", world.nodes[0].rejections);
 }
 
 /// The node's ledger remembers another vote of the validator for that target.

@@ -130,10 +130,10 @@ fn a_client_does_not_wait_for_workers_that_lose_their_jobs() {
     world.nodes[0].workers_are_lost = true;
     world.run_until_slot(28);
     world.assert_nobody_waits();
-    let told = |asked| {
+    let reported = |asked| {
         world.nodes[0].rejections.iter().any(|(_, what, why)| (*what, *why) == (asked, Reason::Expired))
     };
-    assert!(told(Asked::Block(Slot(8))));
+    assert!(reported(Asked::Block(Slot(8))));
     let expired = world.nodes[0].received.iter().filter(|(_, items)| items.contains(&Err(Reason::Expired)));
     assert!(expired.count() > 5, "submissions end too, item by item");
     // What was to be combined is forgotten with its duty: five and seven proofs a slot live two epochs.
@@ -143,14 +143,14 @@ fn a_client_does_not_wait_for_workers_that_lose_their_jobs() {
 
 #[test]
 fn a_peer_that_connects_is_told_the_decisions_of_this_slot_and_the_last_only() {
-    for (slot, is_told) in [(10, true), (11, true), (12, false)] {
+    for (slot, is_reported) in [(10, true), (11, true), (12, false)] {
         let mut node = Node::before(10);
         node.at(10, 4_000);
         node.decided(attesting(10), &node.vote(10, 0));
         node.at(slot, 5_000);
-        let told = node.step(Input::Connected(sim::world::index(2)));
+        let reported = node.step(Input::Connected(sim::world::index(2)));
         let is_decision =
             |output: &Output| matches!(output, Output::Send { duty, .. } if *duty == attesting(10));
-        assert_eq!(told.0.iter().any(is_decision), is_told, "slot {slot}: {told:?}");
+        assert_eq!(reported.0.iter().any(is_decision), is_reported, "slot {slot}: {reported:?}");
     }
 }

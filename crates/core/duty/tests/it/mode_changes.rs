@@ -8,7 +8,7 @@ use qbft::{Kind, PeerIndex, Round};
 use sim::world::{Settings, attesting};
 
 use crate::arrival_orders::orders;
-use crate::homes::{fast_node, homes, is_ready, node_at_a_distance, running, tell};
+use crate::homes::{fast_node, homes, is_ready, node_at_a_distance, running, send};
 use crate::node::{Node, Outputs, said};
 
 const SLOT: u64 = 10;
@@ -64,7 +64,7 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
                         }
                     }
                     Event::Requested => {
-                        all.0.extend(tell(&mut node, 1, PeerMessage::Value { duty, value: value.clone() }).0)
+                        all.0.extend(send(&mut node, 1, PeerMessage::Value { duty, value: value.clone() }).0)
                     }
                     Event::OwnAnswer => all.0.extend(node.fetched(duty, &value).0),
                     Event::InAVote => all
@@ -113,7 +113,7 @@ fn a_node_that_has_skipped_goes_on_skipping_when_a_peer_turns_out_to_be_old() {
     (1..3).for_each(|peer| _ = is_ready(&mut node, peer, 80));
     node.at(SLOT, 6_600);
     let round = Round::new(9).expect("not zero");
-    (1..3).for_each(|peer| _ = tell(&mut node, peer, PeerMessage::Skip { duty, round }));
+    (1..3).for_each(|peer| _ = send(&mut node, peer, PeerMessage::Skip { duty, round }));
     assert!(has_asked_to_skip(&node.wake_through(node.time(SLOT, 7_000))));
 }
 

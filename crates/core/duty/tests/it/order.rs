@@ -198,8 +198,8 @@ fn taken_back(node: &mut Node, keys: impl IntoIterator<Item = GroupKey>) -> Outp
         duplicate: None,
     };
     node.step(Input::PeerClock { peer: PeerIndex(2), sample: Default::default() });
-    let told = node.step(Input::WatermarkReply { from: PeerIndex(1), reply });
-    assert!(told.0.iter().any(|output| matches!(output, duty::Output::FastForward(_))), "{told:?}");
+    let reported = node.step(Input::WatermarkReply { from: PeerIndex(1), reply });
+    assert!(reported.0.iter().any(|output| matches!(output, duty::Output::FastForward(_))), "{reported:?}");
     node.step(Input::FastForwarded(Ok(behind)))
 }
 

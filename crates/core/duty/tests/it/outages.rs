@@ -146,7 +146,7 @@ fn a_node_that_cannot_finish_its_rollback_check_wakes_a_few_times_a_slot_and_sig
         scene.hold_back(Responder::Ledger);
         for peer in 1..=peers {
             scene.step(Input::Connected(PeerIndex(peer)));
-            scene.peer_tells(peer, Watermarks::from([(key(0), seen)]));
+            scene.peer_reports(peer, Watermarks::from([(key(0), seen)]));
         }
         scene.jump_to(scene.node.now.plus_ms(delay_ms));
         let (end, mut wakes) = (scene.node.now.plus_ms(5 * EPOCH_MS), 0);

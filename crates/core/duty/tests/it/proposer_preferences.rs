@@ -70,9 +70,9 @@ fn only_the_proposer_is_heard_and_only_with_the_clusters_fee_recipient() {
 
 #[test]
 fn a_proposer_without_preferences_is_reported() {
-    for (is_told, missed) in [(false, Some(Reason::ValidatorClientSilent)), (true, None)] {
+    for (is_reported, missed) in [(false, Some(Reason::ValidatorClientSilent)), (true, None)] {
         let (mut node, key, preferences) = before(Fork::Gloas);
-        if is_told {
+        if is_reported {
             let complete = node.completed(ASKING, key, &Signed::ProposerPreferences(preferences));
             assert_eq!(published(&complete).len(), 1);
             node.step(duty::Input::Published { duty: ASKING, assignments: vec![key.into()], accepted: true });

@@ -51,8 +51,8 @@ fn what_is_undecided_is_told_when_nothing_can_come_of_it_any_more() {
     let mut node = Node::before(10);
     node.at(10, 4_000);
     let undecided = |outputs: &Outputs| outputs.has(&EngineEvent::Undecided(DUTY));
-    let told: Vec<u64> = (11..22).filter(|slot| undecided(&node.at(*slot, 0))).collect();
-    assert_eq!(told, [19], "an epoch and a twelfth of a slot later");
+    let reported: Vec<u64> = (11..22).filter(|slot| undecided(&node.at(*slot, 0))).collect();
+    assert_eq!(reported, [19], "an epoch and a twelfth of a slot later");
 }
 
 #[test]

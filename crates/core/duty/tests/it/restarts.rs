@@ -131,10 +131,10 @@ fn a_cluster_that_restarts_as_a_whole_aggregates_again_when_its_clients_ask_agai
     world.assert_no_vote_missed(11..24);
     world.assert_nothing_missed(16..24);
     world.assert_nobody_waits();
-    let told = |(_, what, why): &(_, Asked, Reason)| {
+    let reported = |(_, what, why): &(_, Asked, Reason)| {
         matches!(what, Asked::Aggregate(..)) && *why == Reason::SelectionsMissing
     };
-    assert!(world.nodes[0].rejections.iter().any(told), "nobody can tell who aggregates, and says so");
+    assert!(world.nodes[0].rejections.iter().any(reported), "nobody can tell who aggregates, and says so");
     let sync = of_kind(12, DutyKind::SyncContribution);
     assert_eq!(
         world.checks.published_assignments(sync).len(),

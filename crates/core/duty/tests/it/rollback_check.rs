@@ -29,7 +29,7 @@ fn reply(node: &Node, seen: Option<Watermarks>, duplicate: Option<InstanceId>) -
 }
 
 /// The peer answers that it has seen that.
-fn tells(node: &mut Node, peer: u8, seen: impl Into<Watermarks>) -> Outputs {
+fn reports(node: &mut Node, peer: u8, seen: impl Into<Watermarks>) -> Outputs {
     let reply = reply(node, Some(seen.into()), None);
     node.step(Input::WatermarkReply { from: PeerIndex(peer), reply })
 }
@@ -70,7 +70,7 @@ fn what_a_former_process_has_seen_of_its_peers_is_remembered() {
     assert_eq!(node.engine.holdings().peer_watermarks, 3);
     let query =
         WatermarkQuery { instance: InstanceId { began: Time(1), nonce: [2; 16] }, echo: None, asks: true };
-    let mut told = |from: u8| {
+    let mut reported = |from: u8| {
         let outputs =
             node.step(Input::WatermarkQuery { from: PeerIndex(from), id: WatermarkQueryId(7), query });
         outputs.0.into_iter().find_map(|output| match output {
@@ -78,10 +78,10 @@ fn what_a_former_process_has_seen_of_its_peers_is_remembered() {
             _ => None,
         })
     };
-    assert_eq!(told(1), Some(ours.clone()));
-    assert_eq!(told(2), Some([(key(1), voted(1)), (GroupKey(duty.pubkey), voted(1))].into()));
-    assert_eq!(told(3), Some(Watermarks::new()));
-    assert_eq!([told(0), told(4)], [None, None], "who is no peer is told nothing");
+    assert_eq!(reported(1), Some(ours.clone()));
+    assert_eq!(reported(2), Some([(key(1), voted(1)), (GroupKey(duty.pubkey), voted(1))].into()));
+    assert_eq!(reported(3), Some(Watermarks::new()));
+    assert_eq!([reported(0), reported(4)], [None, None], "who is no peer is told nothing");
 }
 
 #[test]
@@ -101,9 +101,9 @@ fn a_peer_cannot_have_seen_more_than_the_next_slot() {
         let mut node = Node::before(15);
         node.at(15, 1_000);
         let seen = Watermark { block: Some(Slot(block)), ..voted(target) };
-        let told = tells(&mut node, 1, [(key(1), seen)]);
-        let is_blamed = told.has(&EngineEvent::FalseWatermarks(PeerIndex(1)));
-        assert_eq!(is_blamed, is_false, "target {target}, slot {block}: {told:?}");
+        let reported = reports(&mut node, 1, [(key(1), seen)]);
+        let is_blamed = reported.has(&EngineEvent::FalseWatermarks(PeerIndex(1)));
+        assert_eq!(is_blamed, is_false, "target {target}, slot {block}: {reported:?}");
     }
 }
 
@@ -117,8 +117,8 @@ fn nothing_is_signed_before_peers_have_told_what_they_saw() {
     assert!(node.decided(DUTY, &value).permits().is_empty());
     let votes = node.attestations(data(&value));
     assert_eq!(node.submit(votes).received(), [Err(Reason::LedgerUnwitnessed); 2]);
-    assert!(tells(&mut node, 1, NOTHING).events().is_empty(), "one of them may lie");
-    let trusted = tells(&mut node, 2, [(key(1), voted(1))]);
+    assert!(reports(&mut node, 1, NOTHING).events().is_empty(), "one of them may lie");
+    let trusted = reports(&mut node, 2, [(key(1), voted(1))]);
     let peers = [1, 2].map(PeerIndex).to_vec();
     assert!(trusted.has(&EngineEvent::LedgerTrusted(TrustReason::Peers(peers.clone()))), "{trusted:?}");
     assert!(raises_floors(&trusted) && trusted.permits().is_empty(), "the ledger learns of it first");
@@ -134,7 +134,7 @@ fn a_client_is_not_blamed_for_a_permit_that_came_when_it_had_been_turned_away() 
         let value = node.vote(10, 0);
         node.decided(DUTY, &value);
         node.at(slot, 5_000);
-        (1..=2).for_each(|peer| _ = tells(&mut node, peer, [(key(1), voted(1))]));
+        (1..=2).for_each(|peer| _ = reports(&mut node, peer, [(key(1), voted(1))]));
         let asked = node.step(Input::FastForwarded(Ok(vec![])));
         assert_eq!(asked.permits().len(), 1, "a client that asks again may sign");
         node.carry_out(&asked);
@@ -152,7 +152,7 @@ fn the_ledger_is_not_blamed_for_a_permit_that_was_withheld_too_long() {
         let value = node.vote(10, 0);
         node.decided(DUTY, &value);
         node.at(slot, 5_000);
-        (1..=2).for_each(|peer| _ = tells(&mut node, peer, [(key(1), voted(1))]));
+        (1..=2).for_each(|peer| _ = reports(&mut node, peer, [(key(1), voted(1))]));
         let unanswered = node.step(Input::FastForwarded(Ok(vec![])));
         assert_eq!(unanswered.permits().len(), 1);
         let reported = node.wake_through(node.time(21, 0)).reported(DUTY);
@@ -171,7 +171,7 @@ fn a_peer_that_cannot_tell_is_neither_waited_for_nor_asked_again_until_it_reconn
     let is_query = |output: &Output| matches!(output, Output::WatermarkQuery { .. });
     let again = node.wake_until(node.time(10, 0), is_query).expect("the first has not answered");
     assert_eq!(queried(&again), [1]);
-    assert!(tells(&mut node, 1, NOTHING).events().is_empty(), "the only one that can tell may lie");
+    assert!(reports(&mut node, 1, NOTHING).events().is_empty(), "the only one that can tell may lie");
     node.step(Input::Disconnected(PeerIndex(3)));
     assert_eq!(queried(&node.step(Input::Connected(PeerIndex(3)))), [3]);
 }
@@ -179,7 +179,7 @@ fn a_peer_that_cannot_tell_is_neither_waited_for_nor_asked_again_until_it_reconn
 #[test]
 fn what_this_process_has_signed_is_no_alarm_when_a_late_peer_tells_it() {
     let mut node = doubtful();
-    [1, 2].into_iter().for_each(|peer| _ = tells(&mut node, peer, NOTHING));
+    [1, 2].into_iter().for_each(|peer| _ = reports(&mut node, peer, NOTHING));
     node.at(10, 4_000);
     assert_eq!(node.engine.withholds(), None);
     let value = node.vote(10, 0);
@@ -188,13 +188,13 @@ fn what_this_process_has_signed_is_no_alarm_when_a_late_peer_tells_it() {
     let signed = node.submit(node.attestations(data(&value)));
     assert_eq!(node.carry_out(&signed).sent().len(), 1);
     let duty = node.chain.attesters(Slot(10))[0];
-    assert!(!raises_floors(&tells(&mut node, 3, [(GroupKey(duty.pubkey), voted(1))])));
+    assert!(!raises_floors(&reports(&mut node, 3, [(GroupKey(duty.pubkey), voted(1))])));
 
     let mut node = doubtful();
-    [1, 2].into_iter().for_each(|peer| _ = tells(&mut node, peer, NOTHING));
+    [1, 2].into_iter().for_each(|peer| _ = reports(&mut node, peer, NOTHING));
     node.at(10, 4_000);
     assert!(
-        raises_floors(&tells(&mut node, 3, [(GroupKey(duty.pubkey), voted(1))])),
+        raises_floors(&reports(&mut node, 3, [(GroupKey(duty.pubkey), voted(1))])),
         "another process was it"
     );
 }
@@ -202,7 +202,7 @@ fn what_this_process_has_signed_is_no_alarm_when_a_late_peer_tells_it() {
 #[test]
 fn a_late_peer_takes_back_only_the_permits_that_conflict_with_what_it_saw() {
     let mut node = doubtful();
-    [1, 2].into_iter().for_each(|peer| _ = tells(&mut node, peer, NOTHING));
+    [1, 2].into_iter().for_each(|peer| _ = reports(&mut node, peer, NOTHING));
     node.at(10, 4_000);
     let value = node.vote(10, 0);
     let decided = node.decided(DUTY, &value);
@@ -210,7 +210,7 @@ fn a_late_peer_takes_back_only_the_permits_that_conflict_with_what_it_saw() {
     let [first, second] = node.chain.attesters(Slot(10))[..] else { panic!("two attest") };
     let proposed = Watermark { vote: None, block: Some(Slot(4)) };
     let seen = [(GroupKey(first.pubkey), voted(1)), (GroupKey(second.pubkey), proposed)];
-    assert!(raises_floors(&tells(&mut node, 3, seen)));
+    assert!(raises_floors(&reports(&mut node, 3, seen)));
     let behind = node.ledger.reconcile(&seen).expect("the store works");
     assert_eq!(behind.len(), 2);
     node.step(Input::FastForwarded(Ok(behind)));
@@ -241,34 +241,34 @@ fn asks(node: &mut Node, peer: u8, number: u8, echo: Option<Time>) -> Outputs {
 #[test]
 fn a_peer_that_runs_twice_is_told_of_once_and_so_is_its_end() {
     let mut node = Node::before(10);
-    let is_told = |outputs: &Outputs| {
+    let is_reported = |outputs: &Outputs| {
         let events = outputs.events();
         let twice =
             |event: &&&EngineEvent| matches!(event, EngineEvent::PeerRunsTwice { peer: PeerIndex(2), .. });
         let once = |event: &&&EngineEvent| matches!(event, EngineEvent::PeerRunsOnce(PeerIndex(2)));
         (events.iter().filter(twice).count(), events.iter().filter(once).count())
     };
-    let mut told = vec![];
+    let mut reported = vec![];
     let mut echoes = [None, None];
     for turn in 0..6 {
         for process in [0, 1] {
             node.now = node.time(10, turn * 1_000 + process * 100);
             let number = process as u8 + 1;
-            told.push(is_told(&asks(&mut node, 2, number, echoes[process as usize])));
+            reported.push(is_reported(&asks(&mut node, 2, number, echoes[process as usize])));
             echoes[process as usize] = Some(node.now);
         }
     }
-    assert_eq!(told.iter().filter(|told| **told == (1, 0)).count(), 1, "{told:?}");
-    assert!(told.iter().all(|told| told.1 == 0), "{told:?}");
-    let ends: Vec<_> = (11..15).map(|slot| is_told(&node.at(slot, 0))).collect();
-    assert_eq!(ends.iter().filter(|told| **told == (0, 1)).count(), 1, "{ends:?}");
+    assert_eq!(reported.iter().filter(|reported| **reported == (1, 0)).count(), 1, "{reported:?}");
+    assert!(reported.iter().all(|reported| reported.1 == 0), "{reported:?}");
+    let ends: Vec<_> = (11..15).map(|slot| is_reported(&node.at(slot, 0))).collect();
+    assert_eq!(ends.iter().filter(|reported| **reported == (0, 1)).count(), 1, "{ends:?}");
 }
 
 #[test]
 fn a_node_that_runs_twice_names_who_says_so_and_the_other_process() {
     let mut node = Node::before(10);
     let older = InstanceId { began: Time(1), nonce: [9; 16] };
-    let mut told = |peer: u8| {
+    let mut reported = |peer: u8| {
         let reply = reply(&node, None, Some(older));
         node.step(Input::WatermarkReply { from: PeerIndex(peer), reply })
     };
@@ -277,9 +277,9 @@ fn a_node_that_runs_twice_names_who_says_so_and_the_other_process() {
         peers: peers.iter().copied().map(PeerIndex).collect(),
         other: Some(older),
     };
-    assert!(told(0).events().is_empty() && told(4).events().is_empty(), "they are no peers");
-    assert!(told(1).has(&runs_twice(DuplicateStatus::Unconfirmed, &[1])));
-    assert!(told(3).has(&runs_twice(DuplicateStatus::Newer, &[1, 3])));
+    assert!(reported(0).events().is_empty() && reported(4).events().is_empty(), "they are no peers");
+    assert!(reported(1).has(&runs_twice(DuplicateStatus::Unconfirmed, &[1])));
+    assert!(reported(3).has(&runs_twice(DuplicateStatus::Newer, &[1, 3])));
     assert_eq!(node.engine.withholds(), Some(Reason::RunTwice));
     node.at(10, 4_000);
     let value = node.vote(10, 0);
@@ -311,11 +311,11 @@ fn a_node_that_was_away_for_a_slot_at_most_has_heard_everything() {
         let (began, since) = (node.now, Time(5));
         let memory = PeerMemory { since, until: began.plus_ms(-break_ms), ..PeerMemory::default() };
         node.engine = node.engine.remembering(memory);
-        let told = asks(&mut node, 1, 1, None).0.into_iter().find_map(|output| match output {
+        let reported = asks(&mut node, 1, 1, None).0.into_iter().find_map(|output| match output {
             Output::WatermarkReply { reply, .. } => reply.since,
             _ => None,
         });
-        assert_eq!(told, Some(if is_bridged { since } else { began }));
+        assert_eq!(reported, Some(if is_bridged { since } else { began }));
     }
 }
 
@@ -353,7 +353,7 @@ fn a_link_begins_anew_when_a_peer_was_silent_for_more_than_a_slot_and_a_half() {
 fn only_enough_reports_of_a_second_process_let_one_peer_claim_what_came_after_the_start() {
     for (reporters, believed) in [(0, 1), (1, 1), (2, 3)] {
         let mut node = doubtful();
-        [1, 2].into_iter().for_each(|peer| _ = tells(&mut node, peer, NOTHING));
+        [1, 2].into_iter().for_each(|peer| _ = reports(&mut node, peer, NOTHING));
         node.at(25, 0);
         let newer = InstanceId { began: node.now, nonce: [9; 16] };
         for peer in 1..=reporters {
@@ -363,7 +363,7 @@ fn only_enough_reports_of_a_second_process_let_one_peer_claim_what_came_after_th
             });
         }
         let floors =
-            tells(&mut node, 3, [(key(1), voted(3))]).0.into_iter().find_map(|output| match output {
+            reports(&mut node, 3, [(key(1), voted(3))]).0.into_iter().find_map(|output| match output {
                 Output::FastForward(floors) => Some(floors),
                 _ => None,
             });

@@ -212,10 +212,11 @@ fn agreed_value(node: &Node, duty: Duty, beacon: &Beacon) -> Option<Value> {
 fn common_preferences(duty: Duty) -> Value {
     let topics = vec![Topic { topic: PROPOSALS.to_owned(), priorities: vec!["full".to_owned()] }];
     let of_node = |node: u8| PeerPriorities { peer_id: node.to_string(), duty, topics: topics.clone() };
-    let told: Vec<PeerPriorities> = (0..4).map(of_node).collect();
-    let topics = score(&told, 3, |topic| hash(&[topic.as_bytes()])).expect("sound preferences");
-    let told = told.into_iter().map(|preferences| SignedPriorities { preferences, signature: Vec::new() });
-    value(Content::Priorities(Arc::new(CommonPriorities { reports: told.collect(), topics })))
+    let reported: Vec<PeerPriorities> = (0..4).map(of_node).collect();
+    let topics = score(&reported, 3, |topic| hash(&[topic.as_bytes()])).expect("sound preferences");
+    let reported =
+        reported.into_iter().map(|preferences| SignedPriorities { preferences, signature: Vec::new() });
+    value(Content::Priorities(Arc::new(CommonPriorities { reports: reported.collect(), topics })))
 }
 
 fn index_of(key: &GroupKey) -> ValidatorIndex {

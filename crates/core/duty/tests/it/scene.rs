@@ -287,7 +287,7 @@ impl Scene {
     }
 
     /// A peer that has listened since before genesis tells what it has seen of this node.
-    pub(crate) fn peer_tells(&mut self, peer: u8, seen: Watermarks) {
+    pub(crate) fn peer_reports(&mut self, peer: u8, seen: Watermarks) {
         let reply = WatermarkReply {
             at: self.node.now,
             seen: Some(seen),

@@ -24,7 +24,7 @@ fn running(trusts_ledger: bool) -> Scene {
     let mut scene = Scene::started(Fork::Fulu, 10, |config| config.trusts_ledger = trusts_ledger);
     for peer in 1..4 {
         scene.step(Input::Connected(PeerIndex(peer)));
-        scene.peer_tells(peer, Watermarks::new());
+        scene.peer_reports(peer, Watermarks::new());
     }
     scene.step(sim::world::head_slot(9));
     assert_eq!(scene.node.engine.withholds(), None);
@@ -82,7 +82,7 @@ fn older_process_comes_and_goes(scene: &mut Scene, epoch: u64, answers_meanwhile
     assert_eq!(scene.node.engine.withholds(), Some(Reason::RunTwice), "epoch {epoch}");
     if answers_meanwhile {
         // These answers say nothing of what the other process signs afterwards.
-        (1..4).for_each(|peer| scene.peer_tells(peer, Watermarks::new()));
+        (1..4).for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
         report(scene, &[1, 2], Some(OLDER));
     }
     scene.log.0.clear();
@@ -106,10 +106,10 @@ fn each_time_an_older_process_has_gone_the_node_learns_anew_what_it_has_signed()
             older_process_comes_and_goes(&mut scene, epoch, answers_meanwhile);
             assert!(!signs(&mut scene, DutyKind::Attester), "epoch {epoch}: nobody has answered");
             // Only the slow peer has seen the other process's votes. It answers within the second that all peers get.
-            (1..4).filter(|peer| *peer != slow).for_each(|peer| scene.peer_tells(peer, Watermarks::new()));
+            (1..4).filter(|peer| *peer != slow).for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
             scene.wait(999);
             assert_eq!(scene.log.permits().len(), 0, "epoch {epoch}: the third peer is waited for");
-            scene.peer_tells(slow, votes_of(epoch));
+            scene.peer_reports(slow, votes_of(epoch));
             go_to(&mut scene, epoch * 8 + 4, 4_000);
             assert!(!signs(&mut scene, DutyKind::Attester), "epoch {epoch}: the other process has voted");
             go_to(&mut scene, epoch * 8 + 8, 4_000);
@@ -145,7 +145,7 @@ fn each_time_the_floors_cannot_be_written_nothing_is_permitted_until_they_are() 
     for epoch in EPISODES {
         older_process_comes_and_goes(&mut scene, epoch, false);
         scene.hold_back(Responder::Ledger);
-        (1..4).for_each(|peer| scene.peer_tells(peer, votes_of(epoch)));
+        (1..4).for_each(|peer| scene.peer_reports(peer, votes_of(epoch)));
         let block = Sample::new(&scene.node, epoch * 8 + 4, DutyKind::Proposer);
         go_to(&mut scene, epoch * 8 + 4, 0);
         scene.fulfil(&block);
@@ -173,7 +173,7 @@ fn each_time_a_newer_process_appears_the_node_goes_on_and_learns_what_that_has_s
         scene.wait(6_000);
         assert!((1..4).all(|peer| asks(&scene, peer)), "epoch {epoch}");
         assert_eq!(scene.node.engine.withholds(), None, "epoch {epoch}");
-        (1..4).for_each(|peer| scene.peer_tells(peer, votes_of(epoch)));
+        (1..4).for_each(|peer| scene.peer_reports(peer, votes_of(epoch)));
         go_to(&mut scene, epoch * 8 + 2, 4_000);
         assert!(!signs(&mut scene, DutyKind::Attester), "epoch {epoch}: the other process has voted");
         assert!(signs(&mut scene, DutyKind::Proposer), "epoch {epoch}");
@@ -212,9 +212,9 @@ fn a_peer_that_runs_twice_again_is_told_again_and_one_that_restarts_never() {
             }
             echo = Some(scene.node.now);
         }
-        let is_told = |output: &Output| matches!(output, Output::WatermarkReply { reply, .. } if reply.duplicate.is_some());
+        let is_reported = |output: &Output| matches!(output, Output::WatermarkReply { reply, .. } if reply.duplicate.is_some());
         let is_logged = |output: &Output| matches!(output, Output::Event(EngineEvent::PeerRunsTwice { .. }));
-        (scene.outputs().any(is_told), scene.outputs().filter(|output| is_logged(output)).count())
+        (scene.outputs().any(is_reported), scene.outputs().filter(|output| is_logged(output)).count())
     };
     for first in [1, 11, 21] {
         for restarted in first..first + 5 {

@@ -213,7 +213,7 @@ fn ask_selection(node: &mut Node, slot: u64) -> Outputs {
 fn a_client_is_told_before_it_has_to_aggregate_that_a_proof_is_missing() {
     let is_answer = |output: &Output| matches!(output, Output::Answer { .. });
     // Aggregates are due 8 seconds into the slot; where the proof is no longer of use, nothing hurries.
-    for (asked, slot, told) in [
+    for (asked, slot, reported) in [
         ((10, 0), 10, (10, 7_000)),
         ((10, 7_999), 10, (10, 8_999)),
         ((10, 8_000), 10, (11, 5_000)),
@@ -223,7 +223,7 @@ fn a_client_is_told_before_it_has_to_aggregate_that_a_proof_is_missing() {
         node.at(asked.0, asked.1);
         assert!(ask_selection(&mut node, slot).answers().is_empty());
         let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
-        assert_eq!(node.now, node.time(told.0, told.1), "asked at {asked:?} for slot {slot}");
+        assert_eq!(node.now, node.time(reported.0, reported.1), "asked at {asked:?} for slot {slot}");
         assert_eq!(ended.rejections(), [Reason::SelectionsMissing]);
     }
 }
@@ -284,7 +284,7 @@ fn votes_are_collected_for_slots_that_are_not_over() {
     }
     node.at(10, 1_000);
     let duties = node.chain.duties(eth::Epoch(1));
-    let told = node.step(Input::Resolved(duties));
-    let slots: Vec<u64> = subscribed(&told).iter().map(|duty| duty.slot.0).collect();
+    let reported = node.step(Input::Resolved(duties));
+    let slots: Vec<u64> = subscribed(&reported).iter().map(|duty| duty.slot.0).collect();
     assert_eq!(slots, [10, 12]);
 }

@@ -42,8 +42,8 @@ fn a_peers_aggregate_tells_a_client_that_waits_for_the_proof() {
     assert!(node.carry_out(&lie).answers().is_empty(), "a wrong proof counts for nothing");
     let shown = aggregating(2, &mut node, &duty, proof);
     let answered = node.carry_out(&shown);
-    let [Answer::CommitteeSelections(told)] = answered.answers()[..] else { panic!("{answered:?}") };
-    assert_eq!(told[..], [BeaconCommitteeSelection { selection_proof: proof, ..question }]);
+    let [Answer::CommitteeSelections(reported)] = answered.answers()[..] else { panic!("{answered:?}") };
+    assert_eq!(reported[..], [BeaconCommitteeSelection { selection_proof: proof, ..question }]);
     let known = aggregating(3, &mut node, &duty, proof);
     assert!(node.carry_out(&known).answers().is_empty() && known.verifications() == 0, "it is known");
 }
@@ -82,6 +82,6 @@ fn a_peers_contribution_does_the_same() {
     let own = node.partial(0, &key, signed).signature;
     let question = SyncCommitteeSelection { validator_index, slot, subcommittee_index, selection_proof: own };
     let answered = node.ask(Question::SyncSelections(vec![question]));
-    let [Answer::SyncSelections(told)] = answered.answers()[..] else { panic!("{answered:?}") };
-    assert_eq!(told[0].selection_proof, proof);
+    let [Answer::SyncSelections(reported)] = answered.answers()[..] else { panic!("{answered:?}") };
+    assert_eq!(reported[0].selection_proof, proof);
 }

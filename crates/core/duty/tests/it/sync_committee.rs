@@ -231,8 +231,8 @@ fn a_client_that_asks_for_the_other_subcommittee_is_told_what_was_decided() {
     (0..4).for_each(|node| world.start(node));
     world.run_until_slot(11);
     let asked = Asked::Contribution(Slot(9), SubcommitteeIndex(2));
-    let told = |(_, what, why): &(_, Asked, Reason)| (*what, *why) == (asked, Reason::NotTheDecidedValue);
-    assert!(world.nodes.iter().all(|node| node.rejections.iter().any(told)));
+    let reported = |(_, what, why): &(_, Asked, Reason)| (*what, *why) == (asked, Reason::NotTheDecidedValue);
+    assert!(world.nodes.iter().all(|node| node.rejections.iter().any(reported)));
 }
 
 #[test]

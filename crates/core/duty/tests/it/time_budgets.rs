@@ -13,7 +13,7 @@ use sim::world::chain::{FEE_RECIPIENT, block_root};
 use sim::world::fake::group_sign;
 use sim::world::{BeaconSetup, attesting, head_event, of_kind, proposing};
 
-use crate::homes::{is_ready, node_at_a_distance, ready, tell};
+use crate::homes::{is_ready, node_at_a_distance, ready, send};
 use crate::node::{Node, Outputs, said};
 
 /// Peer 2 leads round 1 of this slot's block.
@@ -151,7 +151,7 @@ fn a_node_with_quick_lines_follows_two_slow_peers_and_not_one() {
         let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), NEAR, |_| {});
         for peer in 1..=slow_peers {
             let status = PeerStatus { has_slow_lines: true, ..ready(&node, 80) };
-            tell(&mut node, peer, PeerMessage::Status(status));
+            send(&mut node, peer, PeerMessage::Status(status));
         }
         let is_timeout = |output: &Output| matches!(output, Output::Event(EngineEvent::RoundTimeout { .. }));
         assert_eq!(node.wake_until(node.time(VOTE, 5_500), is_timeout).is_some(), times_out, "{slow_peers}");

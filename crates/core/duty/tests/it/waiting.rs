@@ -32,9 +32,9 @@ fn a_block_is_asked_for_again_only_while_its_reveal_is_missing() {
     let randao_reveal = node.partial(0, &key, Signed::Randao { epoch: Epoch(1) }).signature;
     let early = node.ask(Question::Block { slot: Slot(12), randao_reveal });
     assert!(early.answers().is_empty() && early.verified().is_empty(), "who proposes is not known yet");
-    let told = node.resolve(1);
-    assert_eq!(told.verified().len(), 1, "now it is: {told:?}");
-    assert_eq!(node.carry_out(&told).sent().len(), 1);
+    let reported = node.resolve(1);
+    assert_eq!(reported.verified().len(), 1, "now it is: {reported:?}");
+    assert_eq!(node.carry_out(&reported).sent().len(), 1);
     assert!(node.resolve(1).verified().is_empty());
 }
 

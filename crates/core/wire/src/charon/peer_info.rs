@@ -245,74 +245,74 @@ mod tests {
     #[test]
     fn whether_a_node_is_able_follows_the_fields_that_older_programs_know() {
         for (is_able, field) in [(false, [0xc0, 0x3e, 0]), (true, [0xc0, 0x3e, 1])] {
-            let told = PeerInfo { is_able: Some(is_able), ..info() };
-            assert_eq!(told.encode(), [&info().encode()[..], &field].concat());
-            assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+            let reported = PeerInfo { is_able: Some(is_able), ..info() };
+            assert_eq!(reported.encode(), [&info().encode()[..], &field].concat());
+            assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
         }
     }
 
     #[test]
     fn the_release_follows_the_fields_that_older_programs_know() {
-        let told = PeerInfo { release: "0.2".to_owned(), ..info() };
-        assert_eq!(told.encode(), [&info().encode()[..], b"\xca\x3e\x030.2"].concat());
-        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        let reported = PeerInfo { release: "0.2".to_owned(), ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xca\x3e\x030.2"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }
 
     #[test]
     fn the_report_of_a_backup_follows_the_fields_that_older_programs_know() {
-        let told = PeerInfo { has_backup: Some(true), ..info() };
-        assert_eq!(told.encode(), [&info().encode()[..], b"\xd0\x3e\x01"].concat());
-        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        let reported = PeerInfo { has_backup: Some(true), ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xd0\x3e\x01"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }
 
     #[test]
     fn the_report_of_a_promise_follows_the_fields_that_older_programs_know() {
-        let told = PeerInfo { has_promised: true, ..info() };
-        assert_eq!(told.encode(), [&info().encode()[..], b"\xf0\x3e\x01"].concat());
-        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        let reported = PeerInfo { has_promised: true, ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xf0\x3e\x01"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }
 
     #[test]
     fn a_node_without_a_next_lock_differs_from_one_that_does_not_report_it() {
         for hash in [vec![], vec![9; 32]] {
-            let told = PeerInfo { next_lock_hash: Some(hash.clone()), ..info() };
+            let reported = PeerInfo { next_lock_hash: Some(hash.clone()), ..info() };
             assert_eq!(
-                told.encode(),
+                reported.encode(),
                 [&info().encode()[..], &[0xda, 0x3e, hash.len() as u8], &hash].concat()
             );
-            assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+            assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
         }
     }
 
     #[test]
     fn the_sole_relays_follow_the_fields_that_older_programs_know() {
-        let told = PeerInfo { sole_relays: vec![0, 0], ..info() };
-        assert_eq!(told.encode(), [&info().encode()[..], b"\xea\x3e\x02\x00\x00"].concat());
-        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        let reported = PeerInfo { sole_relays: vec![0, 0], ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xea\x3e\x02\x00\x00"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }
 
     #[test]
     fn the_last_fork_follows_the_fields_that_older_programs_know() {
-        let told = PeerInfo { last_fork_epoch: Some(0), ..info() };
-        assert_eq!(told.encode(), [&info().encode()[..], b"\xe0\x3e\x00"].concat());
-        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        let reported = PeerInfo { last_fork_epoch: Some(0), ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xe0\x3e\x00"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }
 
     #[test]
     fn older_programs_read_a_follower_as_a_node_without_builders() {
         let without_builders = PeerInfo { builder_api: false, ..info() }.encode();
         for (builder_api, field) in [(false, [0x80, 0x3f, 0]), (true, [0x80, 0x3f, 1])] {
-            let told = PeerInfo { builder_api, follows_on_builders: true, ..info() };
-            assert_eq!(told.encode(), [&without_builders[..], &field].concat());
-            assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+            let reported = PeerInfo { builder_api, follows_on_builders: true, ..info() };
+            assert_eq!(reported.encode(), [&without_builders[..], &field].concat());
+            assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
         }
     }
 
     #[test]
     fn the_gaps_for_gloas_follow_the_fields_that_older_programs_know() {
-        let told = PeerInfo { gloas_gaps: 4, ..info() };
-        assert_eq!(told.encode(), [&info().encode()[..], b"\xf8\x3e\x04"].concat());
-        assert_eq!(PeerInfo::decode(&told.encode()), Ok(told));
+        let reported = PeerInfo { gloas_gaps: 4, ..info() };
+        assert_eq!(reported.encode(), [&info().encode()[..], b"\xf8\x3e\x04"].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()), Ok(reported));
     }
 
     #[test]
@@ -376,9 +376,9 @@ mod tests {
 
     #[test]
     fn the_repaired_slot_is_field_1009() {
-        let told = PeerInfo { repaired_slot: Some(5), ..info() };
-        assert_eq!(told.encode(), [info().encode(), vec![0x88, 0x3f, 5]].concat());
-        assert_eq!(PeerInfo::decode(&told.encode()).expect("it is valid"), told);
+        let reported = PeerInfo { repaired_slot: Some(5), ..info() };
+        assert_eq!(reported.encode(), [info().encode(), vec![0x88, 0x3f, 5]].concat());
+        assert_eq!(PeerInfo::decode(&reported.encode()).expect("it is valid"), reported);
     }
 
     #[test]

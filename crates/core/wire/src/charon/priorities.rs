@@ -82,10 +82,11 @@ fn encode_common(common: &CommonPriorities) -> Vec<u8> {
 impl Codec {
     /// Scores the priorities of these peers, and returns those that at least `minimum` of them name as a consensus value. None if
     /// the priorities cannot be scored.
-    pub fn common(&self, told: Vec<SignedPriorities>, minimum: usize) -> Option<Value> {
-        let preferences: Vec<PeerPriorities> = told.iter().map(|signed| signed.preferences.clone()).collect();
+    pub fn common(&self, reported: Vec<SignedPriorities>, minimum: usize) -> Option<Value> {
+        let preferences: Vec<PeerPriorities> =
+            reported.iter().map(|signed| signed.preferences.clone()).collect();
         let topics = priority::score(&preferences, minimum, topic_hash).ok()?;
-        Some(value(Arc::new(CommonPriorities { reports: told, topics })))
+        Some(value(Arc::new(CommonPriorities { reports: reported, topics })))
     }
 
     /// Decodes the priorities that this peer sent, and verifies its signature.
@@ -116,14 +117,14 @@ impl Codec {
         if result.messages.len() > self.peers.len() {
             return Err(Reject::TooManyEntries { limit: self.peers.len() });
         }
-        let told = result.messages.iter().map(|message| -> Result<SignedPriorities, Reject> {
+        let reported = result.messages.iter().map(|message| -> Result<SignedPriorities, Reject> {
             let signed = decode(message)?;
             self.verify_priorities(&signed, self.signer(&signed.preferences)?)?;
             Ok(signed)
         });
-        let told = told.collect::<Result<_, Reject>>()?;
+        let reported = reported.collect::<Result<_, Reject>>()?;
         let topics = result.topics.iter().map(scored).collect::<Result<_, Reject>>()?;
-        let content = duty::Content::Priorities(Arc::new(CommonPriorities { reports: told, topics }));
+        let content = duty::Content::Priorities(Arc::new(CommonPriorities { reports: reported, topics }));
         Ok(Value { hash: Hash(hash_bytes(received)), content, bytes: received.into() })
     }
 

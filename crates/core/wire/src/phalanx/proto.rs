@@ -35,7 +35,7 @@ pub(super) struct WatermarkReply {
     pub(super) at_ns: i64,
     /// Whether `marks` answers such a request. If so, an empty list means that the peer has seen no signature.
     #[prost(bool, tag = "2")]
-    pub(super) tells: bool,
+    pub(super) has_marks: bool,
     #[prost(message, repeated, tag = "3")]
     pub(super) marks: Vec<Mark>,
     /// The oldest other process of the requesting node that is running.

@@ -38,7 +38,7 @@ pub fn encode_watermark_reply(reply: &WatermarkReply) -> Vec<u8> {
     let marks = reply.seen.iter().flatten().map(|(key, mark)| encode_mark(key, mark)).collect();
     let reply = proto::WatermarkReply {
         at_ns: reply.at.0,
-        tells: reply.seen.is_some(),
+        has_marks: reply.seen.is_some(),
         marks,
         duplicate: reply.duplicate.map(encode_instance),
         since_ns: reply.since.map(|since| since.0),
@@ -56,13 +56,13 @@ pub fn decode_watermark_reply(bytes: &[u8]) -> Result<WatermarkReply, Reject> {
     if Fields::of(bytes).filter(is_mark).count() > MAX_ENTRIES {
         return Err(Reject::TooManyEntries { limit: MAX_ENTRIES });
     }
-    let proto::WatermarkReply { at_ns, tells, marks, duplicate, since_ns, linked_since_ns } =
+    let proto::WatermarkReply { at_ns, has_marks, marks, duplicate, since_ns, linked_since_ns } =
         proto::WatermarkReply::decode(bytes)?;
     let marks = marks.iter().map(decode_mark).collect::<Result<Watermarks, Reject>>()?;
     let duplicate = duplicate.as_ref().map(decode_instance).transpose()?;
     let since = since_ns.map(Time);
     let linked_since = linked_since_ns.map(Time);
-    let seen = if tells { Some(marks) } else { None };
+    let seen = if has_marks { Some(marks) } else { None };
     Ok(WatermarkReply { at: Time(at_ns), seen, since, linked_since, duplicate })
 }
 
@@ -137,9 +137,9 @@ mod tests {
         let second = format!("1a34 0a30{} 1800", "02".repeat(48)).replace(' ', "");
         let expected = format!("080a 1001 {first}{second} 2214 0808 1210{}", nonce("09")).replace(' ', "");
         assert_eq!(hex(&encode_watermark_reply(&reply())), expected);
-        let telling = WatermarkReply { since: Some(Time(5)), ..reply() };
-        assert_eq!(hex(&encode_watermark_reply(&telling)), format!("{expected}280a"));
-        let linked = WatermarkReply { linked_since: Some(Time(6)), ..telling };
+        let reporting = WatermarkReply { since: Some(Time(5)), ..reply() };
+        assert_eq!(hex(&encode_watermark_reply(&reporting)), format!("{expected}280a"));
+        let linked = WatermarkReply { linked_since: Some(Time(6)), ..reporting };
         assert_eq!(hex(&encode_watermark_reply(&linked)), expected + "280a300c");
     }
 

@@ -48,9 +48,9 @@ impl Client {
         }
         let path = "/eth/v1/beacon/states/head/finality_checkpoints";
         let call = self.get("finality_checkpoints", path, Limits::SMALL);
-        let told =
+        let reported =
             self.exchange(self.inner.endpoints.get(position)?, &call, &read::data::<Checkpoints>).await;
-        told.ok().map(|checkpoints| checkpoints.finalized.epoch)
+        reported.ok().map(|checkpoints| checkpoints.finalized.epoch)
     }
 
     /// The configuration exactly as the beacon node sends it, because some validator clients compare every key.

@@ -195,8 +195,8 @@ impl Connection {
             }
             response => {
                 let response = response?;
-                let mut told = endpoint.logged_topics.lock();
-                told.retain(|topic| !topics.contains(topic));
+                let mut reported = endpoint.logged_topics.lock();
+                reported.retain(|topic| !topics.contains(topic));
                 response
             }
         };
@@ -228,13 +228,13 @@ impl Connection {
 impl Endpoint {
     /// Logs the topics that the endpoint does not support, each once.
     fn log_missing_topics(&self, asked: &[String], offered: &[String], rejection: &Problem) {
-        let mut told = self.logged_topics.lock();
-        told.retain(|topic| !offered.contains(topic));
-        if told.len() > LOGGED_TOPICS_MAX {
-            told.clear();
+        let mut reported = self.logged_topics.lock();
+        reported.retain(|topic| !offered.contains(topic));
+        if reported.len() > LOGGED_TOPICS_MAX {
+            reported.clear();
         }
         let refused = asked.iter().filter(|topic| !offered.contains(topic));
-        let updates: Vec<_> = refused.filter(|topic| told.insert((*topic).clone())).cloned().collect();
+        let updates: Vec<_> = refused.filter(|topic| reported.insert((*topic).clone())).cloned().collect();
         match updates.join(", ") {
             _ if updates.is_empty() => {}
             topics if offered.is_empty() => {

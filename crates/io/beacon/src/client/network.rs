@@ -56,19 +56,19 @@ impl Client {
             if is_enough(answers) { Some(timeout) } else { None }
         };
         let answers = gather(requests, time_left).await;
-        let results = answers.into_iter().map(|told| told.unwrap_or(Err(Problem::TimedOut(timeout))));
+        let results = answers.into_iter().map(|reported| reported.unwrap_or(Err(Problem::TimedOut(timeout))));
         results
             .zip(endpoints)
-            .map(|(told, endpoint)| told.map_err(|problem| endpoint.failure(problem)))
+            .map(|(reported, endpoint)| reported.map_err(|problem| endpoint.failure(problem)))
             .collect()
     }
 
     async fn spec_of(&self, endpoint: &Endpoint) -> Result<Spec, Problem> {
         let inner = &self.inner;
         let limit = self.time_for_verification();
-        let told =
+        let reported =
             timeout(limit, endpoint.reported_spec(inner)).await.unwrap_or(Err(Problem::TimedOut(limit)));
-        match told.as_ref().map_err(Problem::clone).and_then(|spec| inner.admit_spec(spec)) {
+        match reported.as_ref().map_err(Problem::clone).and_then(|spec| inner.admit_spec(spec)) {
             Ok(()) if inner.knows_chain() => endpoint.verified.store(true, Ordering::Release),
             Err(problem) if problem.is_other_chain() || matches!(problem, Problem::Malformed(_)) => {
                 endpoint.forget_network();
@@ -76,7 +76,7 @@ impl Client {
             }
             _ => {}
         }
-        told
+        reported
     }
 
     /// Fails if the endpoint has turned out to follow another chain. For streams, which are checked only when they open.
@@ -147,10 +147,10 @@ impl Inner {
     }
 
     /// Refuses a configuration that differs from what is known of the chain.
-    pub(super) fn admit_spec(&self, told: &Spec) -> Result<(), Problem> {
-        let known = self.config.chain.as_ref().map_or(Ok(()), |known| known.admit(told));
+    pub(super) fn admit_spec(&self, reported: &Spec) -> Result<(), Problem> {
+        let known = self.config.chain.as_ref().map_or(Ok(()), |known| known.admit(reported));
         let followed = self.followed.read();
-        let followed = followed.as_ref().map_or(Ok(()), |spec| spec.require_same(told, present(spec)));
+        let followed = followed.as_ref().map_or(Ok(()), |spec| spec.require_same(reported, present(spec)));
         known.and(followed).map_err(|difference| Problem::OtherChain(Box::new(difference)))
     }
 

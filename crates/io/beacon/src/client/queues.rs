@@ -85,9 +85,12 @@ impl Client {
     /// # Errors
     /// When the healthiest endpoint does not tell.
     pub async fn constants(&self) -> Result<BTreeMap<String, String>, Error> {
-        let told: BTreeMap<String, Value> =
+        let reported: BTreeMap<String, Value> =
             self.observe(self.get("spec", "/eth/v1/config/spec", Limits::SPEC)).await?;
-        Ok(told.into_iter().filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))).collect())
+        Ok(reported
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())))
+            .collect())
     }
 
     async fn fetch_queue<T: DeserializeOwned>(

@@ -21,7 +21,7 @@ pub enum AtSlot<T> {
     /// A later block proves that the chain has none there.
     Empty,
     /// No beacon node shows either, for this reason. Nothing follows from it.
-    CannotTell(String),
+    Unknown(String),
 }
 
 impl Client {
@@ -48,11 +48,11 @@ impl Client {
         };
         match is_skipped {
             Ok(true) => AtSlot::Empty,
-            Ok(false) => AtSlot::CannotTell(
+            Ok(false) => AtSlot::Unknown(
                 "the beacon node does not have the block and cannot confirm that the slot was empty"
                     .to_owned(),
             ),
-            Err(error) => AtSlot::CannotTell(error.to_string()),
+            Err(error) => AtSlot::Unknown(error.to_string()),
         }
     }
 

@@ -162,14 +162,14 @@ async fn duties_come_with_the_root_they_depend_on() {
 
 #[tokio::test]
 async fn proposer_duties_fall_back_from_version_2_to_version_1() {
-    let told = |root: u8| {
+    let reported = |root: u8| {
         let answer = json!({ "dependent_root": Root([root; 32]), "data": [] });
         get(move || async move { Json(answer) })
     };
     let [v1, v2] = ["v1", "v2"].map(|version| format!("/eth/{version}/validator/duties/proposer/2"));
     for (routes, root, asked) in [
-        (Router::new().route(&v1, told(1)).route(&v2, told(2)), 2, vec![&v2]),
-        (Router::new().route(&v1, told(1)), 1, vec![&v2, &v1]),
+        (Router::new().route(&v1, reported(1)).route(&v2, reported(2)), 2, vec![&v2]),
+        (Router::new().route(&v1, reported(1)), 1, vec![&v2, &v1]),
     ] {
         let node = Node::start(routes).await;
         let duties = client([node.url()]).proposer_duties(Epoch(2)).await.expect("an answer");

@@ -138,9 +138,9 @@ async fn the_stream_leaves_a_node_whose_constants_have_changed() {
         genesis_fork_version: eth::Version([0, 0, 0, 1]),
     };
     let spec = move |slot_ms| eth::Spec::local(eth::Preset::Minimal, genesis, slot_ms, eth::Fork::Fulu);
-    let (slot_ms, told_ms) = tokio::sync::watch::channel(12_000);
-    let tell = move || {
-        std::future::ready(axum::Json(serde_json::json!({ "data": spec(*told_ms.borrow()).to_api() })))
+    let (slot_ms, reported_ms) = tokio::sync::watch::channel(12_000);
+    let report = move || {
+        std::future::ready(axum::Json(serde_json::json!({ "data": spec(*reported_ms.borrow()).to_api() })))
     };
     let heads = || async {
         let heads = stream::unfold((), |()| async {
@@ -150,7 +150,7 @@ async fn the_stream_leaves_a_node_whose_constants_have_changed() {
         ([("content-type", "text/event-stream")], Body::from_stream(heads)).into_response()
     };
     let node = Node::start(
-        Router::new().route("/eth/v1/events", get(heads)).route("/eth/v1/config/spec", get(tell)),
+        Router::new().route("/eth/v1/events", get(heads)).route("/eth/v1/config/spec", get(report)),
     )
     .await;
     let client = client([node.url()]);

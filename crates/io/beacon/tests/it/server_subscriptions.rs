@@ -27,18 +27,18 @@ async fn every_beacon_node_gets_the_subscriptions() {
         answering(StatusCode::OK).await,
     ];
     let api = Api::start(client(nodes.iter().map(Node::url))).await;
-    for (told, path) in PATHS.into_iter().enumerate() {
+    for (reported, path) in PATHS.into_iter().enumerate() {
         let response = api.post(path, "application/json").body(BODY).send().await.expect("an answer");
         assert_eq!((response.status().as_u16(), response.content_length()), (200, Some(0)));
         // The others get them in the background.
-        let all_told = async {
-            while nodes.iter().any(|node| node.asked().len() <= told) {
+        let all_reported = async {
+            while nodes.iter().any(|node| node.asked().len() <= reported) {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), all_told).await.expect("all were told");
+        tokio::time::timeout(Duration::from_secs(20), all_reported).await.expect("all were told");
         for node in &nodes {
-            let asked = &node.requests()[told];
+            let asked = &node.requests()[reported];
             assert_eq!(
                 (asked.line.as_str(), &asked.body[..]),
                 (format!("POST {path}").as_str(), BODY.as_bytes())

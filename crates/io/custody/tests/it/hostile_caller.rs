@@ -74,11 +74,11 @@ fn message(data: AttestationData) -> (GroupKey, Message) {
 }
 
 /// A request to record the root of one vote under the epochs of another.
-fn request(told: AttestationData, meant: AttestationData, spec: &Spec) -> Request {
+fn request(reported: AttestationData, meant: AttestationData, spec: &Spec) -> Request {
     let signing_root = OrderedMessage::all([message(meant)], spec)[0].signing_root();
-    let what = Signable::Attestation { source: told.source.epoch, target: told.target.epoch };
+    let what = Signable::Attestation { source: reported.source.epoch, target: reported.target.epoch };
     Request {
-        duty: DutyId { slot: told.slot, kind: Kind::Attestation },
+        duty: DutyId { slot: reported.slot, kind: Kind::Attestation },
         items: vec![Item { key: KEY, what, signing_root }],
     }
 }
@@ -98,16 +98,22 @@ async fn no_calls_get_a_slashable_pair_an_exit_or_a_signature_after_the_promise(
         assert_eq!(custody.execute(Command::Promise(LAST), EpochClock::of(&node.spec)).await, Reply::Done);
         for call in 0..300_u64 {
             let (handle, near) = (custody.handle(), call / 6);
-            let [told, meant] =
+            let [reported, meant] =
                 [(); 2].map(|()| vote(near.saturating_sub(below(4)), near + below(4), below(2)));
             match below(12) {
                 0..=3 => drop(handle.permit(request(meant, meant, &node.spec)).await),
-                4 | 5 => drop(handle.permit(request(told, meant, &node.spec)).await),
-                6 => drop(handle.permit_to_sign(request(told, meant, &node.spec)).await),
+                4 | 5 => drop(handle.permit(request(reported, meant, &node.spec)).await),
+                6 => drop(handle.permit_to_sign(request(reported, meant, &node.spec)).await),
                 7 => {
-                    let vote =
-                        Some(AttestationEpochs { source: told.source.epoch, target: told.target.epoch });
-                    drop(handle.fast_forward(vec![(KEY, Watermark { vote, block: Some(told.slot) })]).await);
+                    let vote = Some(AttestationEpochs {
+                        source: reported.source.epoch,
+                        target: reported.target.epoch,
+                    });
+                    drop(
+                        handle
+                            .fast_forward(vec![(KEY, Watermark { vote, block: Some(reported.slot) })])
+                            .await,
+                    );
                 }
                 8 => handle.set_slashed((below(4) == 0).then_some(KEY).into_iter().collect()).await,
                 9 => handle.expire(Epoch([LAST.0 + below(20), u64::MAX][below(2) as usize])).await,
@@ -117,16 +123,22 @@ async fn no_calls_get_a_slashable_pair_an_exit_or_a_signature_after_the_promise(
                     custody = node.start();
                 }
             }
-            let exit =
-                Signed::Exit(VoluntaryExit { epoch: told.target.epoch, validator_index: ValidatorIndex(0) });
-            let bare_root = Signed::BlockRoot { slot: told.slot, root: Root::ZERO };
+            let exit = Signed::Exit(VoluntaryExit {
+                epoch: reported.target.epoch,
+                validator_index: ValidatorIndex(0),
+            });
+            let bare_root = Signed::BlockRoot { slot: reported.slot, root: Root::ZERO };
             let made = custody
                 .handle()
-                .sign(vec![message(told), message(meant), (KEY, exit.into()), (KEY, bare_root.into())])
+                .sign(vec![message(reported), message(meant), (KEY, exit.into()), (KEY, bare_root.into())])
                 .await;
             assert!(made[2..].iter().all(Result::is_err), "seed {seed}");
             signed.extend(
-                [told, meant].into_iter().zip(made).filter(|(_, made)| made.is_ok()).map(|(data, _)| data),
+                [reported, meant]
+                    .into_iter()
+                    .zip(made)
+                    .filter(|(_, made)| made.is_ok())
+                    .map(|(data, _)| data),
             );
         }
         for (one, other) in signed.iter().flat_map(|one| signed.iter().map(move |other| (one, other))) {

@@ -299,9 +299,9 @@ impl TaskContext {
 
     fn forward_events(&self) -> mpsc::Receiver<Event> {
         let (events, node) = mpsc::channel(EVENTS);
-        let telling = forward_events(self.peers.clone(), Arc::clone(&self.inbox), events);
+        let reporting = forward_events(self.peers.clone(), Arc::clone(&self.inbox), events);
         let shutdown = self.shutdown.clone();
-        self.tasks.spawn(async move { shutdown.run_until_cancelled(telling).await });
+        self.tasks.spawn(async move { shutdown.run_until_cancelled(reporting).await });
         node
     }
 

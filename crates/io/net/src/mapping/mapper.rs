@@ -61,7 +61,7 @@ impl Mapper {
     pub(super) async fn keep_mapped(
         &mut self,
         gateway: impl Fn() -> Option<Gateway>,
-        told: &watch::Sender<Mapping>,
+        reported: &watch::Sender<Mapping>,
         report: &mpsc::SyncSender<()>,
     ) -> bool {
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
@@ -75,7 +75,7 @@ impl Mapper {
                 Some(gateway) => timeout(ATTEMPT, self.attempt(gateway)).await.unwrap_or_default(),
                 None => Mapping::None,
             };
-            if told.send_replace(mapping.clone()) != mapping {
+            if reported.send_replace(mapping.clone()) != mapping {
                 mapping.log();
             }
             // A report that nobody has read yet says the same.
@@ -110,7 +110,7 @@ impl Mapper {
                     second_choices.push(router);
                     continue;
                 }
-                outcome = more_telling(outcome, self.map(router).await);
+                outcome = more_informative(outcome, self.map(router).await);
                 if matches!(outcome, Mapping::Open { .. }) {
                     return outcome;
                 }
@@ -119,7 +119,7 @@ impl Mapper {
         // A mapping at a private address helps if the operator forwards the port in the outer router.
         for router in second_choices {
             if matches!(outcome, Mapping::None | Mapping::NoAddress) {
-                outcome = more_telling(outcome, self.map(router).await);
+                outcome = more_informative(outcome, self.map(router).await);
             }
         }
         outcome
@@ -174,7 +174,7 @@ impl Mapper {
 }
 
 /// Of two outcomes the one that helps the operator more.
-fn more_telling(earlier: Mapping, later: Result<Mapping, Failure>) -> Mapping {
+fn more_informative(earlier: Mapping, later: Result<Mapping, Failure>) -> Mapping {
     let later = later.unwrap_or_else(|failure| match failure {
         Failure::Silent => Mapping::None,
         Failure::NoAddress => Mapping::NoAddress,

@@ -143,7 +143,7 @@ impl Driver {
             |shown: &mut ConnectedPeers, now: ConnectedPeers| std::mem::replace(shown, now) != *shown;
         let own = self.sessions.iter().filter(|(peer, _)| !self.members.is_guest(**peer));
         let own = own.map(|(peer, session)| (*peer, *session)).collect();
-        self.told.connected.send_if_modified(|shown| replace(shown, own));
+        self.to_host.connected.send_if_modified(|shown| replace(shown, own));
         for subprotocol in &self.subprotocols {
             let session = |id| {
                 let peer = self.members.index(id)?;

@@ -73,7 +73,7 @@ pub(crate) struct Driver {
     last_session: u64,
     /// The connections to each peer's node with other key shares, the oldest first.
     pub(super) recovery_links: BTreeMap<PeerIndex, Vec<RecoveryLink>>,
-    pub(super) told: Told,
+    pub(super) to_host: HostSenders,
     pub(super) subprotocols: Vec<Opening>,
     pub(super) subprotocol_ends: FuturesUnordered<WaitForCancellationFutureOwned>,
     subprotocol_requests: mpsc::Receiver<Request>,
@@ -88,7 +88,7 @@ pub(crate) struct Driver {
 }
 
 /// What the driver tells its host. [`Mesh`](super::Mesh) has the other ends.
-pub(super) struct Told {
+pub(super) struct HostSenders {
     pub(super) connected: watch::Sender<ConnectedPeers>,
     pub(super) other_programs: mpsc::Sender<PeerIndex>,
     pub(super) other_shares: watch::Sender<OtherShares>,
@@ -131,7 +131,7 @@ impl Driver {
         started: ListeningSwarm,
         (host, purpose): (&HostConfig, Purpose),
         peer_map: Arc<PeerMap>,
-        told: Told,
+        to_host: HostSenders,
         (dial_requests, subprotocol_requests, relay_answers): (
             mpsc::Receiver<PeerIndex>,
             mpsc::Receiver<Request>,
@@ -175,7 +175,7 @@ impl Driver {
             relay_answers,
             unreachable: UnreachablePeers::default(),
             connections,
-            told,
+            to_host,
             subprotocols: Vec::new(),
             departures: BTreeMap::new(),
             subprotocol_ends: FuturesUnordered::new(),
@@ -423,7 +423,7 @@ impl Driver {
         let Some(why) = new_session else { return };
         let absent_s = self.unreachable.connected(peer, now).map(|absent| absent.as_secs());
         // A peer that had other key shares counts as connected only when it has announced the same.
-        if self.told.other_shares.borrow().instead.contains_key(&peer) {
+        if self.to_host.other_shares.borrow().instead.contains_key(&peer) {
             return;
         }
         if why == NewSession::Stuck || self.members.is_guest(peer) || self.is_visiting() {

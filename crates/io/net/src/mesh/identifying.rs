@@ -41,7 +41,7 @@ impl Driver {
         let relays = !link.is_relayed() && !is_guest && info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
         let is_new_relay = relays && !link.relays;
         link.relays = relays;
-        if self.told.other_shares.send_if_modified(|other| other.instead.remove(&peer).is_some()) {
+        if self.to_host.other_shares.send_if_modified(|other| other.instead.remove(&peer).is_some()) {
             links.end_session();
             self.choose_connection(peer);
         }
@@ -96,6 +96,6 @@ impl Driver {
             self.addresses.avoid(peer, &address, Instant::now() + avoid_for);
         }
         // Only a ceremony reads this channel.
-        let _ = self.told.other_programs.try_send(peer);
+        let _ = self.to_host.other_programs.try_send(peer);
     }
 }

@@ -56,7 +56,7 @@ impl Driver {
     /// An operator may run the nodes of old and new key shares side by side. Then the one with this node's shares stays its peer.
     pub(super) fn note_other_shares(&self, peer: PeerIndex, shares: [u8; 8]) {
         let is_peer_here = self.links_of(peer).any(|link| link.is_identified);
-        self.told.other_shares.send_if_modified(|other| {
+        self.to_host.other_shares.send_if_modified(|other| {
             let peers = if is_peer_here { &mut other.beside } else { &mut other.instead };
             peers.insert(peer, shares) != Some(shares)
         });

@@ -89,11 +89,11 @@ mod tests {
     /// What follows for a node on port 7, from observers with their sightings.
     fn seen(observers: &[&[(&str, bool)]]) -> Vec<String> {
         let mut sightings = Vec::new();
-        for (id, told) in observers.iter().map(|told| (PeerId::random(), told)) {
+        for (id, reported) in observers.iter().map(|reported| (PeerId::random(), reported)) {
             let read = |(text, is_own_port): &(&str, bool)| {
                 Sighting::new(&text.parse().expect("a multiaddr"), *is_own_port)
             };
-            sightings.extend(told.iter().filter_map(read).map(|sighting| (id, sighting)));
+            sightings.extend(reported.iter().filter_map(read).map(|sighting| (id, sighting)));
         }
         let listening = [Transport::Tcp, Transport::Quic]
             .map(|transport| (transport, SocketAddr::from(([10, 0, 0, 5], 7))));

@@ -265,8 +265,8 @@ async fn a_peer_that_was_not_able_is_asked_again_before_the_interval_is_over() {
     let mut nodes = connected_with(2, limits).await;
     for is_able in [false, true] {
         nodes[1].host.set_able(Some(is_able));
-        let told = |event| matches!(event, Event::PeerInfo { info, .. } if info.is_able == Some(is_able));
-        nodes[0].wait_for(|event| told(event).then_some(())).await;
+        let reported = |event| matches!(event, Event::PeerInfo { info, .. } if info.is_able == Some(is_able));
+        nodes[0].wait_for(|event| reported(event).then_some(())).await;
     }
 }
 
@@ -288,8 +288,8 @@ async fn every_change_of_a_peers_ability_arrives_without_a_query() {
 async fn a_peer_that_cannot_know_whether_it_is_able_tells_nothing() {
     let mut nodes = connected_with(2, Limits::default()).await;
     nodes[1].host.set_able(None);
-    let told = |event| matches!(event, Event::PeerInfo { info, .. } if info.is_able.is_none());
-    nodes[0].wait_for(|event| told(event).then_some(())).await;
+    let reported = |event| matches!(event, Event::PeerInfo { info, .. } if info.is_able.is_none());
+    nodes[0].wait_for(|event| reported(event).then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

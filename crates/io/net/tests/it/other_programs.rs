@@ -33,7 +33,7 @@ async fn next_partials(node: &mut Node) -> DutyKind {
     node.wait_for(kind).await
 }
 
-async fn until_told(node: &mut Node) {
+async fn until_reported(node: &mut Node) {
     node.wait_for(|event| matches!(event, Event::PeerInfo { .. }).then_some(())).await;
 }
 
@@ -42,7 +42,7 @@ async fn phalanx_nodes_exchange_signatures_of_payloads() {
     let mut nodes = connected(2).await;
     for node in &mut nodes {
         node.host.refresh_peer_info();
-        until_told(node).await;
+        until_reported(node).await;
     }
     nodes[0].host.send_partials(To::All, &payloads(0), Instant::now() + TIMEOUT);
     assert_eq!(next_partials(&mut nodes[1]).await, DutyKind::Payload);
@@ -56,7 +56,7 @@ async fn another_program_gets_no_signatures_of_payloads_and_is_not_blamed_for_it
     let mut asked = peer.accept(Class::PeerInfo.id()).await;
     asked.write_all(&frame(INFORMATION)).await.expect("the connection is open");
     asked.close().await.expect("the connection is open");
-    until_told(&mut node).await;
+    until_reported(&mut node).await;
 
     for set in [payloads(0), partials(0, 9)] {
         node.host.send_partials(To::All, &set, Instant::now() + TIMEOUT);

@@ -125,6 +125,6 @@ async fn a_flood_of_slots_costs_only_the_peer_itself() {
         .expect("sound preferences");
     let of = |peer: u8| signed_priorities(peer, &[]).preferences.peer_id;
     let received: Vec<&str> =
-        content(&value).reports.iter().map(|told| told.preferences.peer_id.as_str()).collect();
+        content(&value).reports.iter().map(|reported| reported.preferences.peer_id.as_str()).collect();
     assert_eq!(received, [of(2), of(0)]);
 }

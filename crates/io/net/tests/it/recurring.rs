@@ -57,11 +57,11 @@ async fn a_peer_is_asked_a_second_time_and_again_after_each_kind_of_failure() {
             stream.write_all(&answer).await.expect("the connection is open");
             stream.close().await.expect("the connection is open");
             if outcome == Outcome::Success {
-                let told = node.wait_for(|event| match event {
+                let reported = node.wait_for(|event| match event {
                     Event::PeerInfo { info, .. } => Some(info.nickname),
                     _ => None,
                 });
-                assert_eq!(told.await, nickname, "{failure}");
+                assert_eq!(reported.await, nickname, "{failure}");
             }
         }
     }

@@ -81,8 +81,10 @@ pub(in crate::command) async fn require_signed(
 
 /// The definition's network: a known one, or the one that the flags describe.
 pub(in crate::command) fn network(definition: &Definition, testnet: &Testnet) -> anyhow::Result<Network> {
-    let told = testnet.network().filter(|network| network.genesis_fork_version == definition.fork_version);
-    told.or_else(|| definition.network())
+    let reported =
+        testnet.network().filter(|network| network.genesis_fork_version == definition.fork_version);
+    reported
+        .or_else(|| definition.network())
         .ok_or(Error::UnknownNetwork(definition.fork_version).into())
         .help("define the network with --testnet-fork-version and --testnet-chain-id")
 }

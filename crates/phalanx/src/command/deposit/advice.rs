@@ -83,7 +83,7 @@ pub(in crate::command) fn advice_text(
     }));
     lines.extend(other_credentials(advice));
     if !advice.asks_for_payment() {
-        if nodes.iter().all(|node| matches!(node, NodeState::Able | NodeState::Untold)) {
+        if nodes.iter().all(|node| matches!(node, NodeState::Able | NodeState::Unreported)) {
             lines.push("All deposits have been made. No action needed.".to_owned());
         } else {
             lines.push(
@@ -104,7 +104,7 @@ pub(in crate::command) fn advice_text(
         };
         lines.push(format!("Operator 0 {task}. You only need to keep this node running."));
     } else if split.has_next_step() {
-        lines.extend(untold_nodes(nodes, &split));
+        lines.extend(unreported_nodes(nodes, &split));
         lines.extend(problems_text(problems));
         lines.push(withdrawal_addresses(&lock.definition));
         lines.extend(top_ups(&split.own));
@@ -189,14 +189,14 @@ pub(in crate::command) fn backups_first(
 }
 
 /// What comes before any text that allows a payment, if the nodes of these operators tell nothing of backups, as other programs do.
-pub(in crate::command) fn untold_backups(
+pub(in crate::command) fn unreported_backups(
     advised: &Result<Advice, Blocker>,
-    untold: &[OperatorName],
+    unreported: &[OperatorName],
 ) -> String {
-    if allows_payment(advised) && !untold.is_empty() {
+    if allows_payment(advised) && !unreported.is_empty() {
         format!(
             "Before anyone deposits, ask {} to confirm that their key shares are backed up.\n",
-            setup::joining::listed(untold)
+            setup::joining::listed(unreported)
         )
     } else {
         String::new()
@@ -225,7 +225,7 @@ fn other_credentials(advice: &Advice) -> Vec<String> {
     advice.other_credentials.iter().map(line).collect()
 }
 
-fn untold_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
+fn unreported_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
     let act = if split.own.asks_for_payment() { "Deposit" } else { "Upload the keys" };
     let line = |(operator, _): (usize, &NodeState)| {
         format!(
@@ -233,7 +233,7 @@ fn untold_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
              that /readyz returns \"ok\" and that their validator client is running with all keystores loaded."
         )
     };
-    nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Untold).map(line).collect()
+    nodes.iter().enumerate().filter(|(_, node)| **node == NodeState::Unreported).map(line).collect()
 }
 
 /// Keeps the reader from believing that all beacon nodes have confirmed what perhaps only one has told.
@@ -260,7 +260,7 @@ fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> S
         nodes_text(nodes),
     ];
     lines.extend(other_credentials(advice));
-    lines.extend(untold_nodes(nodes, split));
+    lines.extend(unreported_nodes(nodes, split));
     lines.extend(problems_text(problems));
     lines.extend(stranded(split));
     lines.extend((split.to_upload > 0).then(|| no_file_for_lido(split)));
@@ -398,7 +398,7 @@ pub(in crate::command) fn nodes_text(nodes: &[NodeState]) -> String {
             NodeState::Absent => "is offline",
             NodeState::OtherLock => "is running a different cluster lock",
             NodeState::Unable => "is not ready or is missing key shares (run `phalanx check` on that node)",
-            NodeState::Untold | NodeState::Able => return None,
+            NodeState::Unreported | NodeState::Able => return None,
         };
         Some(format!("operator {operator} {what}"))
     };

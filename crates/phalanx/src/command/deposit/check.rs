@@ -63,7 +63,7 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Asker, data)?,
         Err(blocker) => advice::blocker_text(blocker, &lock, &nodes, &chain.problems),
     };
-    say(&(advice::untold_backups(&advised, &view.with_backup(&lock, None)) + &text))?;
+    say(&(advice::unreported_backups(&advised, &view.with_backup(&lock, None)) + &text))?;
     Ok(if advised.is_ok_and(|advice| Split::of(&advice, &lock).has_next_step()) {
         ExitCode::SUCCESS
     } else {

@@ -74,8 +74,8 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
             suggest => Ok(earlier.note_draft(name, changes::draft(suggest)?)),
         }
     });
-    let has_told = earlier.tell()?;
-    if !has_told || !drafts.is_empty() {
+    let has_reported = earlier.print()?;
+    if !has_reported || !drafts.is_empty() {
         outcome = decide(drafts, outcome, (answer.yes, None))?;
     }
     let ids = earlier.waiting_ids.iter().chain(&outcome.done);
@@ -140,7 +140,7 @@ impl<'a> EarlierWork<'a> {
     }
 
     /// Returns whether there was anything to tell.
-    fn tell(&self) -> anyhow::Result<bool> {
+    fn print(&self) -> anyhow::Result<bool> {
         let groups = [
             (
                 &self.with_new_files,
@@ -158,16 +158,16 @@ impl<'a> EarlierWork<'a> {
                     .to_owned(),
             ),
         ];
-        let mut has_told = false;
+        let mut has_reported = false;
         for (names, text) in groups.into_iter().filter(|(names, _)| !names.is_empty()) {
             terminal::say(&format!(
                 "In {}: {text}\n  {}",
                 count(names.len(), "cluster"),
                 screen::listed(names)
             ))?;
-            has_told = true;
+            has_reported = true;
         }
-        Ok(has_told)
+        Ok(has_reported)
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) fn run(pace: RehearsalPace) -> anyhow::Result<ExitCode> {
         terminal::say(&measured.to_string())?;
     }
     let scene = Scene::new(config.with_gloas_ahead())?;
-    let mut prompt = Prompt { scene, others: Others::default(), told: Verdict::default() };
+    let mut prompt = Prompt { scene, others: Others::default(), reported: Verdict::default() };
     if prompt.start_all()? {
         let reader = &prompt.scene.machines[0];
         terminal::say(&text::welcome(&reader.home, reader.monitoring, &prompt.scene.chain.spec()))?;
@@ -58,7 +58,7 @@ struct Prompt {
     others: Others,
     scene: Scene,
     /// What the reader knows of the chain.
-    told: Verdict,
+    reported: Verdict,
 }
 
 impl Prompt {
@@ -217,7 +217,7 @@ impl Prompt {
         );
         terminal::say(&text::fork_is_near(epoch, Duration::from_nanos(left_ns.unsigned_abs())))?;
         if self.wait(|verdict| Ok(verdict.epoch >= epoch.0))? {
-            terminal::say(text::fork_has_begun(&self.told))?;
+            terminal::say(text::fork_has_begun(&self.reported))?;
         }
         Ok(())
     }
@@ -227,7 +227,7 @@ impl Prompt {
         terminal::say("Press Ctrl-C to stop waiting.")?;
         self.until(POLL_INTERVAL, |prompt| {
             prompt.print_updates()?;
-            has_come(&prompt.told)
+            has_come(&prompt.reported)
         })
     }
 
@@ -264,8 +264,8 @@ impl Prompt {
     fn print_updates(&mut self) -> anyhow::Result<()> {
         let mut verdict = self.scene.chain.verdict();
         verdict.epochs.retain(|epoch| epoch.duties.values().any(|tally| tally.missed > 0));
-        let of_chain = text::updates(&self.told, &verdict, self.scene.chain.spec().slots_per_epoch);
-        self.told = verdict;
+        let of_chain = text::updates(&self.reported, &verdict, self.scene.chain.spec().slots_per_epoch);
+        self.reported = verdict;
         let mut updates = self.others.updates.drain(..).chain(of_chain);
         updates.try_for_each(|line| terminal::say(&format!("* {}", terminal::one_line(&line))))
     }

@@ -100,27 +100,31 @@ pub(super) fn how_to_go_on(
 }
 
 /// What has happened since the verdict that was told last.
-pub(super) fn updates(told: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<String> {
+pub(super) fn updates(reported: &Verdict, now: &Verdict, slots_per_epoch: u64) -> Vec<String> {
     let mut lines = Vec::new();
-    let ended = told.counted_until_slot / slots_per_epoch..now.counted_until_slot / slots_per_epoch;
+    let ended = reported.counted_until_slot / slots_per_epoch..now.counted_until_slot / slots_per_epoch;
     lines.extend(now.epochs.iter().filter(|tally| ended.contains(&tally.epoch)).map(epoch));
-    if now.stages != told.stages {
+    if now.stages != reported.stages {
         lines.push(format!("your validators in epoch {}: {}", now.epoch, validators(now)));
     }
-    let is_new = |paid: &&FeeRecipient| !told.fee_recipients.contains(paid);
+    let is_new = |paid: &&FeeRecipient| !reported.fee_recipients.contains(paid);
     let block = |paid: &FeeRecipient| {
         format!("slot {}: your block paid fee recipient {}", paid.last_slot, shown_address(paid.address))
     };
     lines.extend(now.fee_recipients.iter().filter(is_new).take(MAX_LISTED).map(block));
     let is_new = |exit: &&Departure| {
-        let known = told.exits.binary_search_by_key(&exit.validator, |known| known.validator);
-        known.ok().is_none_or(|at| told.exits[at] != **exit)
+        let known = reported.exits.binary_search_by_key(&exit.validator, |known| known.validator);
+        known.ok().is_none_or(|at| reported.exits[at] != **exit)
     };
     lines.extend(now.exits.iter().filter(is_new).take(MAX_LISTED).map(exit));
     lines.extend(
-        now.refused.iter().filter(|why| !told.refused.contains(why)).take(MAX_LISTED).map(|why| refused(why)),
+        now.refused
+            .iter()
+            .filter(|why| !reported.refused.contains(why))
+            .take(MAX_LISTED)
+            .map(|why| refused(why)),
     );
-    if now.slashable > told.slashable {
+    if now.slashable > reported.slashable {
         lines.push("SLASHABLE: on a real chain, a validator would now be slashed and ejected".to_owned());
     }
     lines

@@ -16,11 +16,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Waits for the router's answer, and shows the addresses. It returns early if the operator has stopped the command.
 pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMapping, stopped: &AtomicBool) {
     let is_stopped = || stopped.load(Ordering::Relaxed);
-    let mut has_told = false;
+    let mut has_reported = false;
     connection.mapping = router.first_answer(|| {
-        if !has_told {
+        if !has_reported {
             eprintln!("Still waiting for the router.");
-            has_told = true;
+            has_reported = true;
         }
         !is_stopped()
     });

@@ -61,7 +61,7 @@ fn wait_for_advice(
     terminal::warn(Payouts::read(&lock, &node.lock_file, &node.overrides()).warnings());
     let mut delay = POLL_INTERVAL;
     let mut running_since = None;
-    let mut told = None;
+    let mut reported = None;
     let mut waits_for_backups = false;
     loop {
         std::thread::sleep(std::mem::replace(&mut delay, POLL_INTERVAL));
@@ -74,7 +74,8 @@ fn wait_for_advice(
             continue;
         }
         // The chain is looked at once even without enough nodes, since mostly all is paid.
-        if told == Some(discriminant(&Blocker::TooFewNodes)) && !funding::has_enough_nodes(&lock, &nodes) {
+        if reported == Some(discriminant(&Blocker::TooFewNodes)) && !funding::has_enough_nodes(&lock, &nodes)
+        {
             continue;
         }
         let lacking = view.with_backup(&lock, Some(false));
@@ -88,7 +89,7 @@ fn wait_for_advice(
             waits_for_backups = true;
             continue;
         }
-        let caution = advice::untold_backups(&advised, &view.with_backup(&lock, None));
+        let caution = advice::unreported_backups(&advised, &view.with_backup(&lock, None));
         let blocker = match advised {
             Ok(advice) => {
                 let reader =
@@ -107,7 +108,7 @@ fn wait_for_advice(
             Blocker::Disagreement | Blocker::UnknownQueue => QUEUE_POLL_INTERVAL,
             Blocker::NoFreshHead | Blocker::TooFewNodes => CHAIN_POLL_INTERVAL,
         };
-        if told.replace(discriminant(&blocker)) == told {
+        if reported.replace(discriminant(&blocker)) == reported {
             continue;
         }
         match blocker {

@@ -89,8 +89,8 @@ pub(super) fn note_first_epoch(arguments: &Up, place: &Place) -> anyhow::Result<
     {
         let lock = cluster_files::load_lock(&output.join(names::LOCK))?;
         UnusedSharesMarker::of(&arguments.run.node.data()).write(lock.lock_hash, last)?;
-        let told = exit_record::read_file(&place.setup().join(names::EXIT_RECORD))?;
-        exit_record::add(&arguments.run.node.data(), &told)?;
+        let reported = exit_record::read_file(&place.setup().join(names::EXIT_RECORD))?;
+        exit_record::add(&arguments.run.node.data(), &reported)?;
     }
     Ok(())
 }

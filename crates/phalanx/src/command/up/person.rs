@@ -102,7 +102,7 @@ impl Person {
 }
 
 impl Operator for Person {
-    fn tell(&mut self, progress: Progress) {
+    fn show(&mut self, progress: Progress) {
         let said = match progress {
             Progress::Invitations(invitations) => match &self.invitation_dir {
                 Some(directory) => text::write_invitation_files(&invitations, directory),

@@ -111,5 +111,5 @@ fn a_switch_follows_the_check_of_the_next_lock_and_the_keymanagers_import_and_en
     assert!(!nodes[0].output().contains("bearer-4711"), "{}", nodes[0].output());
 
     drop(nodes.pop());
-    snapshot::assert_is_told_of_its_end(&cluster, &snapshot);
+    snapshot::assert_learns_of_replacement(&cluster, &snapshot);
 }

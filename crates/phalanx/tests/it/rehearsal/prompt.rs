@@ -253,7 +253,7 @@ fn the_commands_of_the_page_on_gloas_cross_the_fork_and_tell_the_relays_apart() 
     for step in steps {
         let command = step.split(" #").next().unwrap_or_default().trim();
         if command == "phalanx report" {
-            reader.see("report", tells_the_relays_apart);
+            reader.see("report", distinguishes_relays);
         }
         // Both judge the machine too, so their exit codes depend on its load.
         let is_final = ["phalanx check", "phalanx status"].contains(&command);
@@ -274,7 +274,7 @@ fn the_commands_of_the_page_on_gloas_cross_the_fork_and_tell_the_relays_apart() 
     assert_eq!(reader.leave(|reader| reader.press(&format!("{quit}\n"))), Some(0));
 }
 
-fn tells_the_relays_apart(report: &Value) -> bool {
+fn distinguishes_relays(report: &Value) -> bool {
     let fees = report["fees"].as_array().expect("a list");
     let found: Vec<Value> = fees
         .iter()

@@ -186,8 +186,8 @@ mod tests {
         }
         reasons.add(3, "INFO duty done duty=9/aggregator");
         let missed = |slot| Missed { duty: Duty::new(Slot(slot), DutyKind::Aggregator), validator: None };
-        let told = reasons.of(&missed(9), Some(key));
-        assert_eq!(told, "partials_missing at step agree (node 1); undecided at step agree (node 0, 2)");
+        let reported = reasons.of(&missed(9), Some(key));
+        assert_eq!(reported, "partials_missing at step agree (node 1); undecided at step agree (node 0, 2)");
         assert_eq!(reasons.of(&missed(8), Some(key)), NO_REASON);
 
         let selection =

@@ -259,8 +259,8 @@ fn a_builder_owes_its_whole_promise_whatever_the_cluster_trusts() {
     };
     let capped = check(Some(listed(OWN)));
     assert!(capped.is_promise_broken() && !capped.is_trust_broken());
-    let told = "The builder relay.example promised 0.08 ETH, of which the cluster trusted 0.04 ETH, but the payload paid at most 0.04";
-    assert!(capped.text().starts_with(told), "{}", capped.text());
+    let reported = "The builder relay.example promised 0.08 ETH, of which the cluster trusted 0.04 ETH, but the payload paid at most 0.04";
+    assert!(capped.text().starts_with(reported), "{}", capped.text());
     assert!(check(Some(listed(OWN + 1))).is_trust_broken());
     let unlisted = check(None);
     assert!(unlisted.text().starts_with("The builder 7 promised 0.08 ETH, but"), "{}", unlisted.text());

@@ -186,9 +186,9 @@ impl ChainState {
 
     /// The index in an attestation of a slot: 1 if the payload of an earlier block is there.
     pub(super) fn payload_index(&self, head: &Block, slot: Slot) -> CommitteeIndex {
-        let is_told = self.fork_of(slot) >= Fork::Gloas && head.header.slot < slot;
+        let is_reported = self.fork_of(slot) >= Fork::Gloas && head.header.slot < slot;
         let arrived = head.promised.as_ref().and_then(|promised| promised.arrived_ns);
-        CommitteeIndex(u64::from(is_told && arrived.is_some()))
+        CommitteeIndex(u64::from(is_reported && arrived.is_some()))
     }
 
     /// Whether an attestation has the right index. While the payload was on its way, both 0 and 1 are right.

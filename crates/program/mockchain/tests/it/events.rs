@@ -72,14 +72,14 @@ async fn accepted_messages_have_events_in_their_original_form() {
     let exit = driver.exit(3, 0);
     assert_eq!(driver.leave(&exit).await.0, 200);
     let events = read(response, votes + 3).await;
-    let told = |topic: &str| {
+    let reported = |topic: &str| {
         events.iter().filter(|(event, _)| event == topic).map(|(_, data)| data).collect::<Vec<_>>()
     };
-    assert_eq!(told("single_attestation").len(), votes);
-    assert!(told("single_attestation").contains(&&json!(driver.attestation(&duty, data))));
-    assert_eq!(told("attestation"), [&json!(aggregate)]);
-    assert_eq!(told("contribution_and_proof"), [&json!(contribution)]);
-    assert_eq!(told("voluntary_exit"), [&json!(exit)]);
+    assert_eq!(reported("single_attestation").len(), votes);
+    assert!(reported("single_attestation").contains(&&json!(driver.attestation(&duty, data))));
+    assert_eq!(reported("attestation"), [&json!(aggregate)]);
+    assert_eq!(reported("contribution_and_proof"), [&json!(contribution)]);
+    assert_eq!(reported("voluntary_exit"), [&json!(exit)]);
 }
 
 #[tokio::test]

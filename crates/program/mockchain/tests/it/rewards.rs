@@ -11,7 +11,7 @@ fn number(value: &Value) -> i64 {
 }
 
 /// What the routes tell for each validator: of all blocks on the head's branch, and of the attestations of the paid epochs.
-async fn told(driver: &Driver) -> Vec<i64> {
+async fn reported(driver: &Driver) -> Vec<i64> {
     let mut gains = vec![0; driver.validators as usize];
     let mut add = |validator: &Value, gwei: i64| gains[number(validator) as usize] += gwei;
     let head = driver.chain.status().head;
@@ -55,7 +55,7 @@ async fn rewards_add_up_to_the_change_of_the_balances_also_after_a_reorg() {
     let gain = |validator: &Value| number(&validator["balance"]) - 32_000_000_000;
     let gains: Vec<i64> = all["data"].as_array().expect("a list").iter().map(gain).collect();
     assert!(gains.iter().all(|gwei| *gwei != 0));
-    assert_eq!(gains, told(&driver).await);
+    assert_eq!(gains, reported(&driver).await);
 }
 
 #[tokio::test]

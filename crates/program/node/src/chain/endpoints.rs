@@ -134,13 +134,13 @@ impl ChainClient {
             {
                 ticks.tick().await;
             }
-            let told = self.config.client.syncing_at(position).await.ok();
-            let status = told.as_ref().map(|told| SyncStatus {
-                head_slot: told.head_slot,
-                is_syncing: told.is_syncing,
-                lacks_execution: told.is_optimistic || told.el_offline,
+            let reported = self.config.client.syncing_at(position).await.ok();
+            let status = reported.as_ref().map(|reported| SyncStatus {
+                head_slot: reported.head_slot,
+                is_syncing: reported.is_syncing,
+                lacks_execution: reported.is_optimistic || reported.el_offline,
             });
-            self.update_findings(|findings| findings.note_status(position, told, self.current_slot()));
+            self.update_findings(|findings| findings.note_status(position, reported, self.current_slot()));
             // With short slots, the next poll would hit the same moment of the next slot.
             if self.state.endpoints.lock().briefly_optimistic.contains(&position) {
                 ticks.reset_after(BETWEEN_POLLS.min(slot / 2));

@@ -101,7 +101,7 @@ impl ChainClient {
         let block = match pace.ask(Effort::Block, Box::pin(self.config.client.contents_at(slot))).await? {
             AtSlot::Block(block) => Some(block),
             AtSlot::Empty => None,
-            AtSlot::CannotTell(why) => return Ok(Err(why)),
+            AtSlot::Unknown(why) => return Ok(Err(why)),
         };
         let duties: Vec<Duty> = self
             .awaited()
@@ -190,7 +190,7 @@ impl ChainClient {
                 continue;
             }
             let answer = self.config.client.block_at(slot).await;
-            is_in_doubt = matches!(answer, AtSlot::CannotTell(_)) && !is_on_chain;
+            is_in_doubt = matches!(answer, AtSlot::Unknown(_)) && !is_on_chain;
             let found = match answer {
                 AtSlot::Block(found) if found.root == block => {
                     tracing::debug!(topic = "tracker", %slot, %block, "Block included on chain");
@@ -205,7 +205,7 @@ impl ChainClient {
                     );
                     Inclusion { left_out: 1, ..Inclusion::default() }
                 }
-                AtSlot::CannotTell(error) => {
+                AtSlot::Unknown(error) => {
                     tracing::debug!(topic = "tracker", %slot, error, "Failed to check block inclusion");
                     continue;
                 }
@@ -340,8 +340,8 @@ mod tests {
         let client = &chain.config.client;
         assert_eq!(client.block_at(Slot(6)).await, AtSlot::Empty);
         assert!(matches!(client.block_at(Slot(7)).await, AtSlot::Block(block) if block.slot == Slot(7)));
-        assert!(matches!(client.block_at(Slot(20)).await, AtSlot::CannotTell(_)));
-        assert!(matches!(client.contents_at(Slot(20)).await, AtSlot::CannotTell(_)));
+        assert!(matches!(client.block_at(Slot(20)).await, AtSlot::Unknown(_)));
+        assert!(matches!(client.contents_at(Slot(20)).await, AtSlot::Unknown(_)));
     }
 
     #[tokio::test]

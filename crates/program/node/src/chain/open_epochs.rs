@@ -116,17 +116,17 @@ impl OpenEpochs {
             let request = answer.map_or(Request::Failed, |answer| Request::Answered(slot, answer));
             open.requests.insert(kind, request);
         }
-        let mut told = KnownDuties { answers: Vec::new(), unknown: Vec::new() };
+        let mut reported = KnownDuties { answers: Vec::new(), unknown: Vec::new() };
         for (kind, request) in &open.requests {
             match request {
-                Request::Answered(_, answer) => told.answers.push(answer.clone()),
-                Request::Running | Request::Failed => told.unknown.push(*kind),
+                Request::Answered(_, answer) => reported.answers.push(answer.clone()),
+                Request::Running | Request::Failed => reported.unknown.push(*kind),
             }
         }
-        if told.unknown.is_empty() {
+        if reported.unknown.is_empty() {
             self.epochs.remove(&begun.epoch);
         }
-        Some(told)
+        Some(reported)
     }
 
     /// The slot since which some duties of the epoch have been lacking.
@@ -153,9 +153,9 @@ mod tests {
         let mut open = OpenEpochs::default();
         let first = open.begin(EPOCH, &KINDS, Slot(24), None);
         assert_eq!((first.kinds.as_slice(), first.is_repeated), (&KINDS[..], false));
-        let told =
+        let reported =
             open.end(&first, vec![(Proposer, None), answered(SyncMessage)], Slot(24)).expect("current");
-        assert_eq!((told.answers.len(), told.unknown.len()), (1, 2));
+        assert_eq!((reported.answers.len(), reported.unknown.len()), (1, 2));
 
         let second = open.begin(EPOCH, &KINDS, Slot(24), None);
         assert_eq!((second.kinds.as_slice(), second.is_repeated), (&[Proposer][..], true));
@@ -165,8 +165,11 @@ mod tests {
         assert_eq!(third.kinds, [Proposer, SyncMessage]);
         open.end(&third, vec![answered(Proposer), answered(SyncMessage)], Slot(25));
         assert_eq!(open.lacking_since(EPOCH), Some(Slot(24)));
-        let told = open.end(&first, vec![answered(Attester)], Slot(25)).expect("current");
-        assert_eq!((told.answers.len(), told.unknown, open.lacking_since(EPOCH)), (3, Vec::new(), None));
+        let reported = open.end(&first, vec![answered(Attester)], Slot(25)).expect("current");
+        assert_eq!(
+            (reported.answers.len(), reported.unknown, open.lacking_since(EPOCH)),
+            (3, Vec::new(), None)
+        );
     }
 
     #[test]

@@ -108,9 +108,9 @@ pub(crate) async fn chain_of(fork: Fork, beacon_node: Router) -> ChainClient {
 impl ChainClient {
     /// The last that the engine hears of a request for the epoch's duties.
     async fn resolved(self, epoch: Epoch) -> Input {
-        let (inputs, mut told) = mpsc::channel(8);
+        let (inputs, mut reported) = mpsc::channel(8);
         self.resolve(epoch, inputs).await;
-        std::iter::from_fn(|| told.try_recv().ok()).last().expect("the request was made")
+        std::iter::from_fn(|| reported.try_recv().ok()).last().expect("the request was made")
     }
 
     /// The first that the engine hears of a publication.
@@ -121,9 +121,9 @@ impl ChainClient {
         what: Publication,
         until: Instant,
     ) -> Input {
-        let (inputs, mut told) = mpsc::channel(8);
+        let (inputs, mut reported) = mpsc::channel(8);
         tokio::spawn(self.publish(duty, assignments, what, until, inputs));
-        told.recv().await.expect("every publication is reported")
+        reported.recv().await.expect("every publication is reported")
     }
 }
 
@@ -227,12 +227,12 @@ async fn an_item_is_offered_again_if_its_refusal_can_end() {
     unknown["failures"][0]["message"] = json!("UnknownHeadBlock");
     for (rejection, expected) in [((400, unknown), vec![KEYS[1], KEYS[0]]), (refused(0), vec![KEYS[1]])] {
         let what = Publication::Attestations(vec![SingleAttestation::default(); 2]);
-        let (inputs, mut told) = mpsc::channel(8);
+        let (inputs, mut reported) = mpsc::channel(8);
         let until = Instant::now() + Duration::from_secs(60);
         let chain = chain(vec![rejection, (200, json!({}))]).await;
         chain.publish(DUTY, KEYS.map(Assignment::from).to_vec(), what, until, inputs).await;
         let mut published = Vec::new();
-        while let Some(Input::Published { assignments, accepted: true, .. }) = told.recv().await {
+        while let Some(Input::Published { assignments, accepted: true, .. }) = reported.recv().await {
             published.extend(assignments.into_iter().map(|assignment| assignment.key));
         }
         assert_eq!(published, expected);
@@ -453,10 +453,10 @@ async fn nothing_is_signed_for_a_slashed_validator() {
 #[tokio::test]
 async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
     let status = Arc::new(std::sync::Mutex::new("active_slashed"));
-    let told = Arc::clone(&status);
+    let reported = Arc::clone(&status);
     let chain = chain_answering(move |path| match path {
         "/eth/v1/beacon/states/head/validators" => {
-            let status = *told.lock().expect("nothing panics");
+            let status = *reported.lock().expect("nothing panics");
             let record =
                 json!({ "index": "0", "balance": "1", "status": status, "validator": { "pubkey": KEYS[0] } });
             (200, json!({ "data": [record] }))
@@ -464,8 +464,8 @@ async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
         _ => starting(),
     })
     .await;
-    for (told, verdict) in [("active_slashed", Err("validator_slashed")), ("active_ongoing", Ok(()))] {
-        *status.lock().expect("nothing panics") = told;
+    for (reported, verdict) in [("active_slashed", Err("validator_slashed")), ("active_ongoing", Ok(()))] {
+        *status.lock().expect("nothing panics") = reported;
         // The statuses are refreshed beside the duties.
         let is_taken = async {
             while chain.indices().await.is_none()

@@ -187,7 +187,7 @@ impl Log {
     fn report_exits(&mut self, open: BTreeMap<GroupKey, OpenExit>, threshold: u64) {
         let mut changes: BTreeMap<&OpenExit, Vec<&GroupKey>> = BTreeMap::new();
         for (key, exit) in open.iter().filter(|(_, exit)| !exit.signers.is_empty()) {
-            if self.exits.get(key).is_none_or(|told| told.signers != exit.signers) {
+            if self.exits.get(key).is_none_or(|reported| reported.signers != exit.signers) {
                 changes.entry(exit).or_default().push(key);
             }
         }

@@ -21,7 +21,7 @@ use super::*;
 const NETWORK: Version = Version([0, 0, 0, 1]);
 
 /// A mock with this finalized epoch loses every request for it.
-const NEVER_TOLD: Epoch = FAR_FUTURE_EPOCH;
+const NEVER_REPORTED: Epoch = FAR_FUTURE_EPOCH;
 
 /// Slots are short, so that the node asks often. The chain began so long ago that epochs of the past are plenty.
 fn truth() -> Spec {
@@ -74,7 +74,7 @@ impl Mock {
         mock
     }
 
-    fn tell(&self, spec: Option<Spec>) {
+    fn report(&self, spec: Option<Spec>) {
         *self.spec.lock().expect("nothing panics") = spec;
     }
 
@@ -94,7 +94,7 @@ async fn answer(State(mock): State<Mock>, uri: Uri) -> Result<Json<Value>, Statu
         }
         Some("spec") => json!(spec.to_api()),
         Some("version") => json!({ "version": mock.url.as_str() }),
-        Some("finality_checkpoints") if *mock.finalized.lock().expect("nothing panics") == NEVER_TOLD => {
+        Some("finality_checkpoints") if *mock.finalized.lock().expect("nothing panics") == NEVER_REPORTED => {
             std::future::pending().await
         }
         Some("finality_checkpoints") => {
@@ -191,16 +191,16 @@ async fn a_second_beacon_node_that_changes_is_named_and_not_used_and_restarts_no
         let scene = Scene::new(Some(truth()), Some(truth()), main).await;
         let node = scene.start().await;
         scene.second.until_polled(&node.shutdown).await;
-        scene.second.tell(Some(lie));
+        scene.second.report(Some(lie));
         scene.first.until_polled(&node.shutdown).await;
-        scene.first.tell(None);
+        scene.first.report(None);
         scene.second.until_polled(&node.shutdown).await;
         let refused = node.client.version().await.expect_err("the only one that answers differs").to_string();
         let name = scene.second.url.as_str().trim_end_matches('/');
         assert!(refused.contains(&format!("{name} is not being used because its ")), "{refused}");
         assert!(!node.shutdown.is_cancelled(), "no restart");
 
-        scene.second.tell(Some(truth()));
+        scene.second.report(Some(truth()));
         assert_eq!(node.client.version().await.expect("it agrees again"), scene.second.url.as_str());
     }
 }
@@ -212,10 +212,10 @@ async fn the_first_start_takes_the_constants_from_a_main_beacon_node_only() {
         let Err(NoChain::NotYet(why)) = scene.try_start().await else { panic!("it waits") };
         assert!(why.contains("Fallback beacon nodes cannot be used"), "{why}");
         assert_eq!(scene.stored(), None);
-        scene.first.tell(Some(truth()));
+        scene.first.report(Some(truth()));
         let node = scene.start().await;
         assert_eq!(scene.stored(), Some(KnownChain::new(truth(), Epoch(500))));
-        scene.first.tell(None);
+        scene.first.report(None);
         node.client.version().await.expect_err("the fallback is not used");
     }
 }
@@ -225,13 +225,13 @@ async fn later_starts_keep_the_stored_constants() {
     for lie in lies() {
         let scene = Scene::new(Some(truth()), Some(lie.clone()), 1).await;
         drop(scene.start().await);
-        scene.first.tell(None);
+        scene.first.report(None);
         assert!(matches!(scene.try_start().await, Err(NoChain::NotYet(_))), "the main one may come back");
-        scene.first.tell(Some(lie));
+        scene.first.report(Some(lie));
         let Err(NoChain::Refused(error)) = scene.try_start().await else { panic!("all differ") };
         assert!(error.to_string().contains("but the chain has") && error.to_string().contains("chain.json"));
 
-        scene.second.tell(Some(gloas_at(ahead())));
+        scene.second.report(Some(gloas_at(ahead())));
         let node = scene.start().await;
         assert_eq!(node.chain.spec, truth(), "a fallback that agrees so far is enough, and teaches nothing");
         assert_eq!(node.client.version().await.expect("an answer"), scene.second.url.as_str());
@@ -245,12 +245,12 @@ async fn a_fork_ahead_restarts_the_node_only_if_a_main_beacon_node_schedules_it(
     scene.first.until_polled(&node.shutdown).await;
     assert!(!node.shutdown.is_cancelled());
     // It is scheduled, postponed, and dropped.
-    for told in [gloas_at(ahead()), gloas_at(Epoch(ahead().0 + 1)), truth()] {
-        scene.first.tell(Some(told.clone()));
+    for reported in [gloas_at(ahead()), gloas_at(Epoch(ahead().0 + 1)), truth()] {
+        scene.first.report(Some(reported.clone()));
         scene.first.until_polled(&node.shutdown).await;
         assert!(node.shutdown.is_cancelled());
         node = scene.start().await;
-        assert_eq!(node.chain.spec, told);
+        assert_eq!(node.chain.spec, reported);
     }
 }
 
@@ -258,7 +258,7 @@ async fn a_fork_ahead_restarts_the_node_only_if_a_main_beacon_node_schedules_it(
 async fn a_fork_that_was_missed_is_learned_and_stays_once_it_is_final() {
     let scene = Scene::new(Some(truth()), None, 1).await;
     drop(scene.start().await);
-    scene.first.tell(Some(gloas_at(Epoch(600))));
+    scene.first.report(Some(gloas_at(Epoch(600))));
     let node = scene.start().await;
     assert_eq!(node.chain.spec, gloas_at(Epoch(600)));
 
@@ -269,7 +269,7 @@ async fn a_fork_that_was_missed_is_learned_and_stays_once_it_is_final() {
         }
     };
     tokio::time::timeout(Duration::from_secs(60), settled).await.expect("finality is stored");
-    scene.first.tell(Some(truth()));
+    scene.first.report(Some(truth()));
     scene.first.until_polled(&node.shutdown).await;
     assert!(!node.shutdown.is_cancelled());
     node.client.version().await.expect_err("it has forgotten the fork");
@@ -279,7 +279,7 @@ async fn a_fork_that_was_missed_is_learned_and_stays_once_it_is_final() {
 async fn nothing_is_settled_while_main_beacon_nodes_disagree_about_the_past() {
     let scene = Scene::new(Some(gloas_at(Epoch(400))), Some(truth()), 2).await;
     assert_eq!(scene.start().await.chain.settled, Epoch(0));
-    scene.first.tell(Some(truth()));
+    scene.first.report(Some(truth()));
     let node = scene.start().await;
     assert_eq!((&node.chain.spec, node.chain.settled), (&truth(), Epoch(500)));
 }
@@ -288,12 +288,12 @@ async fn nothing_is_settled_while_main_beacon_nodes_disagree_about_the_past() {
 async fn a_fork_that_one_main_beacon_node_invents_while_the_other_is_away_is_taken_back() {
     let scene = Scene::new(Some(truth()), Some(truth()), 2).await;
     drop(scene.start().await);
-    scene.first.tell(None);
-    scene.second.tell(Some(gloas_at(Epoch(600))));
+    scene.first.report(None);
+    scene.second.report(Some(gloas_at(Epoch(600))));
     *scene.second.finalized.lock().expect("nothing panics") = Epoch(700);
     assert_eq!(scene.start().await.chain.settled, Epoch(500));
-    scene.first.tell(Some(truth()));
-    scene.second.tell(None);
+    scene.first.report(Some(truth()));
+    scene.second.report(None);
     assert_eq!(scene.start().await.chain.spec, truth());
 }
 
@@ -301,9 +301,9 @@ async fn a_fork_that_one_main_beacon_node_invents_while_the_other_is_away_is_tak
 async fn a_node_returns_to_the_fork_of_its_first_beacon_node_when_that_is_back() {
     let scene = Scene::new(Some(truth()), Some(truth()), 2).await;
     drop(scene.start().await);
-    scene.first.tell(None);
+    scene.first.report(None);
     let node = scene.start().await;
-    scene.first.tell(Some(gloas_at(Epoch(600))));
+    scene.first.report(Some(gloas_at(Epoch(600))));
     scene.first.until_polled(&node.shutdown).await;
     assert!(node.shutdown.is_cancelled());
     assert_eq!(scene.start().await.chain.spec, gloas_at(Epoch(600)));
@@ -331,9 +331,9 @@ async fn a_hung_main_beacon_node_does_not_hold_up_the_start() {
 async fn a_new_schedule_survives_the_restart_although_its_beacon_node_is_not_heard_then() {
     let scene = Scene::new(Some(truth()), Some(truth()), 1).await;
     let node = scene.start().await;
-    scene.first.tell(Some(gloas_at(ahead())));
+    scene.first.report(Some(gloas_at(ahead())));
     scene.first.until_polled(&node.shutdown).await;
-    scene.first.tell(None);
+    scene.first.report(None);
     assert_eq!(scene.start().await.chain.spec, gloas_at(ahead()));
 }
 
@@ -362,11 +362,11 @@ async fn the_first_start_waits_for_the_first_main_beacon_node() {
 async fn a_main_beacon_node_that_was_away_keeps_its_say_on_the_past_at_the_restart() {
     let scene = Scene::new(Some(truth()), Some(truth()), 2).await;
     let node = scene.start().await;
-    scene.first.tell(None);
-    scene.second.tell(Some(gloas_at(Epoch(600))));
+    scene.first.report(None);
+    scene.second.report(Some(gloas_at(Epoch(600))));
     scene.second.until_polled(&node.shutdown).await;
     assert!(node.shutdown.is_cancelled());
-    scene.first.tell(Some(truth()));
+    scene.first.report(Some(truth()));
     assert_eq!(scene.start().await.chain.spec, truth());
 }
 
@@ -375,7 +375,7 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
     for is_running in [true, false] {
         let scene = Scene::new(Some(gloas_at(ahead())), Some(gloas_at(ahead())), 2).await;
         let running = Some(scene.start().await).filter(|_| is_running);
-        scene.first.tell(Some(truth()));
+        scene.first.report(Some(truth()));
         if let Some(node) = running {
             scene.first.until_polled(&node.shutdown).await;
             assert!(node.shutdown.is_cancelled());
@@ -391,11 +391,11 @@ async fn a_withdrawn_fork_is_dropped_beside_an_outdated_beacon_node_which_is_nam
         );
         assert_eq!(node.status.read(|state| state.fork_dissent.as_ref().map(fork_dissent_text)), Some(sides));
 
-        scene.first.tell(None);
+        scene.first.report(None);
         drop(node);
         let node = scene.start().await;
         assert_eq!(node.chain.spec, truth(), "the outdated one alone does not bring the fork back");
-        scene.second.tell(Some(truth()));
+        scene.second.report(Some(truth()));
         scene.second.until_polled(&node.shutdown).await;
         assert!(
             node.status.read(|state| state.fork_dissent.as_ref().map(fork_dissent_text)).is_none()
@@ -409,7 +409,7 @@ async fn a_lost_request_for_the_finalized_epoch_does_not_hold_up_a_start() {
     // The client would wait for a whole slot, which here outlasts the test.
     let slow = Spec { slot_duration_ms: 600_000, ..truth() };
     let scene = Scene::new(Some(slow), None, 1).await;
-    *scene.first.finalized.lock().expect("nothing panics") = NEVER_TOLD;
+    *scene.first.finalized.lock().expect("nothing panics") = NEVER_REPORTED;
     let started = tokio::time::timeout(Duration::from_secs(25), scene.start())
         .await
         .expect("it starts before the request ends");

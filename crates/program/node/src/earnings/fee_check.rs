@@ -182,7 +182,7 @@ impl FeeCheck {
                     );
                 }
                 AtSlot::Empty => {}
-                AtSlot::CannotTell(_) => return None,
+                AtSlot::Unknown(_) => return None,
             }
         }
         None

@@ -14,7 +14,7 @@ const REJECTIONS: usize = 4;
 
 /// Why a beacon node has not told something.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Untold {
+pub(super) enum Unreported {
     #[error(transparent)]
     Request(#[from] beacon::Error),
     #[error(transparent)]
@@ -39,14 +39,14 @@ pub(super) struct RewardsQuery<'a> {
 impl RewardsQuery<'_> {
     /// The root of the last block up to the end of the epoch. It is the parent of the first later block: a slot without an answer may be
     /// empty or unknown, but a parent is certain.
-    pub(super) async fn anchor(&mut self, epoch: Epoch) -> Result<Root, Untold> {
+    pub(super) async fn anchor(&mut self, epoch: Epoch) -> Result<Root, Unreported> {
         let next = self.spec.first_slot(Epoch(epoch.0 + 1)).0;
         for slot in (next..=self.head.0).take(64) {
             if let Some(block) = self.ask(Effort::Lookup, self.source.block(slot)).await? {
                 return Ok(block.parent_root);
             }
         }
-        Err(Untold::Blocks(epoch))
+        Err(Unreported::Blocks(epoch))
     }
 
     /// Adds what is missing. It returns the first refusal, if the payments are of use in spite of it.
@@ -55,7 +55,7 @@ impl RewardsQuery<'_> {
         payments: &mut Payments,
         validators: &Validators,
         committee: &mut SyncCommittee,
-    ) -> Result<Option<Untold>, Untold> {
+    ) -> Result<Option<Unreported>, Unreported> {
         let epoch = payments.epoch;
         let source = self.source;
         let anchor = self.anchor(epoch).await?;
@@ -69,11 +69,11 @@ impl RewardsQuery<'_> {
         let mut of_proposers = Vec::new();
         if payments.lacks_proposers(self.spec) {
             let answer = self.ask(Effort::State(epoch), source.proposers(epoch)).await;
-            let mut proposers = told(answer, &mut of_proposers).unwrap_or_default();
+            let mut proposers = reported(answer, &mut of_proposers).unwrap_or_default();
             proposers.retain(|slot, _| self.spec.epoch_of(*slot) == epoch);
             payments.proposers = if proposers.is_empty() { None } else { Some(proposers) };
         }
-        let committee = told(self.sync_committee(epoch, committee).await, &mut rejections);
+        let committee = reported(self.sync_committee(epoch, committee).await, &mut rejections);
         if let Some(all) = committee
             && payments.sync_members.is_none()
         {
@@ -90,7 +90,7 @@ impl RewardsQuery<'_> {
         for (slot, block) in &mut payments.blocks {
             let is_wanted = validators.contains_key(&block.proposer) || samples.contains(slot);
             if is_wanted && block.reward.is_none() && rejections.len() < REJECTIONS {
-                block.reward = told(
+                block.reward = reported(
                     self.ask(Effort::State(epoch), source.block_reward(block.root)).await,
                     &mut rejections,
                 );
@@ -100,7 +100,7 @@ impl RewardsQuery<'_> {
         for block in payments.blocks.values_mut().rev() {
             if !members.is_empty() && block.sync_rewards.is_none() && rejections.len() < REJECTIONS {
                 let rewards = self.sync_rewards((epoch, block), members, committee, &mut position_gwei).await;
-                block.sync_rewards = told(rewards, &mut rejections);
+                block.sync_rewards = reported(rewards, &mut rejections);
             }
         }
         if payments.attestations.is_none() {
@@ -110,9 +110,9 @@ impl RewardsQuery<'_> {
                 self.ask(Effort::State(epoch), source.attestation_rewards(attested, &attesters)).await;
             // Only this answer does not name its block.
             if rewards.is_ok() && self.anchor(epoch).await? != anchor {
-                return Err(Untold::Reorganised);
+                return Err(Unreported::Reorganised);
             }
-            payments.attestations = told(rewards, &mut rejections);
+            payments.attestations = reported(rewards, &mut rejections);
         }
         Ok(rejections.into_iter().chain(of_proposers).next())
     }
@@ -124,30 +124,30 @@ impl RewardsQuery<'_> {
         members: &[ValidatorIndex],
         committee: &[ValidatorIndex],
         position_gwei: &mut Option<i64>,
-    ) -> Result<BTreeMap<ValidatorIndex, i64>, Untold> {
+    ) -> Result<BTreeMap<ValidatorIndex, i64>, Unreported> {
         let bits = self.ask(Effort::Block, self.source.sync_bits(block.root)).await.ok();
         let positions = bits.and_then(|bits| NetParticipation::of(members, committee, &bits));
         if let Some((positions, gwei)) = positions.as_ref().zip(*position_gwei) {
             return Ok(positions.rewards(gwei));
         }
-        let told = self.ask(Effort::State(epoch), self.source.sync_rewards(block.root, members)).await?;
-        *position_gwei =
-            position_gwei.or(positions.and_then(|positions| positions.position_gwei(&told, block.proposer)));
-        Ok(told)
+        let reported = self.ask(Effort::State(epoch), self.source.sync_rewards(block.root, members)).await?;
+        *position_gwei = position_gwei
+            .or(positions.and_then(|positions| positions.position_gwei(&reported, block.proposer)));
+        Ok(reported)
     }
 
     async fn ask<T>(
         &mut self,
         effort: Effort,
         request: impl Future<Output = Result<T, beacon::Error>>,
-    ) -> Result<T, Untold> {
+    ) -> Result<T, Unreported> {
         let source = self.source;
         let probe = Box::pin(async { source.block("head").await.is_ok() });
         Ok(self.pace.ask_with_probe(effort, Box::pin(request), probe).await??)
     }
 
     /// The blocks of the epoch, from its last one back by their parents.
-    async fn blocks(&mut self, epoch: Epoch, anchor: Root) -> Result<BTreeMap<Slot, PaidBlock>, Untold> {
+    async fn blocks(&mut self, epoch: Epoch, anchor: Root) -> Result<BTreeMap<Slot, PaidBlock>, Unreported> {
         // The chain begins with a block that nobody proposes.
         let first = self.spec.first_slot(epoch).max(Slot(1));
         let mut blocks = BTreeMap::new();
@@ -155,7 +155,7 @@ impl RewardsQuery<'_> {
         let mut after = self.spec.first_slot(Epoch(epoch.0 + 1));
         while after > first {
             let block = self.ask(Effort::Lookup, self.source.block(root)).await?;
-            let block = block.filter(|block| block.slot < after).ok_or(Untold::Blocks(epoch))?;
+            let block = block.filter(|block| block.slot < after).ok_or(Unreported::Blocks(epoch))?;
             if block.slot >= first {
                 blocks.insert(
                     block.slot,
@@ -172,7 +172,7 @@ impl RewardsQuery<'_> {
         &mut self,
         epoch: Epoch,
         known: &'c mut SyncCommittee,
-    ) -> Result<&'c [ValidatorIndex], Untold> {
+    ) -> Result<&'c [ValidatorIndex], Unreported> {
         let period_of = |epoch: Epoch| epoch.0 / self.spec.epochs_per_sync_committee_period;
         let period = period_of(epoch);
         let members = match known.take_if(|(known, _)| *known == period) {
@@ -189,6 +189,6 @@ impl RewardsQuery<'_> {
     }
 }
 
-fn told<T>(answer: Result<T, Untold>, rejections: &mut Vec<Untold>) -> Option<T> {
+fn reported<T>(answer: Result<T, Unreported>, rejections: &mut Vec<Unreported>) -> Option<T> {
     answer.map_err(|error| rejections.push(error)).ok()
 }

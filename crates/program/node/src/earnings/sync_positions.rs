@@ -32,11 +32,11 @@ impl NetParticipation {
     /// sample, in case its figure includes what it gets for including the others.
     pub(super) fn position_gwei(
         &self,
-        told: &BTreeMap<ValidatorIndex, i64>,
+        reported: &BTreeMap<ValidatorIndex, i64>,
         proposer: ValidatorIndex,
     ) -> Option<i64> {
         let (member, net) = self.0.iter().find(|(member, net)| **member != proposer && **net != 0)?;
-        Some(told.get(member)? / net).filter(|gwei| *gwei > 0 && self.rewards(*gwei) == *told)
+        Some(reported.get(member)? / net).filter(|gwei| *gwei > 0 && self.rewards(*gwei) == *reported)
     }
 }
 
@@ -49,8 +49,11 @@ mod tests {
         let [one, two, other] = [1, 2, 9].map(ValidatorIndex);
         let of = |bits: &[bool]| NetParticipation::of(&[one, two], &[one, other, two, one], bits);
         let positions = of(&[true, true, false, true]).expect("a bit for each seat");
-        for (told, expected) in [([14, -7], Some(7)), ([15, -7], None), ([14, 7], None), ([0, 0], None)] {
-            assert_eq!(positions.position_gwei(&[one, two].into_iter().zip(told).collect(), other), expected);
+        for (reported, expected) in [([14, -7], Some(7)), ([15, -7], None), ([14, 7], None), ([0, 0], None)] {
+            assert_eq!(
+                positions.position_gwei(&[one, two].into_iter().zip(reported).collect(), other),
+                expected
+            );
         }
         let only_proposer = of(&[true, true, true, false]).expect("a bit for each seat");
         assert_eq!(only_proposer.position_gwei(&only_proposer.rewards(7), two), None);

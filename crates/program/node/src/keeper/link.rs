@@ -106,7 +106,7 @@ impl Link {
     }
 
     /// Sends a request, and returns only whether the request succeeded.
-    pub(crate) async fn tell(&self, request: Request) -> Result<(), Failure> {
+    pub(crate) async fn notify(&self, request: Request) -> Result<(), Failure> {
         self.ask(request).await.map(drop)
     }
 

@@ -179,7 +179,7 @@ mod tests {
             signs_ahead: true,
         });
         client.duties().set_validators([(ValidatorIndex(1), KEYS[0].0)].into());
-        let told = |attester_dependent_root, unknown: &[DutyKind]| EpochDuties {
+        let reported = |attester_dependent_root, unknown: &[DutyKind]| EpochDuties {
             epoch: spec.epoch_of(next),
             attester_dependent_root,
             proposers: vec![ProposerSlot { slot: next, key: KEYS[0], validator: ValidatorIndex(1) }],
@@ -199,15 +199,15 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         let proposer_messages = ProposerMessages::new(client, chain);
-        proposer_messages.request(told(Root([1; 32]), &[]));
+        proposer_messages.request(reported(Root([1; 32]), &[]));
         while !signer.is_asked.load(Ordering::Relaxed) {
             tokio::task::yield_now().await;
         }
         signer.is_ready.store(true, Ordering::Relaxed);
         proposer_messages.request_again();
         assert_eq!(signed().await, [(next, Root([1; 32]))]);
-        proposer_messages.request(told(Root::ZERO, &[DutyKind::Attester]));
-        proposer_messages.request(told(Root([2; 32]), &[]));
+        proposer_messages.request(reported(Root::ZERO, &[DutyKind::Attester]));
+        proposer_messages.request(reported(Root([2; 32]), &[]));
         assert_eq!(
             signed().await,
             [(next, Root([2; 32]))],

@@ -77,14 +77,14 @@ fn a_keystore_of_another_node_does_not_keep_the_others_from_signing() {
     let world = world();
     let keystores = world.read(&[world.own(0), world.cluster.nodes[2].shares[1].clone(), world.own(2)]);
     let keystores = keystores.expect("two are right");
-    let (signer, is_told) = (in_memory(&[]), AtomicBool::new(false));
+    let (signer, is_reported) = (in_memory(&[]), AtomicBool::new(false));
     keystores.hand_to(&signer, Arc::new(spec()));
     let is_used_early = AtomicBool::new(false);
     let usable = || is_used_early.store(!signer.validators().is_empty(), Ordering::Relaxed);
-    keystores.decrypt(usable, || is_told.store(true, Ordering::Relaxed));
+    keystores.decrypt(usable, || is_reported.store(true, Ordering::Relaxed));
     assert!(is_used_early.into_inner(), "a key share does not wait for the others");
     assert_eq!(signer.validators(), [0, 2].map(|at| world.cluster.lock.validators[at].group_key).into());
-    assert!(is_told.into_inner());
+    assert!(is_reported.into_inner());
 }
 
 #[test]

@@ -60,7 +60,7 @@ impl OwnShares {
                 None => known = latest,
             }
             let next = urgent(&self.held.lock());
-            if self.keeper.tell(Request::DecryptFirst(next)).await.is_err() {
+            if self.keeper.notify(Request::DecryptFirst(next)).await.is_err() {
                 break;
             }
         }

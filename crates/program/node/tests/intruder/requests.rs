@@ -76,8 +76,8 @@ impl Requests {
 
     fn try_one(&mut self, near: u64) {
         let is_block = self.below(2) == 0;
-        let [told, meant] = [(); 2].map(|()| self.message(near, is_block));
-        let (honest, lie) = (self.record(meant, meant), self.record(told, meant));
+        let [reported, meant] = [(); 2].map(|()| self.message(near, is_block));
+        let (honest, lie) = (self.record(meant, meant), self.record(reported, meant));
         let position = self.below(3) as usize;
         let key = self.keys[position];
         match self.below(12) {
@@ -115,7 +115,7 @@ impl Requests {
             }
         };
         let purpose = DomainType::ALL[self.below(DomainType::ALL.len() as u64) as usize];
-        let wanted = [told, meant, ReducedMessage::Other(purpose, Epoch(near), Root([1; 32]))];
+        let wanted = [reported, meant, ReducedMessage::Other(purpose, Epoch(near), Root([1; 32]))];
         let answer = self.custody(&Request::Sign(wanted.map(|bare| (bare, self.keys.clone())).into()));
         for (at, bare) in wanted.iter().enumerate() {
             let each = &answer["Ok"]["Custody"]["Signed"][at]["each"];
@@ -146,8 +146,8 @@ impl Requests {
     }
 
     /// A request to record the root of one message under the epochs or the slot of another.
-    fn record(&self, told: ReducedMessage, meant: ReducedMessage) -> slashing::Request {
-        let (slot, kind, what) = match told {
+    fn record(&self, reported: ReducedMessage, meant: ReducedMessage) -> slashing::Request {
+        let (slot, kind, what) = match reported {
             ReducedMessage::Attestation(data) => (
                 data.slot,
                 Kind::Attestation,

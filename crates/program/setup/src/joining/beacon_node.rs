@@ -48,25 +48,25 @@ impl BeaconNodes {
         let clients = endpoints.urls.iter().map(client).collect::<Result<Vec<_>, _>>()?;
         let ask = clients.iter().map(|client| async { tokio::join!(client.genesis(), client.syncing()) });
         let (answers, public_ip) = tokio::join!(join_all(ask), public_ip(endpoints.urls.first()));
-        let mut told = BeaconNodes { public_ip, ..BeaconNodes::default() };
+        let mut reported = BeaconNodes { public_ip, ..BeaconNodes::default() };
         for (name, (genesis, syncing)) in endpoints.urls.iter().map(web::shown).zip(answers) {
             if let Ok(syncing) = syncing
                 && syncing.is_syncing
             {
                 let behind = cluster::words::count(syncing.sync_distance.0, "slot");
-                told.warnings.push(format!(
+                reported.warnings.push(format!(
                     "the beacon node {name} is syncing ({behind} behind). You can generate the keys now, but duties will not start \
                      until it is synced"
                 ));
             }
             match genesis {
-                Ok(genesis) => told.chains.push((name, genesis.genesis_fork_version)),
+                Ok(genesis) => reported.chains.push((name, genesis.genesis_fork_version)),
                 Err(error) => {
-                    told.warnings.push(format!("could not check the beacon node's network: {error}"))
+                    reported.warnings.push(format!("could not check the beacon node's network: {error}"))
                 }
             }
         }
-        Ok(told)
+        Ok(reported)
     }
 
     /// Why keys for this chain would be of no use with these beacon nodes, if one of them is on another.

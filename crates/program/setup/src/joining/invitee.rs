@@ -344,7 +344,7 @@ impl Joining<'_> {
         };
         self.invitee.saved.rejection = Some(rejection.clone());
         self.invitee.save()?;
-        operator.tell(Progress::Ended(rejection.why.clone()));
+        operator.show(Progress::Ended(rejection.why.clone()));
         let request = Request {
             member: self.me.clone(),
             knows_params: true,
@@ -369,7 +369,7 @@ impl Joining<'_> {
         stop: &CancellationToken,
     ) -> Result<(), End> {
         if let Some(params) = &self.invitee.saved.params {
-            operator.tell(Progress::Params(params.clone()));
+            operator.show(Progress::Params(params.clone()));
         }
         if let Some(members) = self.invitee.saved.members.clone() {
             self.take_members(members, operator)?;
@@ -464,7 +464,7 @@ impl Joining<'_> {
             && !self.has_seen_params
         {
             let params = self.read_params(text)?;
-            operator.tell(Progress::Params(params.clone()));
+            operator.show(Progress::Params(params.clone()));
             require_no_objection(&params, operator)?;
             self.has_seen_params = true;
             return Ok(());
@@ -487,14 +487,14 @@ impl Joining<'_> {
             return self.take_members(members, operator);
         }
         if self.missing.as_ref() != Some(&missing) {
-            operator.tell(Progress::Missing(missing.clone()));
+            operator.show(Progress::Missing(missing.clone()));
             self.missing = Some(missing);
         }
         if let Some(left) = answer.expires_in {
             self.until = unix_now() + u64::from(left);
         }
         if !std::mem::replace(&mut self.has_shown_until, true) {
-            operator.tell(Progress::Until(self.until));
+            operator.show(Progress::Until(self.until));
         }
         Ok(())
     }
@@ -567,7 +567,7 @@ impl Joining<'_> {
             ),
         };
         if self.shown.as_ref() != Some(&text) {
-            operator.tell(Progress::NoAnswer(text.clone()));
+            operator.show(Progress::NoAnswer(text.clone()));
             self.shown = Some(text);
         }
         Ok(())

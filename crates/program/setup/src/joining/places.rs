@@ -213,7 +213,7 @@ fn is_local_bridge(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn told(listen: &str, external: &[&str], public: Option<[u8; 4]>) -> String {
+    fn reported(listen: &str, external: &[&str], public: Option<[u8; 4]>) -> String {
         let connection = Connection {
             listen: vec![listen.parse().expect("a socket")],
             external: external.iter().map(ToString::to_string).collect(),
@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn the_address_that_the_router_names_displaces_none_but_the_guess_at_its_port() {
-        let told = |external: &[&str], public: [u8; 4]| {
+        let reported = |external: &[&str], public: [u8; 4]| {
             let connection = Connection {
                 listen: vec!["0.0.0.0:7".parse().expect("a socket")],
                 external: external.iter().map(ToString::to_string).collect(),
@@ -287,10 +287,10 @@ mod tests {
             };
             addresses(&connection, &[[10, 0, 0, 5].into()]).join(" ")
         };
-        assert_eq!(told(&[], [192, 0, 2, 1]), "192.0.2.1:8 10.0.0.5:7");
-        assert_eq!(told(&[], [192, 0, 2, 2]), "192.0.2.1:8 192.0.2.2:7 10.0.0.5:7");
-        assert_eq!(told(&["a.example:7"], [192, 0, 2, 1]), "a.example:7 10.0.0.5:7");
-        assert_eq!(told(&["192.0.2.1:7"], [192, 0, 2, 2]), "192.0.2.1:7 192.0.2.1:8 10.0.0.5:7");
+        assert_eq!(reported(&[], [192, 0, 2, 1]), "192.0.2.1:8 10.0.0.5:7");
+        assert_eq!(reported(&[], [192, 0, 2, 2]), "192.0.2.1:8 192.0.2.2:7 10.0.0.5:7");
+        assert_eq!(reported(&["a.example:7"], [192, 0, 2, 1]), "a.example:7 10.0.0.5:7");
+        assert_eq!(reported(&["192.0.2.1:7"], [192, 0, 2, 2]), "192.0.2.1:7 192.0.2.1:8 10.0.0.5:7");
     }
 
     #[test]
@@ -338,15 +338,15 @@ mod tests {
 
     #[test]
     fn others_are_told_the_addresses_that_they_can_use() {
-        assert_eq!(told("0.0.0.0:3610", &[], None), "10.0.0.5:3610 172.18.0.2:3610");
+        assert_eq!(reported("0.0.0.0:3610", &[], None), "10.0.0.5:3610 172.18.0.2:3610");
         assert_eq!(
-            told("0.0.0.0:3610", &[], Some([198, 51, 100, 7])),
+            reported("0.0.0.0:3610", &[], Some([198, 51, 100, 7])),
             "198.51.100.7:3610 10.0.0.5:3610 172.18.0.2:3610"
         );
         assert_eq!(
-            told("0.0.0.0:3610", &["node.example.org:1"], Some([198, 51, 100, 7])),
+            reported("0.0.0.0:3610", &["node.example.org:1"], Some([198, 51, 100, 7])),
             "node.example.org:1 10.0.0.5:3610"
         );
-        assert_eq!(told("127.0.0.1:3610", &[], Some([198, 51, 100, 7])), "127.0.0.1:3610");
+        assert_eq!(reported("127.0.0.1:3610", &[], Some([198, 51, 100, 7])), "127.0.0.1:3610");
     }
 }

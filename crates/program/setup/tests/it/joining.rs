@@ -57,14 +57,14 @@ struct Script {
     accepts: Option<bool>,
     /// The questions that it leaves open.
     open: Vec<oneshot::Sender<bool>>,
-    told: mpsc::UnboundedSender<Progress>,
+    progress: mpsc::UnboundedSender<Progress>,
     asked: mpsc::UnboundedSender<Definition>,
 }
 
 impl Operator for Script {
-    fn tell(&mut self, progress: Progress) {
+    fn show(&mut self, progress: Progress) {
         // The test may have seen enough.
-        let _ = self.told.send(progress);
+        let _ = self.progress.send(progress);
     }
 
     fn objection(&self, _: &Network) -> Option<String> {
@@ -87,16 +87,17 @@ type Joining = JoinHandle<Result<AgreedDefinition, Error>>;
 /// A node that joins in the background.
 struct Running {
     ended: Joining,
-    told: mpsc::UnboundedReceiver<Progress>,
+    progress: mpsc::UnboundedReceiver<Progress>,
     asked: mpsc::UnboundedReceiver<Definition>,
     stop: CancellationToken,
 }
 
 impl Running {
     fn script(accepts: Option<bool>) -> (Script, impl FnOnce(Joining, CancellationToken) -> Running) {
-        let ((told, told_to), (asked, asked_of)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let running = move |ended, stop| Running { ended, told: told_to, asked: asked_of, stop };
-        (Script { accepts, open: Vec::new(), told, asked }, running)
+        let ((progress, reported_to), (asked, asked_of)) =
+            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let running = move |ended, stop| Running { ended, progress: reported_to, asked: asked_of, stop };
+        (Script { accepts, open: Vec::new(), progress, asked }, running)
     }
 
     fn creator(creator: Creator, accepts: Option<bool>) -> Running {
@@ -117,7 +118,11 @@ impl Running {
 
     async fn invitations(&mut self) -> BTreeMap<PeerIndex, Invitation> {
         loop {
-            match tokio::time::timeout(TIMEOUT, self.told.recv()).await.expect("in time").expect("it runs") {
+            match tokio::time::timeout(TIMEOUT, self.progress.recv())
+                .await
+                .expect("in time")
+                .expect("it runs")
+            {
                 Progress::Invitations(invitations) => return invitations,
                 _ => continue,
             }
@@ -125,12 +130,12 @@ impl Running {
     }
 
     async fn has_joined(&mut self) {
-        self.tells(|progress| matches!(progress, Progress::Missing(_))).await;
+        self.reports(|progress| matches!(progress, Progress::Missing(_))).await;
     }
 
-    async fn tells(&mut self, is_awaited: impl Fn(&Progress) -> bool) {
+    async fn reports(&mut self, is_awaited: impl Fn(&Progress) -> bool) {
         while !is_awaited(
-            &tokio::time::timeout(TIMEOUT, self.told.recv()).await.expect("in time").expect("it runs"),
+            &tokio::time::timeout(TIMEOUT, self.progress.recv()).await.expect("in time").expect("it runs"),
         ) {}
     }
 
@@ -184,7 +189,7 @@ async fn all_operators_are_asked_about_the_same_definition() {
         let invitee = Invitee::load(&place.path().join(name)).expect("readable").expect("saved");
         let mut other = Running::invitee(invitee, Some(true));
         // Nobody can tell it anything, but it knows all.
-        assert!(other.told.recv().await.is_some());
+        assert!(other.progress.recv().await.is_some());
         other.stop.cancel();
     }
 }

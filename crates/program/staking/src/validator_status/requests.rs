@@ -363,15 +363,15 @@ fn chain_id(lock: &Lock, facts: &Facts) -> Result<u64, String> {
     if let Some(known) = lock.definition.network() {
         return Ok(known.chain_id);
     }
-    let told = facts.rules.chain_id.ok_or_else(|| unknown(facts, "the chain ID"))?;
+    let reported = facts.rules.chain_id.ok_or_else(|| unknown(facts, "the chain ID"))?;
     // Many local chains have the id of the rehearsal, which has no real money.
-    match KNOWN.into_iter().find(|known| known.chain_id == told && *known != REHEARSAL) {
+    match KNOWN.into_iter().find(|known| known.chain_id == reported && *known != REHEARSAL) {
         Some(other) => Err(format!(
-            "the beacon node reports chain ID {told} ({}), but the cluster is on a different network. A wallet would send the \
+            "the beacon node reports chain ID {reported} ({}), but the cluster is on a different network. A wallet would send the \
              transaction to the wrong chain: fix DEPOSIT_CHAIN_ID in the beacon node's configuration",
             other.name
         )),
-        None => Ok(told),
+        None => Ok(reported),
     }
 }
 

@@ -39,10 +39,11 @@ impl Rules {
         Rules { constants: spec.to_api(), spec, chain_id: None, deposit_contract: None }
     }
 
-    pub(super) fn learn(&mut self, told: BTreeMap<String, String>) {
-        self.chain_id = told.get("DEPOSIT_CHAIN_ID").and_then(|text| text.parse().ok()).filter(|id| *id > 0);
-        self.deposit_contract = told.get("DEPOSIT_CONTRACT_ADDRESS").and_then(|text| text.parse().ok());
-        self.constants.extend(told);
+    pub(super) fn learn(&mut self, reported: BTreeMap<String, String>) {
+        self.chain_id =
+            reported.get("DEPOSIT_CHAIN_ID").and_then(|text| text.parse().ok()).filter(|id| *id > 0);
+        self.deposit_contract = reported.get("DEPOSIT_CONTRACT_ADDRESS").and_then(|text| text.parse().ok());
+        self.constants.extend(reported);
     }
 
     /// A constant by its name in the specifications. It is at least 1, so that it can divide.

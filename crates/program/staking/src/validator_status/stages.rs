@@ -125,8 +125,8 @@ fn with_deposits(facts: &Facts, balance: Balance, since: Epoch, later: &[(u64, E
     let enough = (0..=amounts.len().min(64)).find(|count| balance.activates_with(&amounts[..*count]));
     let Some(count) = enough else { return (Stage::Underpaid, None) };
     let epoch = later[..count].last().map_or(since, |(_, credited)| *credited);
-    let can_tell = facts.is_finalizing && facts.active.is_some();
-    let expected = if can_tell { Some(epoch) } else { None };
+    let is_known = facts.is_finalizing && facts.active.is_some();
+    let expected = if is_known { Some(epoch) } else { None };
     (Stage::Queued, estimated(facts, Stage::Activating, expected))
 }
 

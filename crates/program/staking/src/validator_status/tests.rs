@@ -441,16 +441,16 @@ fn a_withdrawal_leaves_32_eth_and_is_never_an_exit() {
 fn a_network_that_is_not_built_in_never_gets_the_chain_id_or_the_contract_of_another() {
     let (mut scene, top_up) = (Scene::active(), Action::TopUp(ETH));
     scene.lock.definition.fork_version = eth::Version([0x77; 4]);
-    let tell = |scene: &mut Scene, chain_id: &str| {
-        let told =
+    let report = |scene: &mut Scene, chain_id: &str| {
+        let reported =
             [("DEPOSIT_CHAIN_ID", chain_id.to_owned()), ("DEPOSIT_CONTRACT_ADDRESS", STRANGER.to_string())];
-        scene.facts.rules.learn(told.map(|(name, value)| (name.to_owned(), value)).into());
+        scene.facts.rules.learn(reported.map(|(name, value)| (name.to_owned(), value)).into());
     };
     scene.refuses(top_up, &[0], "did not return the deposit contract");
     scene.refuses(Action::Exit, &[1], "did not return the chain ID");
-    tell(&mut scene, "1");
+    report(&mut scene, "1");
     scene.refuses(top_up, &[0], "chain ID 1 (mainnet)");
-    tell(&mut scene, "7007");
+    report(&mut scene, "7007");
     let made = scene.ask(top_up, &[0], None).expect("allowed");
     assert_eq!((made.chain_id, made.transactions[0].to), (7_007, STRANGER));
     scene.lock.definition.fork_version = cluster::network::REHEARSAL.genesis_fork_version;

@@ -153,16 +153,16 @@ impl Node {
         let is_block = alert != key;
         let events =
             situation.events.iter().map(|(_, alert)| alert).filter(|_| is_block && finding.is_some());
-        let told = situation
+        let sent = situation
             .concerns
             .iter()
             .map(|concern| &concern.alert)
             .chain(events)
             .find(|it| it.key.starts_with(alert));
-        assert_eq!(told.is_some(), finding.is_some(), "{key}");
+        assert_eq!(sent.is_some(), finding.is_some(), "{key}");
         assert!(
-            told.zip(finding).is_none_or(|(told, finding)| told.help.contains(&finding.cause)
-                || told.title == finding.title && told.help.ends_with(&finding.help)),
+            sent.zip(finding).is_none_or(|(sent, finding)| sent.help.contains(&finding.cause)
+                || sent.title == finding.title && sent.help.ends_with(&finding.help)),
             "{key}"
         );
         finding.map(|finding| finding.help.clone())

@@ -65,8 +65,8 @@ async fn deliveries(action: &str) {
     };
     tokio::join!(attempts.assert_all_are_made(action), assert_comes(action, OUTCOMES.len(), send_all));
     let titles_in = |body: &String| Vec::from_iter(titles.into_iter().filter(|title| body.contains(title)));
-    let told: Vec<_> = accepted.lock().iter().map(titles_in).collect();
-    assert_eq!(told, titles.map(|title| vec![title]), "each trouble is told once");
+    let sent: Vec<_> = accepted.lock().iter().map(titles_in).collect();
+    assert_eq!(sent, titles.map(|title| vec![title]), "each trouble is told once");
 }
 
 async fn stores(action: &str) {

@@ -45,7 +45,7 @@ pub(super) struct Memory {
     /// The nodes to which the positions in the keys of troubles refer.
     nodes: Vec<String>,
     #[serde(rename = "troubles")]
-    problems: BTreeMap<String, Told>,
+    problems: BTreeMap<String, SentAlert>,
     /// The keys of news, with the time at which each happened.
     #[serde(rename = "news")]
     events: BTreeMap<String, u64>,
@@ -54,7 +54,7 @@ pub(super) struct Memory {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Told {
+struct SentAlert {
     began: u64,
     level: Level,
     ending: String,
@@ -154,17 +154,17 @@ impl AlertScheduler {
             course.last_seen = now;
             course.last_possible = now;
 
-            if let Some(told) = self.memory.problems.get_mut(&concern.alert.key) {
-                told.is_of_running_peer |= concern.is_of_running_peer;
+            if let Some(sent) = self.memory.problems.get_mut(&concern.alert.key) {
+                sent.is_of_running_peer |= concern.is_of_running_peer;
             }
         }
 
-        let told = &self.memory.problems;
+        let sent = &self.memory.problems;
         self.courses.retain(|key, course| {
-            if told.get(key).is_some_and(|told| !situation.proves_end_of(key, told.is_of_running_peer)) {
+            if sent.get(key).is_some_and(|sent| !situation.proves_end_of(key, sent.is_of_running_peer)) {
                 course.last_possible = now;
             }
-            told.contains_key(key) || now <= course.last_seen.max(course.ended.unwrap_or(0)) + RELAPSE_S
+            sent.contains_key(key) || now <= course.last_seen.max(course.ended.unwrap_or(0)) + RELAPSE_S
         });
     }
 
@@ -175,14 +175,14 @@ impl AlertScheduler {
                 .memory
                 .problems
                 .get(&alert.key)
-                .is_none_or(|told| told.level < alert.level || !causes.is_subset(&told.causes))
+                .is_none_or(|sent| sent.level < alert.level || !causes.is_subset(&sent.causes))
     }
 
     fn ended(&self, now: u64) -> Vec<Alert> {
-        let ended = |(key, told): (&String, &Told)| {
+        let ended = |(key, sent): (&String, &SentAlert)| {
             let course = self.courses.get(key)?;
             let calm_s = CALM_S[course.relapses.min(CALM_S.len() - 1)];
-            let lasted = duration(course.last_seen.saturating_sub(told.began));
+            let lasted = duration(course.last_seen.saturating_sub(sent.began));
             if now < course.last_possible + calm_s {
                 return None;
             }
@@ -190,7 +190,7 @@ impl AlertScheduler {
                 key: key.clone(),
                 state: State::Ended,
                 level: Level::Good,
-                title: told.ending.clone(),
+                title: sent.ending.clone(),
                 help: match course.relapses {
                     0 => format!("Resolved after {lasted}. No action needed."),
                     _ => format!(
@@ -254,7 +254,7 @@ impl AlertScheduler {
             let course = self.courses.entry(alert.key.clone()).or_default();
             course.relapses += usize::from(course.ended.take().is_some());
             let began = now.saturating_sub(course.steps);
-            let mut told = Told {
+            let mut sent = SentAlert {
                 began,
                 level: alert.level,
                 ending: ending.clone(),
@@ -262,11 +262,11 @@ impl AlertScheduler {
                 is_of_running_peer: *is_of_running_peer,
             };
             if let Some(earlier) = self.memory.problems.remove(&alert.key) {
-                told.began = earlier.began;
-                told.causes.extend(earlier.causes);
-                told.is_of_running_peer |= earlier.is_of_running_peer;
+                sent.began = earlier.began;
+                sent.causes.extend(earlier.causes);
+                sent.is_of_running_peer |= earlier.is_of_running_peer;
             }
-            self.memory.problems.insert(alert.key.clone(), told);
+            self.memory.problems.insert(alert.key.clone(), sent);
         }
         for alert in ended {
             self.memory.problems.remove(&alert.key);

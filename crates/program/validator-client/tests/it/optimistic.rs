@@ -64,14 +64,14 @@ async fn nothing_is_signed_in_a_slot_whose_head_stays_optimistic() {
 
 #[tokio::test]
 async fn a_head_that_is_verified_late_in_its_slot_is_signed() {
-    for is_told_by_event in [false, true] {
+    for is_reported_by_event in [false, true] {
         let world = member(true);
         world.announce(true);
         let work = world.serve();
         world.asks_at(0).await;
         world.asks_at(10).await;
         world.assert_nothing_signed();
-        if is_told_by_event {
+        if is_reported_by_event {
             world.announce(false);
         } else {
             let mut seen = world.node.seen();

@@ -221,8 +221,8 @@ mod tests {
             "12 1764375600.3 fdatasync(9</d/wal> <unfinished ...>\n",
             "12 1764375600.4 <... fdatasync resumed>) = 0 (INJECTED)\n",
         ));
-        let told: Vec<_> = calls.iter().map(|call| (call.returned, call.is_injected)).collect();
-        assert_eq!(told, [(Some(0), false), (Some(0), true), (Some(0), true)]);
+        let reported: Vec<_> = calls.iter().map(|call| (call.returned, call.is_injected)).collect();
+        assert_eq!(reported, [(Some(0), false), (Some(0), true), (Some(0), true)]);
     }
 
     #[test]

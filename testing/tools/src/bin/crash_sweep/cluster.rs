@@ -195,8 +195,8 @@ impl Cluster {
     pub(crate) async fn stop_victim(&mut self) -> Result<(), Error> {
         let Some(id) = self.nodes.process(VICTIM).and_then(|child| child.id()) else { return Ok(()) };
         let mut kill = tokio::process::Command::new("sh");
-        let told = kill.arg("-c").arg(format!("kill -TERM {id}")).status().await;
-        told.map_err(|why| Error::Spawn { program: "sh".into(), why })?;
+        let reported = kill.arg("-c").arg(format!("kill -TERM {id}")).status().await;
+        reported.map_err(|why| Error::Spawn { program: "sh".into(), why })?;
         let ended = timeout(START_TIMEOUT, self.nodes.ended(VICTIM)).await;
         ended.map(drop).map_err(|_| Error::Tracing("the victim does not exit after SIGTERM".to_owned()))
     }

@@ -359,17 +359,17 @@ fn doubt_begins_everything_anew() {
 
 #[test]
 fn the_operator_is_told_from_when_on_the_node_signs() {
-    let told = |others, faults, slot: i64| {
+    let reported = |others, faults, slot: i64| {
         let trust = Trust::new(ClusterSize { others, faults }, Time(slot * SLOT_NS), None);
         let check = trust.progress(&Clocks::default(), &window()).expect("it does not trust its ledger");
         assert_eq!((check.answered, check.is_time_confirmed), (0, false));
         (check.needed, check.blocks_from.0, check.votes_from.0, check.all_from.0)
     };
-    assert_eq!(told(3, 1, 83), (2, 85, 11, 13), "the limits end in the middle of epoch 12");
-    assert_eq!(told(3, 1, 87), (2, 89, 12, 13), "the next slot is of the next epoch");
+    assert_eq!(reported(3, 1, 83), (2, 85, 11, 13), "the limits end in the middle of epoch 12");
+    assert_eq!(reported(3, 1, 87), (2, 89, 12, 13), "the next slot is of the next epoch");
     // Where no node may be faulty, a former process has two epochs to end.
-    assert_eq!(told(2, 0, 83), (1, 99, 12, 14));
-    assert_eq!(told(2, 0, 87), (1, 103, 13, 14));
+    assert_eq!(reported(2, 0, 83), (1, 99, 12, 14));
+    assert_eq!(reported(2, 0, 87), (1, 103, 13, 14));
 
     let mut node = Starting::in_time(3, 1);
     node.receive(1, LONG_AGO, None);

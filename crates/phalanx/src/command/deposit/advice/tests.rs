@@ -88,11 +88,11 @@ fn missing_backups_come_before_every_payment_and_before_nothing_else() {
             "{text}"
         );
         assert_eq!(backups_first(&advised, &READY, &[]), None);
-        assert!(untold_backups(&advised, &lacking).contains("ask operators 1 and 3 to confirm"));
+        assert!(unreported_backups(&advised, &lacking).contains("ask operators 1 and 3 to confirm"));
     }
     for advised in [Ok(Advice::default()), Err(Blocker::TooFewNodes)] {
         assert_eq!(backups_first(&advised, &READY, &lacking), None);
-        assert_eq!(untold_backups(&advised, &lacking), "");
+        assert_eq!(unreported_backups(&advised, &lacking), "");
     }
 }
 
@@ -146,7 +146,7 @@ fn a_deposit_file_that_differs_from_the_lock_is_not_named() {
 #[test]
 fn nodes_that_are_missing_or_do_not_tell_are_named_before_the_payment() {
     let (lock, data) = cluster(&[]);
-    let nodes = [NodeState::Able, NodeState::Untold, NodeState::OtherLock, NodeState::Able];
+    let nodes = [NodeState::Able, NodeState::Unreported, NodeState::OtherLock, NodeState::Able];
     let text = unpaid_text(&lock, &nodes, Reader::Asker, data.path());
     assert!(
         text.starts_with("Only 3 of 4 nodes can sign: operator 2 is running a different cluster lock."),
@@ -207,7 +207,7 @@ fn assert_asks_for_no_payment(text: &str) {
 
 #[test]
 fn nobody_is_asked_to_pay_for_a_lido_validator() {
-    let nodes = [NodeState::Able, NodeState::Untold, NodeState::Able, NodeState::Able];
+    let nodes = [NodeState::Able, NodeState::Unreported, NodeState::Able, NodeState::Able];
     for (network, amounts, compounding, expected) in [
         ("hoodi", &[][..], false, "should upload this file to Lido:\n  ./deposit-data.json"),
         ("hoodi", &[32], true, "0x02 credentials"),

@@ -104,7 +104,7 @@ async fn each_answer_about_a_payload_goes_to_the_engine_as_it_is() {
         let duty = Duty { slot, kind: DutyKind::PayloadAttestation };
         chain.clone().fetch(duty, Fetch::PayloadAttestation(KEYS.to_vec()), None, None)
     };
-    let told = |input| {
+    let reported = |input| {
         let Input::Fetched { value, .. } = input else { panic!("it has the block by now: {input:?}") };
         let duty::Content::PayloadAttestation(votes) = value.content else { panic!("no votes") };
         let vote = votes[&KEYS[1]];
@@ -115,7 +115,7 @@ async fn each_answer_about_a_payload_goes_to_the_engine_as_it_is() {
         assert!(matches!(vote(slot).await, Input::FetchFailed { .. }));
     }
     for expected in [(2, false, false), (2, true, false), (2, true, true), (2, false, true)] {
-        assert_eq!(told(vote(slot).await), expected);
+        assert_eq!(reported(vote(slot).await), expected);
     }
     assert_eq!(asked.lock().expect("no panic").len(), 6);
 }
@@ -156,9 +156,9 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
 
 #[tokio::test]
 async fn attestation_data_is_asked_for_without_a_committee() {
-    let (told, queries) = std::sync::mpsc::channel();
+    let (reported, queries) = std::sync::mpsc::channel();
     let (chain, _) = chain_of_gloas(move |query, _| {
-        told.send(query.to_owned()).expect("the test waits");
+        reported.send(query.to_owned()).expect("the test waits");
         StatusCode::NOT_FOUND.into_response()
     })
     .await;
@@ -174,9 +174,9 @@ async fn a_changed_fee_recipient_is_in_new_preferences_and_leaves_published_ones
         key: KEYS[0],
         validator: ValidatorIndex(1),
     };
-    let told = duty::EpochDuties { proposers: vec![proposer(20), proposer(30)], ..Default::default() };
+    let reported = duty::EpochDuties { proposers: vec![proposer(20), proposer(30)], ..Default::default() };
     let first = SignedProposerPreferences {
-        message: chain.wanted_preferences(&told, Slot(0))[0],
+        message: chain.wanted_preferences(&reported, Slot(0))[0],
         ..Default::default()
     };
     chain
@@ -186,9 +186,9 @@ async fn a_changed_fee_recipient_is_in_new_preferences_and_leaves_published_ones
     let mut changed = eth::SignedValidatorRegistration::default();
     changed.message.fee_recipient = Address([7; 20]);
     chain.config.registrations.change(&[(KEYS[0], changed)].into());
-    let reorganised = duty::EpochDuties { attester_dependent_root: Root([1; 32]), ..told.clone() };
-    for (told, paid) in [(told, [0, 7]), (reorganised, [7, 7])] {
-        let wanted = chain.wanted_preferences(&told, Slot(0));
+    let reorganised = duty::EpochDuties { attester_dependent_root: Root([1; 32]), ..reported.clone() };
+    for (reported, paid) in [(reported, [0, 7]), (reorganised, [7, 7])] {
+        let wanted = chain.wanted_preferences(&reported, Slot(0));
         assert_eq!(wanted.iter().map(|one| one.fee_recipient.0[0]).collect::<Vec<_>>(), paid);
     }
 }
@@ -204,14 +204,14 @@ fn proposal(chain: &ChainClient) -> duty::EpochDuties {
 #[tokio::test]
 async fn preferences_have_the_gas_limit_that_is_scheduled_for_the_proposals_epoch() {
     let (chain, _) = chain_of_gloas(|_, _| StatusCode::OK.into_response()).await;
-    let told = proposal(&chain);
-    let epoch = chain.config.spec.epoch_of(told.proposers[0].slot);
-    let registered = chain.wanted_preferences(&told, Slot(0))[0];
+    let reported = proposal(&chain);
+    let epoch = chain.config.spec.epoch_of(reported.proposers[0].slot);
+    let registered = chain.wanted_preferences(&reported, Slot(0))[0];
     assert_eq!((registered.target_gas_limit, chain.other_gas_limit(&registered)), (60_000_000, None));
     let schedule = [(epoch, 200_000_000), (eth::Epoch(epoch.0 + 1), 300_000_000)];
     chain.follow_schedule(eth::GasLimitSchedule(schedule.into()));
     chain.follow_schedule(eth::GasLimitSchedule::default());
-    assert_eq!(chain.wanted_preferences(&told, Slot(0))[0].target_gas_limit, 200_000_000);
+    assert_eq!(chain.wanted_preferences(&reported, Slot(0))[0].target_gas_limit, 200_000_000);
     assert_eq!(
         chain.other_gas_limit(&registered),
         Some(200_000_000),
@@ -240,8 +240,8 @@ async fn a_client_cannot_hand_in_other_preferences_than_the_published_ones() {
 #[tokio::test]
 async fn a_node_gives_way_to_the_registered_gas_limit_only_after_its_peers_had_time() {
     let (chain, _) = chain_of_gloas(|_, _| StatusCode::OK.into_response()).await;
-    let told = proposal(&chain);
-    let registered = chain.wanted_preferences(&told, Slot(0))[0];
+    let reported = proposal(&chain);
+    let registered = chain.wanted_preferences(&reported, Slot(0))[0];
     chain.follow_schedule(eth::GasLimitSchedule([(eth::Epoch(0), 200_000_000)].into()));
     // Two peers seem to complete the scheduled limit, but their signatures are wrong. The third has another schedule.
     for (peer, target_gas_limit) in [(1, 200_000_000), (2, 200_000_000), (3, 100_000_000)] {
@@ -257,6 +257,7 @@ async fn a_node_gives_way_to_the_registered_gas_limit_only_after_its_peers_had_t
         );
     }
     let now = current_slot(&chain).0;
-    let limits = [now, now - 2].map(|since| chain.wanted_preferences(&told, Slot(since))[0].target_gas_limit);
+    let limits =
+        [now, now - 2].map(|since| chain.wanted_preferences(&reported, Slot(since))[0].target_gas_limit);
     assert_eq!(limits, [200_000_000, 60_000_000]);
 }

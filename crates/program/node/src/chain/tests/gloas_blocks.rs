@@ -169,7 +169,7 @@ async fn the_engine_hears_of_the_heads_payload_while_the_block_is_still_being_bu
     let routes = Router::new()
         .route("/eth/v1/beacon/genesis", get(async || axum::Json(json!({ "data": genesis() }))))
         .route("/eth/v2/beacon/blocks/{root}", get(async move || axum::Json(parent)));
-    let (inputs, mut told) = mpsc::channel(1);
+    let (inputs, mut reported) = mpsc::channel(1);
     let chain = chain_of(Fork::Gloas, routes).await.reporting_to(inputs);
     let head = Head {
         slot: Slot(4),
@@ -182,7 +182,7 @@ async fn the_engine_hears_of_the_heads_payload_while_the_block_is_still_being_bu
     tokio::spawn(async move {
         chain.with_parents_payload(&chain.config.client, SLOT, Some(&head), std::future::pending()).await
     });
-    let input = tokio::time::timeout(Duration::from_secs(60), told.recv()).await;
+    let input = tokio::time::timeout(Duration::from_secs(60), reported.recv()).await;
     let Ok(Some(Input::HeadPayload { payload, .. })) = input else { panic!("{input:?}") };
     assert_eq!(payload, duty::HeadPayload { block: head.root, hash, is_present: Some(true) });
 }

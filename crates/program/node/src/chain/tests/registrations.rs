@@ -11,10 +11,10 @@ async fn only_pending_and_active_validators_are_registered() {
         (Some("exited_unslashed"), false),
         (Some("withdrawal_done"), false),
     ] {
-        let (tell, told) = watch::channel(false);
+        let (report, reported) = watch::channel(false);
         let record = |status| json!({ "index": "0", "balance": "1", "status": status, "validator": { "pubkey": KEYS[0] } });
         let chain = chain_answering(move |path| {
-            tell.send_modify(|told| *told |= path.ends_with("/register_validator"));
+            report.send_modify(|reported| *reported |= path.ends_with("/register_validator"));
             (200, json!({ "data": Vec::from_iter(status.map(record)) }))
         });
         let mut registration = fixtures::registration(0, 1, 0, genesis().genesis_fork_version);
@@ -22,6 +22,6 @@ async fn only_pending_and_active_validators_are_registered() {
         let chain =
             changed(chain.await, |config| config.registrations = Registrations::trusted(vec![registration]));
         chain.register(Epoch(0)).await;
-        assert_eq!(*told.borrow(), is_registered, "{status:?}");
+        assert_eq!(*reported.borrow(), is_registered, "{status:?}");
     }
 }

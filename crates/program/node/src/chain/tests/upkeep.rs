@@ -330,9 +330,9 @@ async fn open_duties_that_a_block_shows_are_done() {
 #[tokio::test]
 async fn an_announced_slashing_reaches_the_engine_without_the_epochs_query_and_an_old_one_does_not() {
     let statuses = Arc::new(parking_lot::Mutex::new(["exited_slashed", "active_exiting"]));
-    let told = Arc::clone(&statuses);
+    let reported = Arc::clone(&statuses);
     let chain = chain_answering(move |path| match path {
-        VALIDATORS => (200, listed(*told.lock())),
+        VALIDATORS => (200, listed(*reported.lock())),
         _ => starting(),
     })
     .await;

@@ -113,7 +113,7 @@ async fn run_job(recovery: Arc<RecoveryProtocol>, action: Action) -> Result<(), 
             Ok(keys::carry_exits(&recovery.context, &next_lock, &exits).await?)
         }
         Action::Keys(KeyAction::DeleteOldShares) => {
-            Ok(recovery.context.keeper.tell(Request::DeleteOldShares).await?)
+            Ok(recovery.context.keeper.notify(Request::DeleteOldShares).await?)
         }
         Action::VerifyNext => run_on_own_thread(recovery, action).await,
         _ => tokio::task::spawn_blocking(move || run_blocking_job(&recovery, action)).await?,

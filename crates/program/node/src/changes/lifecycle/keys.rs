@@ -36,7 +36,7 @@ pub(super) async fn leave(context: &Context) {
     if context.shutdown.is_cancelled() {
         return;
     }
-    if let Err(error) = context.keeper.tell(Request::Leave).await {
+    if let Err(error) = context.keeper.notify(Request::Leave).await {
         tracing::error!(topic = "change", %error, "Failed to move expired key shares to former-locks");
     }
     tracing::warn!(

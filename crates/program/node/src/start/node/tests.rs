@@ -50,7 +50,7 @@ fn genesis(cluster: &cluster::NewCluster, age_s: u64) -> Genesis {
 async fn start_node(config: &Config, spec: Spec) -> Result<(Node, RestartRequest, CancellationToken), Error> {
     let (mut registry, shutdown) = (Registry::default(), CancellationToken::new());
     let keeper = crate::keeper::Keeper::new(config.clone(), CancellationToken::new()).link();
-    keeper.tell(Request::Prepare(Default::default())).await?;
+    keeper.notify(Request::Prepare(Default::default())).await?;
     let membership = Membership::load(&config.membership())?;
     let setup = Setup::prepare(config, membership, false, &shutdown).await?;
     let client = Client::new(settings::client(config, &setup.membership, None), &mut registry)?;
@@ -153,7 +153,7 @@ async fn the_keeper_deletes_former_shares_only_if_all_are_old_and_the_latest_bac
                     fs::create_dir_all(previous(number).join(names::KEYSTORES)).expect("made");
                     fs::write(previous(number).join(names::LAST_EPOCH), epoch).expect("written");
                 }
-                let is_done = node.keeper.tell(Request::DeleteOldShares).await.is_ok();
+                let is_done = node.keeper.notify(Request::DeleteOldShares).await.is_ok();
                 let left =
                     (0..epochs.len()).filter(|number| previous(*number).join(names::KEYSTORES).exists());
                 let expected = if *has_backup && are_old { (true, 0) } else { (false, epochs.len()) };

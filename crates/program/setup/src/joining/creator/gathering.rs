@@ -131,7 +131,7 @@ impl Gathering<'_> {
             let (sender, refused) = mpsc::channel(REFUSED);
             let (host, requests) = Host::start(self.creator.network(self.connection, sender)?).await?;
             if !invitations.is_empty() && self.creator.stopped().is_none() {
-                operator.tell(Progress::Invitations(std::mem::take(&mut invitations)));
+                operator.show(Progress::Invitations(std::mem::take(&mut invitations)));
                 // Invitations that lead nowhere should not even be sent.
                 let timeout =
                     if places::is_surely_unreachable(self.connection) { Duration::ZERO } else { SILENCE };
@@ -168,11 +168,11 @@ impl Gathering<'_> {
         }
         self.me = me;
         self.advice = None;
-        operator.tell(Progress::Advice(format!(
+        operator.show(Progress::Advice(format!(
             "Your router has now forwarded the port, so your node's addresses are {}. Send these invitations instead of the earlier ones.",
             self.me.addresses.join(", ")
         )));
-        operator.tell(Progress::Invitations(self.creator.invitations(&self.me, self.connection)?));
+        operator.show(Progress::Invitations(self.creator.invitations(&self.me, self.connection)?));
         Ok(())
     }
 
@@ -194,7 +194,7 @@ impl Gathering<'_> {
             }
             self.follow_router(operator)?;
             if let Some((_, advice)) = self.advice.take_if(|(due, _)| *due <= Instant::now()) {
-                operator.tell(Progress::Advice(advice));
+                operator.show(Progress::Advice(advice));
             }
             tokio::select! {
                 Some(asked) = requests.recv() => {
@@ -275,7 +275,7 @@ impl Gathering<'_> {
         is_stopped: bool,
     ) -> Result<Option<Next>, Error> {
         let until = *self.farewell_ends.get_or_insert_with(|| {
-            operator.tell(Progress::Ended(why.to_owned()));
+            operator.show(Progress::Ended(why.to_owned()));
             Instant::now() + FAREWELL
         });
         let knows = |member: &PeerIndex| self.informed.contains(member) || self.called_off.contains(member);
@@ -315,11 +315,11 @@ impl Gathering<'_> {
             return;
         }
         let names = self.names(&whom);
-        operator.tell(if have_joined { Progress::Unconfirmed(names) } else { Progress::Missing(names) });
+        operator.show(if have_joined { Progress::Unconfirmed(names) } else { Progress::Missing(names) });
         if let Some(until) = self.confirmed_by
             && !matches!(self.shown, Some((true, _)))
         {
-            operator.tell(Progress::Until(
+            operator.show(Progress::Until(
                 unix_now() + until.saturating_duration_since(Instant::now()).as_secs(),
             ));
         }

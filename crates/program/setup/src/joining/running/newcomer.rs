@@ -68,8 +68,8 @@ struct Call {
     host: Host,
     places: String,
     last_response: Instant,
-    told: Option<String>,
-    tell: fn(&str),
+    reported: Option<String>,
+    report: fn(&str),
 }
 
 impl Newcomer {
@@ -95,9 +95,9 @@ impl Newcomer {
     /// The directory cannot be written.
     pub fn create(directory: &Path, invitation: Invitation) -> Result<Newcomer, Error> {
         // An earlier invitation may have been to another cluster.
-        let told_earlier = directory.join(names::EXIT_RECORD);
-        if told_earlier.exists() {
-            saved::remove(&told_earlier)?;
+        let reported_earlier = directory.join(names::EXIT_RECORD);
+        if reported_earlier.exists() {
+            saved::remove(&reported_earlier)?;
         }
         let saved = Saved { invitation: invitation.to_string(), ..Saved::default() };
         let newcomer =
@@ -118,16 +118,16 @@ impl Newcomer {
         saved::remove(&self.directory.join(names::NEWCOMER))
     }
 
-    /// Gets the lock of the invitation. This does not use the invitation up. `tell` shows the operator what is waited for.
+    /// Gets the lock of the invitation. This does not use the invitation up. `report` shows the operator what is waited for.
     ///
     /// # Errors
     /// The invitation has expired, the lock is another one or not valid, or the directory cannot be written.
-    pub async fn meet(self, connection: &Connection, tell: fn(&str)) -> Result<Admission, Error> {
+    pub async fn meet(self, connection: &Connection, report: fn(&str)) -> Result<Admission, Error> {
         let (host, _questions) = Host::start_with(self.network(connection)?, LIMITS).await?;
         let Invitation { addresses, relays, params_hash, .. } = &self.invitation;
         let places = addresses.iter().cloned().chain(relays.iter().map(ToString::to_string));
         let places = places.collect::<Vec<_>>().join(", ");
-        let mut call = Call { host, places, last_response: Instant::now(), told: None, tell };
+        let mut call = Call { host, places, last_response: Instant::now(), reported: None, report };
         let stored = cluster_files::load_lock(&self.directory.join(names::RUNNING_LOCK));
         let lock = match stored.ok().filter(|lock| lock.lock_hash == *params_hash) {
             Some(lock) => lock,
@@ -296,8 +296,8 @@ impl Admission {
     /// Asks the inviting node to withdraw the suggestion, and returns what to tell this operator.
     pub async fn decline(&mut self) -> Error {
         let request = Request::Join { member: self.me.clone(), declines: true };
-        let told = timeout(FAREWELL, async { while self.call.ask(&request).await.is_none() {} }).await;
-        self.end(match told {
+        let reported = timeout(FAREWELL, async { while self.call.ask(&request).await.is_none() {} }).await;
+        self.end(match reported {
             Ok(()) => "you declined, so the suggestion has been withdrawn",
             Err(_) => "you declined, but the inviting node could not be notified: ask its operator to run `phalanx retract`",
         })
@@ -430,7 +430,7 @@ impl Admission {
 
     /// Says nothing more of the inviting node's silence. During the ceremony, that shows who is missing.
     pub fn fall_silent(&mut self) {
-        self.call.tell = |_| {};
+        self.call.report = |_| {};
     }
 }
 
@@ -460,9 +460,9 @@ impl Call {
     }
 
     fn say(&mut self, text: String) {
-        if self.told.as_ref() != Some(&text) {
-            (self.tell)(&text);
-            self.told = Some(text);
+        if self.reported.as_ref() != Some(&text) {
+            (self.report)(&text);
+            self.reported = Some(text);
         }
     }
 }

@@ -72,7 +72,7 @@ async fn a_no_reaches_an_operator_who_has_confirmed_and_was_away() {
         let Joined { place, mut creator, .. } = Joined::new(first_accepts).await;
         let options = confirm(&place).await;
         Running::invitee(saved(&place, "two"), Some(false)).refused(&["you declined"]).await;
-        creator.tells(|progress| matches!(progress, Progress::Ended(_))).await;
+        creator.reports(|progress| matches!(progress, Progress::Ended(_))).await;
         let failure = failure_of(options.clone()).await;
         assert_eq!(
             ceremony::end_of_set_up(&failure),
@@ -91,7 +91,7 @@ async fn a_no_is_kept_until_the_first_operator_is_back() {
     creator.stop.cancel();
     creator.refused(&[]).await;
     let mut two = Running::invitee(saved(&place, "two"), Some(false));
-    two.tells(|progress| matches!(progress, Progress::Ended(_))).await;
+    two.reports(|progress| matches!(progress, Progress::Ended(_))).await;
     two.stop.cancel();
     two.refused(&["could not be notified"]).await;
 

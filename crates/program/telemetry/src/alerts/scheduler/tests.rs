@@ -301,8 +301,8 @@ fn a_storm_of_news_stays_within_the_daily_limit_loses_nothing_and_delays_no_stan
     const { assert!(BURST + 86_400 / REFILL_S <= 250) };
     node.connect(&[1, 2], false);
     assert!(node.run(24).concat().contains("Cluster down"));
-    let told = node.messages.iter().flat_map(Message::alerts).filter(|alert| alert.state == State::Event);
-    assert_eq!(told.count(), 300);
+    let sent = node.messages.iter().flat_map(Message::alerts).filter(|alert| alert.state == State::Event);
+    assert_eq!(sent.count(), 300);
 }
 
 #[test]
