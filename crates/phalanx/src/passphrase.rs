@@ -48,12 +48,12 @@ pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Re
     if !read(None).is_some_and(|found| matches!(found.own_passwords(), (0, 1..))) {
         return Ok(None);
     }
-    let question = format!(
+    let prompt = format!(
         "Passphrase for the keystores in {}: ",
         crate::terminal::one_line(&directory.display().to_string())
     );
     for _ in 0..ATTEMPTS {
-        let typed = terminal.ask(&question)?;
+        let typed = terminal.ask(&prompt)?;
         if read(Some(&typed)).is_some_and(|found| found.accepts_passphrase()) {
             return Ok(Some(keep(typed)));
         }
@@ -248,9 +248,9 @@ impl Terminal {
     }
 
     /// Reads a line without showing it.
-    fn ask(&self, question: &str) -> anyhow::Result<Passphrase> {
+    fn ask(&self, prompt: &str) -> anyhow::Result<Passphrase> {
         let mut bytes = Zeroizing::new(vec![0; MAX_BYTES]);
-        let length = self.read_unseen(question, &mut bytes).context("cannot prompt for the passphrase")?;
+        let length = self.read_unseen(prompt, &mut bytes).context("cannot prompt for the passphrase")?;
         let line = bytes[..length].strip_suffix(b"\n").context("cancelled: no passphrase entered")?;
         let text = str::from_utf8(line)
             .ok()
@@ -259,7 +259,7 @@ impl Terminal {
         Ok(Passphrase::new(text.to_owned()))
     }
 
-    fn read_unseen(&self, question: &str, bytes: &mut [u8]) -> io::Result<usize> {
+    fn read_unseen(&self, prompt: &str, bytes: &mut [u8]) -> io::Result<usize> {
         let mut file = &self.0;
         let descriptor = self.0.as_raw_fd();
         // SAFETY: the structure consists of numbers, for which zero is valid.
@@ -273,7 +273,7 @@ impl Terminal {
         // SAFETY: the call reads one such structure.
         let set = |mode: &libc::termios| check(unsafe { libc::tcsetattr(descriptor, libc::TCSANOW, mode) });
         set(&unseen)?;
-        let length = file.write_all(question.as_bytes()).and_then(|()| file.read(bytes));
+        let length = file.write_all(prompt.as_bytes()).and_then(|()| file.read(bytes));
         set(&usual)?;
         file.write_all(b"\n").and(length)
     }

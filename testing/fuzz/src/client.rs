@@ -45,7 +45,7 @@ pub(crate) fn client() -> Client {
 /// The request, the media type of the answer, and the answer.
 pub(crate) fn answer(bytes: &[u8]) {
     let mut choices = Choices(bytes);
-    let question = choices.byte() % QUESTIONS;
+    let query = choices.byte() % QUERIES;
     let headers = vec![
         ("content-type", choices.of(&[JSON, SSZ, "text/html", "application/json; charset=utf-8"]).to_owned()),
         (CONSENSUS_VERSION, choices.of(&["fulu", "electra", "gloas", "phase0", "x"]).to_owned()),
@@ -57,17 +57,17 @@ pub(crate) fn answer(bytes: &[u8]) {
         (BLOCK_VALUE, "1".to_owned()),
     ];
     let body = Bytes::copy_from_slice(choices.0);
-    fuzzing::answer_everything_with(Canned { headers, body, is_known: question != 0 });
-    block_on(ask(question));
+    fuzzing::answer_everything_with(Canned { headers, body, is_known: query != 0 });
+    block_on(ask(query));
 }
 
-const QUESTIONS: u8 = 17;
+const QUERIES: u8 = 17;
 
-async fn ask(question: u8) {
+async fn ask(query: u8) {
     // A client that has read the genesis from these bytes cannot be used again.
-    let client = if question == 0 { client() } else { CLIENT.with(|client| (**client).clone()) };
+    let client = if query == 0 { client() } else { CLIENT.with(|client| (**client).clone()) };
     let (preset, root, one) = (Preset::Minimal, Root([1; 32]), ValidatorIndex(1));
-    match question {
+    match query {
         0 => drop(client.genesis().await),
         1 => drop(client.spec().await),
         2 => drop(client.syncing().await),
@@ -104,8 +104,8 @@ async fn ask(question: u8) {
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
-    let head = |question: u8, ssz: u8, blinded: u8| vec![question, ssz, 0, blinded, 0];
-    let json = |question: u8, text: &str| [head(question, 0, 0), text.as_bytes().to_vec()].concat();
+    let head = |query: u8, ssz: u8, blinded: u8| vec![query, ssz, 0, blinded, 0];
+    let json = |query: u8, text: &str| [head(query, 0, 0), text.as_bytes().to_vec()].concat();
     let root = Root([1; 32]);
     let mut seeds = vec![
         json(

@@ -135,9 +135,9 @@ impl Checker {
         self.agreement.reported(data);
     }
 
-    pub(crate) fn given(&mut self, node: usize, question: (Asked, Root), answer: Root) {
+    pub(crate) fn given(&mut self, node: usize, query: (Asked, Root), answer: Root) {
         if !self.liars.contains(&node) && !self.has_too_many_liars() {
-            let verdict = self.agreement.given(question, answer);
+            let verdict = self.agreement.given(query, answer);
             self.note(verdict);
         }
     }

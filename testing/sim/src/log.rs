@@ -260,7 +260,7 @@ fn shown_input(input: &Input) -> String {
             Ok(permit) => format!(", {} granted", permit.granted().len()),
             Err(rejection) => format!(", nothing: {rejection}"),
         },
-        Input::Ask { question, .. } => format!(" {}", name_of(&format!("{question:?}"))),
+        Input::Ask { query, .. } => format!(" {}", name_of(&format!("{query:?}"))),
         Input::Submit { submission, .. } => format!(" {}", name_of(&format!("{submission:?}"))),
         _ => String::new(),
     }

@@ -11,8 +11,8 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
 use duty::{
-    Answer, AttesterDatum, Combination, Config, ConsensusMessage, Content, Engine, EpochDuties, Head, Input,
-    Output, PartialSet, Question, RequestId, Submission, Time, To, ValidatorConfig, Value,
+    Answer, AttesterDatum, ClientQuery, Combination, Config, ConsensusMessage, Content, Engine, EpochDuties,
+    Head, Input, Output, PartialSet, RequestId, Submission, Time, To, ValidatorConfig, Value,
 };
 use eth::{
     AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, Preset, PublicKeyBytes,
@@ -145,9 +145,9 @@ impl Cluster {
         };
         for node in 0..NODES.into() {
             self.queue.push_back((node, sim::world::head_event(head)));
-            let question = Question::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
+            let query = ClientQuery::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
             let request = self.request();
-            self.queue.push_back((node, Input::Ask { request, question }));
+            self.queue.push_back((node, Input::Ask { request, query }));
         }
         self.settle();
         assert_eq!(self.done, usize::from(NODES), "all four came to the end");

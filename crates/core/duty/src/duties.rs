@@ -9,7 +9,7 @@ use crate::agreement::{Agreement, Excess};
 use crate::state::{DutyState, Phase};
 use crate::timers::Timer;
 use crate::window::Window;
-use crate::{Assignment, Duty, DutyKind, Question, RequestId, Value};
+use crate::{Assignment, ClientQuery, Duty, DutyKind, RequestId, Value};
 
 /// Requests of the validator client held at the same time, at most. A client that polls holds one or two a slot.
 const MAX_REQUESTS: usize = 4_096;
@@ -80,16 +80,16 @@ impl Duties {
     }
 
     /// Holds a request of the validator client until the duty is decided; false where there is no room for it.
-    pub(crate) fn hold(&mut self, duty: Duty, request: RequestId, question: Question) -> bool {
+    pub(crate) fn hold(&mut self, duty: Duty, request: RequestId, query: ClientQuery) -> bool {
         let has_room = self.requests() < MAX_REQUESTS;
         if has_room {
-            self.state(duty).requests.push((request, question));
+            self.state(duty).requests.push((request, query));
         }
         has_room
     }
 
     /// Removes and returns the requests that wait for the duty.
-    pub(crate) fn release(&mut self, duty: Duty) -> Vec<(RequestId, Question)> {
+    pub(crate) fn release(&mut self, duty: Duty) -> Vec<(RequestId, ClientQuery)> {
         self.get_mut(&duty).map(|state| std::mem::take(&mut state.requests)).unwrap_or_default()
     }
 
@@ -218,8 +218,8 @@ mod tests {
     }
 
     fn hold(duties: &mut Duties, slot: u64, id: u64) -> bool {
-        let question = Question::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
-        duties.hold(duty(slot), RequestId(id), question)
+        let query = ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
+        duties.hold(duty(slot), RequestId(id), query)
     }
 
     #[test]

@@ -56,7 +56,7 @@ use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Answer, Assignment, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output, Partial, Question,
+    Answer, Assignment, ClientQuery, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output, Partial,
     Reason, RequestId,
 };
 
@@ -311,7 +311,7 @@ impl Engine {
             Input::PeerInfo { peer, reads_plural_contributions } => {
                 self.plural_readers.insert(peer, reads_plural_contributions);
             }
-            Input::Ask { request, question } => self.serve_request(request, question, out),
+            Input::Ask { request, query: client_query } => self.serve_request(request, client_query, out),
             Input::Submit { request, submission } => self.handle_submission(request, submission, out),
             Input::Consulted { duty, value, refused } => {
                 self.handle_ledger_verdict(duty, value, &refused, out)
@@ -410,8 +410,8 @@ impl Engine {
     }
 
     /// Holds a request until its duty is decided, or until it has waited long enough.
-    fn hold_request(&mut self, duty: Duty, request: RequestId, question: Question, out: &mut Vec<Output>) {
-        if !self.duties.hold(duty, request, question) {
+    fn hold_request(&mut self, duty: Duty, request: RequestId, query: ClientQuery, out: &mut Vec<Output>) {
+        if !self.duties.hold(duty, request, query) {
             refuse(request, Reason::TooManyRequests, out);
         }
     }

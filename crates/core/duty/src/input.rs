@@ -190,7 +190,7 @@ pub enum Input {
         /// Identifies the request in the response.
         request: RequestId,
         /// What the client requests.
-        question: Question,
+        query: ClientQuery,
     },
     /// The validator client submits partial signatures.
     Submit {
@@ -401,7 +401,7 @@ pub struct Head {
 
 /// What a validator client can request.
 #[derive(Clone, Debug)]
-pub enum Question {
+pub enum ClientQuery {
     /// Data to attest to.
     AttestationData {
         /// The slot to attest in.

@@ -32,7 +32,7 @@ use crate::schedule::Schedule;
 use crate::validation::Validity;
 use crate::window::Window;
 use crate::{
-    Answer, Assignment, BlockStatus, Content, Duty, DutyKind, Fetch, ProposerSlot, Publication, Question,
+    Answer, Assignment, BlockStatus, ClientQuery, Content, Duty, DutyKind, Fetch, ProposerSlot, Publication,
     Reason, Signed, SyncMember,
 };
 
@@ -83,13 +83,13 @@ pub(crate) trait Steps: Sync {
         &self,
         _decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
-        _question: &Question,
+        _query: &ClientQuery,
     ) -> Result<Answer, Reason> {
         Err(Reason::NotTheDecidedValue)
     }
 
     /// Why the validator client's request can never be fulfilled, if that is known.
-    fn why_it_cannot_come(&self, _view: View<'_>, _slot: Slot, _question: &Question) -> Option<Reason> {
+    fn why_it_cannot_come(&self, _view: View<'_>, _slot: Slot, _query: &ClientQuery) -> Option<Reason> {
         None
     }
 

@@ -9,7 +9,7 @@ use crate::held_payload::WholeBlocks;
 use crate::partials::PartialSignatures;
 use crate::permit::PermitStatus;
 use crate::sync_heads::SyncHeads;
-use crate::{Assignment, Content, Duty, Question, Reason, RequestId};
+use crate::{Assignment, ClientQuery, Content, Duty, Reason, RequestId};
 
 /// The state of one duty, from its first message or event until it is over.
 #[derive(Default)]
@@ -21,7 +21,7 @@ pub(crate) struct DutyState {
     /// The partial signatures, and the complete ones made from them.
     pub(crate) signatures: PartialSignatures,
     /// Requests of the validator client that wait for the decision.
-    pub(crate) requests: Vec<(RequestId, Question)>,
+    pub(crate) requests: Vec<(RequestId, ClientQuery)>,
     /// A step of this kind of duty that waits, and until when.
     pub(crate) planned: Option<(PlannedStep, Time)>,
     /// Of a proposal: the whole blocks that belong to blinded ones.

@@ -18,7 +18,7 @@ use crate::pool::SuggestionPool;
 /// Asks a peer for missing statements. The question lists the statements that the sender already has. A statement is identified by its
 /// suggestion, kind and operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Question {
+pub struct Query {
     lock: Root,
     /// The statements that the asking node already has. For each suggestion and kind of statement, the map lists the authors.
     has: BTreeMap<Id, BTreeMap<Kind, BTreeSet<u8>>>,
@@ -34,9 +34,9 @@ pub struct Question {
     pub builders: Option<BuilderReport>,
 }
 
-impl Question {
+impl Query {
     /// Creates a question that lists the statements on this board.
-    pub fn of(pool: &SuggestionPool) -> Question {
+    pub fn of(pool: &SuggestionPool) -> Query {
         let list_messages = |entry: &Entry| {
             let mut operators_by_kind: BTreeMap<Kind, BTreeSet<u8>> = BTreeMap::new();
             for (kind, operator) in entry.messages.keys() {
@@ -44,7 +44,7 @@ impl Question {
             }
             (entry.id, operators_by_kind)
         };
-        Question {
+        Query {
             lock: pool.lock().lock_hash,
             has: pool.entries().into_iter().map(list_messages).collect(),
             knows_exit_files: true,
@@ -56,7 +56,7 @@ impl Question {
     /// Whether `self` lists a statement that `other` does not.
     ///
     /// Always false if the two questions are for different locks.
-    pub fn has_more_than(&self, other: &Question) -> bool {
+    pub fn has_more_than(&self, other: &Query) -> bool {
         if self.lock != other.lock {
             return false;
         }

@@ -44,7 +44,7 @@ mod words;
 pub use backup_need::BackupNeed;
 pub use content::{Content, Exiting, FeeGroup, Needed, NewValidators, Newcomer};
 pub use entry::{Entry, State};
-pub use exchange::Question;
+pub use exchange::Query;
 pub use in_effect::InEffect;
 pub use message::{Body, Id, Kind, SignedMessage, Suggestion};
 pub use pool::{Action, SuggestionPool};

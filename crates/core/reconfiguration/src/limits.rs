@@ -47,4 +47,4 @@ pub const ANSWER_STATEMENTS: usize = 64;
 pub const ANSWER_BYTES: usize = 2 * MESSAGE_BYTES;
 
 /// The most bytes in one question to a peer.
-pub const QUESTION_BYTES: usize = 1 << 20;
+pub const QUERY_BYTES: usize = 1 << 20;

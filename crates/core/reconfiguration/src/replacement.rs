@@ -508,7 +508,7 @@ impl ReplacementProofs {
     ///
     /// The node asks about a lock until it has proof that the lock's key shares were replaced. But the proof does not say whether the
     /// change removed this node's operator. So the node keeps asking about the present lock until it knows that too.
-    pub fn questions(&self) -> Vec<Root> {
+    pub fn locks_to_query(&self) -> Vec<Root> {
         let mut locks = self.unsettled();
         let (present, _) = self.present();
         if self.may_be_removed_unknowingly() && !locks.contains(&present.hash) {

@@ -36,7 +36,7 @@ use crate::streams::{self, Control, Inbound};
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/joining/1");
 
 /// A question has a node record and some addresses. The addresses of 65,536 validators take half of an answer.
-const JOINING: QuestionLimits = QuestionLimits { question_bytes: 16 << 10, answer_bytes: 16 << 20 };
+const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, answer_bytes: 16 << 20 };
 /// The largest questions of one peer that are read at once.
 const PARALLEL: usize = 8;
 /// How long a question and its answer may take.
@@ -45,15 +45,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const PER_SECOND: u32 = 5;
 const BURST: u32 = 20;
 /// Questions that wait for the node.
-const QUESTIONS: usize = 64;
+const MAX_QUEUED_QUERIES: usize = 64;
 /// The longest pause before a disconnected peer is dialled again. Short, because operators wait.
 const REDIAL_CAP: Duration = Duration::from_secs(1);
 
 /// The sizes beyond which a host refuses to read.
 #[derive(Clone, Copy, Debug)]
-pub struct QuestionLimits {
+pub struct QueryLimits {
     /// The largest question of a peer.
-    pub question_bytes: usize,
+    pub query_bytes: usize,
     /// The largest answer of a peer.
     pub answer_bytes: usize,
 }
@@ -72,7 +72,7 @@ pub struct Host {
 
 /// A question of a peer.
 #[derive(Debug)]
-pub struct Question {
+pub struct Query {
     /// The peer, which the connection has authenticated.
     pub from: PeerIndex,
     /// The question.
@@ -80,7 +80,7 @@ pub struct Question {
     answer: oneshot::Sender<Vec<u8>>,
 }
 
-impl Question {
+impl Query {
     /// Answers it. Does nothing if the peer has gone.
     pub fn answer(self, answer: Vec<u8>) {
         let _ = self.answer.send(answer);
@@ -109,7 +109,7 @@ impl Host {
     ///
     /// # Errors
     /// As [`ceremony::Host::start`](crate::ceremony::Host::start).
-    pub async fn start(config: HostConfig) -> Result<(Host, mpsc::Receiver<Question>), Error> {
+    pub async fn start(config: HostConfig) -> Result<(Host, mpsc::Receiver<Query>), Error> {
         Host::start_with(config, JOINING).await
     }
 
@@ -119,8 +119,8 @@ impl Host {
     /// As [`Host::start`].
     pub async fn start_with(
         config: HostConfig,
-        limits: QuestionLimits,
-    ) -> Result<(Host, mpsc::Receiver<Question>), Error> {
+        limits: QueryLimits,
+    ) -> Result<(Host, mpsc::Receiver<Query>), Error> {
         Host::start_for(Purpose::Joining, config, limits).await
     }
 
@@ -128,16 +128,16 @@ impl Host {
     ///
     /// # Errors
     /// As [`Host::start`].
-    pub async fn visit(config: HostConfig, limits: QuestionLimits) -> Result<Host, Error> {
+    pub async fn visit(config: HostConfig, limits: QueryLimits) -> Result<Host, Error> {
         Ok(Host::start_for(Purpose::Visit, config, limits).await?.0)
     }
 
     async fn start_for(
         purpose: Purpose,
         mut config: HostConfig,
-        limits: QuestionLimits,
-    ) -> Result<(Host, mpsc::Receiver<Question>), Error> {
-        let QuestionLimits { question_bytes, answer_bytes } = limits;
+        limits: QueryLimits,
+    ) -> Result<(Host, mpsc::Receiver<Query>), Error> {
+        let QueryLimits { query_bytes, answer_bytes } = limits;
         let shutdown = CancellationToken::new();
         let tasks = TaskTracker::new();
         config.limits.redial_cap = config.limits.redial_cap.min(REDIAL_CAP);
@@ -145,13 +145,13 @@ impl Host {
         let metrics = Metrics::register(&mut Registry::default());
         let mesh = mesh::start(&config, software, vec![PROTOCOL], &metrics, (&tasks, &shutdown)).await?;
         let Mesh { peer_map, control, inbound, connected, listening, .. } = mesh;
-        let (sender, questions) = mpsc::channel(QUESTIONS);
+        let (sender, queries) = mpsc::channel(MAX_QUEUED_QUERIES);
         let server = Arc::new(Server {
             peer_map: Arc::clone(&peer_map),
             rates: RateLimiters::new(peer_map.others(), PER_SECOND, BURST),
-            question_bytes,
-            budgets: peer_map.others().map(|peer| (peer, budget(question_bytes, PARALLEL))).collect(),
-            questions: sender,
+            query_bytes,
+            budgets: peer_map.others().map(|peer| (peer, budget(query_bytes, PARALLEL))).collect(),
+            queries: sender,
         });
         let serve = move |inbound| {
             let server = Arc::clone(&server);
@@ -163,7 +163,7 @@ impl Host {
         tasks.close();
         Ok((
             Host { peer_map, control, listening, answer_bytes, connected, was_connected, tasks, shutdown },
-            questions,
+            queries,
         ))
     }
 
@@ -200,8 +200,8 @@ impl Host {
     ///
     /// # Errors
     /// It did not answer. The caller may ask again after a pause.
-    pub async fn ask(&self, peer: PeerIndex, question: &[u8]) -> Result<Bytes, Unanswered> {
-        let answer = timeout(TIMEOUT, self.try_ask(peer, question)).await;
+    pub async fn ask(&self, peer: PeerIndex, query: &[u8]) -> Result<Bytes, Unanswered> {
+        let answer = timeout(TIMEOUT, self.try_ask(peer, query)).await;
         match answer {
             Ok(Some(answer)) => Ok(answer),
             _ if self.was_connected.load(Ordering::Relaxed) => Err(Unanswered::Refused),
@@ -209,10 +209,10 @@ impl Host {
         }
     }
 
-    async fn try_ask(&self, peer: PeerIndex, question: &[u8]) -> Option<Bytes> {
+    async fn try_ask(&self, peer: PeerIndex, query: &[u8]) -> Option<Bytes> {
         let id = self.peer_map.id(peer)?;
         let (_, mut stream) = self.control.open(id, vec![PROTOCOL]).await.ok()?;
-        Frame::new(question).write(&mut stream).await.ok()?;
+        Frame::new(query).write(&mut stream).await.ok()?;
         stream.close().await.ok()?;
         let answer = frame::read(&mut stream, self.answer_bytes, &budget(self.answer_bytes, 1)).await;
         Some(answer.inspect_err(|error| tracing::debug!(%error, "No response")).ok()?.bytes)
@@ -245,9 +245,9 @@ async fn track_connections(
 struct Server {
     peer_map: Arc<PeerMap>,
     rates: RateLimiters,
-    question_bytes: usize,
+    query_bytes: usize,
     budgets: BTreeMap<PeerIndex, Budget>,
-    questions: mpsc::Sender<Question>,
+    queries: mpsc::Sender<Query>,
 }
 
 impl Server {
@@ -261,10 +261,10 @@ impl Server {
     }
 
     async fn answer(&self, from: PeerIndex, stream: &mut Stream) -> Option<()> {
-        let question = frame::read(stream, self.question_bytes, self.budgets.get(&from)?).await.ok()?;
-        self.rates.wait(from, question.bytes.len()).await;
+        let query = frame::read(stream, self.query_bytes, self.budgets.get(&from)?).await.ok()?;
+        self.rates.wait(from, query.bytes.len()).await;
         let (answer, answered) = oneshot::channel();
-        self.questions.send(Question { from, bytes: question.bytes, answer }).await.ok()?;
+        self.queries.send(Query { from, bytes: query.bytes, answer }).await.ok()?;
         Frame::new(&answered.await.ok()?).write(stream).await.ok()?;
         stream.close().await.ok()
     }

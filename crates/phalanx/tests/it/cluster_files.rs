@@ -159,11 +159,11 @@ fn edited_and_different_definitions_are_not_signed() {
 
 /// An execution node with a contract at this address that accepts all signatures of two owners.
 pub(crate) fn execution_node(contract: Address) -> String {
-    serve(move |question| {
-        let question: Value = serde_json::from_str(question).expect("JSON-RPC");
-        let call = &question["params"][0];
+    serve(move |prompt| {
+        let prompt: Value = serde_json::from_str(prompt).expect("JSON-RPC");
+        let call = &prompt["params"][0];
         let owners = "ab".repeat(130);
-        let result = match question["method"].as_str() {
+        let result = match prompt["method"].as_str() {
             Some("eth_chainId") => json!(format!("{CHAIN_ID:#x}")),
             Some("eth_call") if call["to"] != contract.to_string() => json!("0x"),
             Some("eth_call") if call["data"].as_str().is_some_and(|data| data.contains(&owners)) => {

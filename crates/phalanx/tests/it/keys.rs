@@ -93,9 +93,9 @@ impl AtTerminal {
         AtTerminal { child, terminal, shown: Vec::new() }
     }
 
-    fn answer(&mut self, question: &str, typed: &str) -> &mut AtTerminal {
+    fn answer(&mut self, prompt: &str, typed: &str) -> &mut AtTerminal {
         let (before, mut byte) = (self.shown.len(), [0]);
-        while !self.shown[before..].ends_with(question.as_bytes()) {
+        while !self.shown[before..].ends_with(prompt.as_bytes()) {
             self.terminal
                 .read_exact(&mut byte)
                 .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&self.shown)));

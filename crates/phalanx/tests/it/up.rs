@@ -190,8 +190,8 @@ impl Terminal {
         written(self.screen.path(), |text| text.contains(part))
     }
 
-    fn answer(&mut self, question: &str, line: &str) {
-        self.shows(question);
+    fn answer(&mut self, prompt: &str, line: &str) {
+        self.shows(prompt);
         writeln!(self.keyboard, "{line}").expect("it reads");
     }
 
@@ -232,16 +232,16 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
         terminals.push(Terminal::start(&machines.up(machine, &[])));
         terminals[machine].answer("Paste the invitation", invitation);
     }
-    let question = "Type \"yes\" or \"no\"";
-    terminals[3].answer(question, "y");
-    written(terminals[3].screen.path(), |text| text.matches(question).count() == 2);
-    terminals[..3].iter_mut().for_each(|terminal| terminal.answer(question, "yes"));
+    let prompt = "Type \"yes\" or \"no\"";
+    terminals[3].answer(prompt, "y");
+    written(terminals[3].screen.path(), |text| text.matches(prompt).count() == 2);
+    terminals[..3].iter_mut().for_each(|terminal| terminal.answer(prompt, "yes"));
     terminals[0].shows("waiting for operator 3 to confirm");
     assert!(
         !machines.data(0).join(".phalanx.setup/node").exists(),
         "no key is made before all have confirmed"
     );
-    terminals[3].answer(question, "yes");
+    terminals[3].answer(prompt, "yes");
     for terminal in &terminals {
         terminal.shows("All 4 nodes are online and running the same cluster lock");
     }

@@ -12,8 +12,9 @@ use bls::{GroupPublicKey, SecretKey, SharePublicKey, split};
 use cluster::{GroupKey, NodeKey};
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use duty::{
-    AttesterDatum, Config, ConsensusMessage, Content, Duty, DutyKind, Engine, EpochDuties, Input, Output,
-    Partial, PartialSet, Publication, Question, RequestId, Signed, Submission, Time, ValidatorConfig, Value,
+    AttesterDatum, ClientQuery, Config, ConsensusMessage, Content, Duty, DutyKind, Engine, EpochDuties,
+    Input, Output, Partial, PartialSet, Publication, RequestId, Signed, Submission, Time, ValidatorConfig,
+    Value,
 };
 use eth::{
     AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, Preset, PublicKeyBytes,
@@ -213,8 +214,8 @@ impl<'a> Node<'a> {
             from: PeerIndex(1),
             message: ConsensusMessage { duty: DUTY, message, values: vec![scene.value.clone()] },
         });
-        let question = Question::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
-        node.step(Input::Ask { request: RequestId(1), question });
+        let query = ClientQuery::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
+        node.step(Input::Ask { request: RequestId(1), query });
         node
     }
 

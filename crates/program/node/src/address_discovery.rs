@@ -25,7 +25,7 @@ const BETWEEN_WRITES: Duration = Duration::from_secs(10);
 const SETTLING: Duration = Duration::from_secs(12);
 
 /// How often a node without peers asks for its home's address. The first time is one pause after it has lost them.
-const BETWEEN_QUESTIONS: Duration = Duration::from_secs(8);
+const QUERY_INTERVAL: Duration = Duration::from_secs(8);
 
 pub(crate) struct AddressDiscovery {
     pub(crate) host: Host,
@@ -98,7 +98,7 @@ impl AddressDiscovery {
             );
             self.status.update(|state| state.ways.sole = sole.into_iter().filter_map(indirect).collect());
             let has_peer = snapshot.peers.values().any(|peer| !peer.ways.is_empty());
-            if has_peer || last_word.elapsed() >= BETWEEN_QUESTIONS {
+            if has_peer || last_word.elapsed() >= QUERY_INTERVAL {
                 self.show(if has_peer { None } else { self.moved(learned.own, &snapshot).await });
                 last_word = Instant::now();
             }

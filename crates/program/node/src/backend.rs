@@ -6,7 +6,7 @@ use std::time::Duration;
 use beacon::api::HeadEvent;
 use beacon::client::Client;
 use beacon::server::{ApiError, Backend, ClientSettings, ProposalRequest};
-use duty::{Answer, Question, Reason, Submission};
+use duty::{Answer, ClientQuery, Reason, Submission};
 use eth::{
     AggregatorQuery, Attestation, AttestationData, BeaconCommitteeSelection, CommitteeIndex, OwnPayload,
     PayloadAttestationData, PayloadAttestationMessage, PayloadSignature, Proposal, Root,
@@ -33,14 +33,14 @@ const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request to the engine, and the channel for its answer.
 pub(crate) enum EngineRequest {
-    Question(Question, oneshot::Sender<Answer>),
+    Query(ClientQuery, oneshot::Sender<Answer>),
     Submission(Submission, oneshot::Sender<Answer>),
 }
 
 impl EngineRequest {
     /// Whether the request shows that a validator client is at work. Monitoring and clients without keys ask for the head too.
     pub(crate) fn is_for_duty(&self) -> bool {
-        !matches!(self, EngineRequest::Question(Question::SyncHead { .. }, _))
+        !matches!(self, EngineRequest::Query(ClientQuery::SyncHead { .. }, _))
     }
 }
 
@@ -86,21 +86,21 @@ impl EngineBackend {
     }
 
     /// Asks the engine. `wanted` extracts the expected kind of answer.
-    async fn ask_question<T>(
+    async fn query_engine<T>(
         &self,
-        question: Question,
+        query: ClientQuery,
         wanted: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<T, ApiError> {
-        self.ask_keeping_reason(question, wanted).await?.map_err(api_error)
+        self.ask_keeping_reason(query, wanted).await?.map_err(api_error)
     }
 
-    /// Like `ask_question`, but a refusal is returned as the engine's reason.
+    /// Like `query_engine`, but a refusal is returned as the engine's reason.
     async fn ask_keeping_reason<T>(
         &self,
-        question: Question,
+        query: ClientQuery,
         wanted: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<Result<T, Reason>, ApiError> {
-        match self.ask(|answer| EngineRequest::Question(question, answer)).await? {
+        match self.ask(|answer| EngineRequest::Query(query, answer)).await? {
             Answer::Refused(reason) => Ok(Err(reason)),
             answer => wanted(answer).map(Ok).ok_or_else(wrong_answer_error),
         }
@@ -179,12 +179,12 @@ impl Backend for EngineBackend {
         slot: Slot,
         committee: CommitteeIndex,
     ) -> Result<AttestationData, ApiError> {
-        let question = Question::AttestationData { slot, committee };
+        let query = ClientQuery::AttestationData { slot, committee };
         let wanted = |answer| match answer {
             Answer::AttestationData(data) => Some(data),
             _ => None,
         };
-        let answer = self.ask_question(question, wanted).await;
+        let answer = self.query_engine(query, wanted).await;
         // Vero asks in slots without a duty too, and repeats at once until the slot is over. The pause keeps it from
         // flooding the engine.
         if answer.as_ref().is_err_and(|error| error.reason == Reason::NotOurDuty.code()) {
@@ -198,12 +198,12 @@ impl Backend for EngineBackend {
     }
 
     async fn propose(&self, request: ProposalRequest) -> Result<Proposal, ApiError> {
-        let question = Question::Block { slot: request.slot, randao_reveal: request.randao_reveal };
+        let query = ClientQuery::Block { slot: request.slot, randao_reveal: request.randao_reveal };
         let wanted = |answer| match answer {
             Answer::Block(proposal) => Some(Proposal::clone(&proposal)),
             _ => None,
         };
-        self.ask_question(question, wanted).await
+        self.query_engine(query, wanted).await
     }
 
     async fn submit_block(&self, block: SignedProposal) -> Result<(), ApiError> {
@@ -219,7 +219,7 @@ impl Backend for EngineBackend {
             Answer::CommitteeSelections(complete) => Some(complete),
             _ => None,
         };
-        self.ask_question(Question::CommitteeSelections(items), wanted).await
+        self.query_engine(ClientQuery::CommitteeSelections(items), wanted).await
     }
 
     async fn sync_selections(
@@ -230,7 +230,7 @@ impl Backend for EngineBackend {
             Answer::SyncSelections(complete) => Some(complete),
             _ => None,
         };
-        self.ask_question(Question::SyncSelections(items), wanted).await
+        self.query_engine(ClientQuery::SyncSelections(items), wanted).await
     }
 
     async fn are_aggregators(&self, items: Vec<AggregatorQuery>) -> Result<Vec<bool>, ApiError> {
@@ -238,7 +238,7 @@ impl Backend for EngineBackend {
             Answer::Aggregators(verdicts) => Some(verdicts),
             _ => None,
         };
-        self.ask_question(Question::Aggregators(items), wanted).await
+        self.query_engine(ClientQuery::Aggregators(items), wanted).await
     }
 
     async fn aggregate(
@@ -252,7 +252,7 @@ impl Backend for EngineBackend {
             _ => None,
         };
         let answer =
-            self.ask_keeping_reason(Question::Aggregate { slot, data_root, committee }, wanted).await?;
+            self.ask_keeping_reason(ClientQuery::Aggregate { slot, data_root, committee }, wanted).await?;
         answer.map_err(|reason| {
             not_found_error("attestation is available for the requested attestation_data_root", reason)
         })
@@ -301,7 +301,7 @@ impl Backend for EngineBackend {
             _ => None,
         };
         let answer =
-            self.ask_keeping_reason(Question::Contribution { slot, subcommittee, block }, wanted).await?;
+            self.ask_keeping_reason(ClientQuery::Contribution { slot, subcommittee, block }, wanted).await?;
         answer.map_err(|reason| {
             not_found_error(
                 "sync committee contribution is available for the requested beacon_block_root",
@@ -327,7 +327,7 @@ impl Backend for EngineBackend {
             Answer::Payload(payload) => Some(payload),
             _ => None,
         };
-        let answer = self.ask_keeping_reason(Question::Payload { slot, block }, wanted).await?;
+        let answer = self.ask_keeping_reason(ClientQuery::Payload { slot, block }, wanted).await?;
         answer.map_err(|reason| {
             not_found_error("payload is available for the requested beacon_block_root", reason)
         })
@@ -342,7 +342,7 @@ impl Backend for EngineBackend {
             Answer::PayloadAttestationData(data) => Some(data),
             _ => None,
         };
-        match self.ask_keeping_reason(Question::PayloadAttestationData { slot }, wanted).await? {
+        match self.ask_keeping_reason(ClientQuery::PayloadAttestationData { slot }, wanted).await? {
             Err(Reason::NoBlock) => Ok(None),
             answer => answer.map(Some).map_err(api_error),
         }
@@ -425,7 +425,7 @@ impl validator_client::Node for EngineBackend {
             Answer::SyncHead(head) => Some(head),
             _ => None,
         };
-        self.ask_question(Question::SyncHead { slot, local }, wanted).await.unwrap_or(local)
+        self.query_engine(ClientQuery::SyncHead { slot, local }, wanted).await.unwrap_or(local)
     }
 
     async fn attestations_published(&self, slot: Slot) {
@@ -530,7 +530,7 @@ mod tests {
             let engine = async {
                 let request = asked.recv().await.expect("the engine is asked");
                 assert!(!request.is_for_duty(), "it does not show that a client signs");
-                let EngineRequest::Question(Question::SyncHead { slot, local: named }, client) = request
+                let EngineRequest::Query(ClientQuery::SyncHead { slot, local: named }, client) = request
                 else {
                     panic!("the engine is asked for the head")
                 };
@@ -545,7 +545,7 @@ mod tests {
     async fn asked(reason: Reason) -> ApiError {
         let (asks, mut asked) = mpsc::channel(1);
         let engine = tokio::spawn(async move {
-            let Some(EngineRequest::Question(Question::Aggregate { .. }, answer)) = asked.recv().await else {
+            let Some(EngineRequest::Query(ClientQuery::Aggregate { .. }, answer)) = asked.recv().await else {
                 panic!("the engine is asked for an aggregate")
             };
             answer.send(Answer::Refused(reason)).expect("the client waits");

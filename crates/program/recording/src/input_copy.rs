@@ -3,8 +3,8 @@
 use bls::ShareIndex;
 use cluster::GroupKey;
 use duty::{
-    ConsensusMessage, Duty, DutyKind, FetchInfo, Input, PartialSet, PeerMessage, Question, RequestId, Signed,
-    Submission, Value,
+    ClientQuery, ConsensusMessage, Duty, DutyKind, FetchInfo, Input, PartialSet, PeerMessage, RequestId,
+    Signed, Submission, Value,
 };
 use eth::SignatureBytes;
 use qbft::PeerIndex;
@@ -62,10 +62,10 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
         Input::WatermarkReply { reply, .. } => {
             reply.seen.as_ref().map_or(0, |seen| seen.len() * size_of::<(GroupKey, Watermark)>())
         }
-        Input::Ask { question, .. } => match question {
-            Question::CommitteeSelections(list) => items(list.len()),
-            Question::SyncSelections(list) => items(list.len()),
-            Question::Aggregators(list) => items(list.len()),
+        Input::Ask { query, .. } => match query {
+            ClientQuery::CommitteeSelections(list) => items(list.len()),
+            ClientQuery::SyncSelections(list) => items(list.len()),
+            ClientQuery::Aggregators(list) => items(list.len()),
             _ => 0,
         },
         Input::Submit { submission, .. } => match submission {
@@ -107,7 +107,7 @@ pub(crate) enum InputCopy {
     },
     Ask {
         request: RequestId,
-        question: Question,
+        query: ClientQuery,
     },
     Submit {
         request: RequestId,
@@ -131,9 +131,7 @@ impl InputCopy {
             Input::Fetched { duty, value, info } => {
                 InputCopy::Fetched { duty: *duty, value: value.clone(), info: info.clone() }
             }
-            Input::Ask { request, question } => {
-                InputCopy::Ask { request: *request, question: question.clone() }
-            }
+            Input::Ask { request, query } => InputCopy::Ask { request: *request, query: query.clone() },
             Input::Submit { request, submission } => {
                 InputCopy::Submit { request: *request, submission: submission.clone() }
             }
@@ -197,7 +195,7 @@ impl InputCopy {
                 }
                 .of_beacon_node(source)
             }
-            InputCopy::Ask { request, question } => Line::Ask { request: request.0, question },
+            InputCopy::Ask { request, query } => Line::Ask { request: request.0, query },
             InputCopy::Submit { request, mut submission } => {
                 mark_own(&mut submission);
                 Line::Submit { request: request.0, submission: Box::new(submission.into()) }

@@ -317,7 +317,9 @@ impl Line {
             Line::PeerReported { peer, plural } => {
                 Input::PeerInfo { peer: PeerIndex(peer), reads_plural_contributions: plural }
             }
-            Line::Ask { request, question } => Input::Ask { request: RequestId(request), question },
+            Line::Ask { request, query: client_query } => {
+                Input::Ask { request: RequestId(request), query: client_query }
+            }
             Line::Submit { request, submission } => {
                 let submission = submission.submission(preset).map_err(text)?;
                 Input::Submit { request: RequestId(request), submission }

@@ -402,12 +402,12 @@ fn shown(input: &Input) -> String {
             format!("the clock of peer {} is {} ms ahead", peer.0, sample.ahead_ns / 1_000_000)
         }
         Input::PeerInfo { peer, .. } => format!("peer info received from peer {}", peer.0),
-        Input::Ask { request, question } => {
-            let question = format!("{question:?}");
+        Input::Ask { request, query: client_query } => {
+            let client_query = format!("{client_query:?}");
             format!(
                 "validator client request ({}): {}",
                 request.0,
-                question.chars().take(120).collect::<String>()
+                client_query.chars().take(120).collect::<String>()
             )
         }
         Input::Submit { request, submission } => {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use duty::beacon_nodes::{BeaconRules, Role};
-use duty::{Head, Protocol, Question};
+use duty::{ClientQuery, Head, Protocol};
 use eth::{
     Address, AggregatorQuery, AttestationData, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex, Epoch,
     Genesis, PayloadAttestationMessage, PublicKeyBytes, Root, SignatureBytes, SignedBuilderRequestAuth,
@@ -283,8 +283,9 @@ pub(crate) enum Line {
     },
     Ask {
         request: u64,
-        #[serde(with = "QuestionNames")]
-        question: Question,
+        #[serde(with = "QueryNames")]
+        #[serde(rename = "question")]
+        query: ClientQuery,
     },
     Submit {
         request: u64,
@@ -371,8 +372,8 @@ struct HeadNames {
 
 /// The fields have names, but older recordings have them in this order without.
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "Question")]
-enum QuestionNames {
+#[serde(remote = "ClientQuery")]
+enum QueryNames {
     #[serde(rename = "attestation_data")]
     AttestationData {
         #[serde(rename = "slot")]

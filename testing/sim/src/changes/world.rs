@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cluster::NewCluster;
 use qbft::{PeerIndex, faults};
 use reconfiguration::limits::{LIFETIME_S, USUAL_LIFETIME_S};
-use reconfiguration::{Content, Id, Question, Rejection, SignedMessage};
+use reconfiguration::{Content, Id, Query, Rejection, SignedMessage};
 
 use super::checker::{Checker, Invariant};
 use super::contents;
@@ -158,7 +158,7 @@ impl World<'_> {
     }
 
     fn ask(&mut self, asking: PeerIndex, asked: PeerIndex) {
-        let answer = Question::of(&self.nodes[&asking].pool).answer(&self.nodes[&asked].pool);
+        let answer = Query::of(&self.nodes[&asking].pool).answer(&self.nodes[&asked].pool);
         if self.nodes[&asked].is_up && !answer.is_empty() {
             self.overheard.extend(answer.iter().copied().cloned());
             self.in_flight.push((asking, answer.into_iter().cloned().collect()));

@@ -2,8 +2,8 @@
 
 use duty::beacon_nodes::{Condition, Ranking};
 use duty::{
-    Answer, BeaconNodeId, BlockStatus, DoppelgangerEnd, DuplicateStatus, DutyFault, DutyKind, DutyReport,
-    EngineEvent, Fetch, FetchInfo, Head, Input, Marker, Output, PeerMessage, Publication, Question,
+    Answer, BeaconNodeId, BlockStatus, ClientQuery, DoppelgangerEnd, DuplicateStatus, DutyFault, DutyKind,
+    DutyReport, EngineEvent, Fetch, FetchInfo, Head, Input, Marker, Output, PeerMessage, Publication,
     SkipCause, Submission, To, TrustReason, WatermarkReply,
 };
 use qbft::{Kind, Missing};
@@ -72,16 +72,16 @@ kinds! {
         Input::PeerInfo { reads_plural_contributions: true, .. } => PeerReadsPlurals,
         Input::PeerInfo { reads_plural_contributions: false, .. } => PeerReadsNoPlurals,
         Input::PeerClock { .. } => PeerClock,
-        Input::Ask { question: Question::AttestationData { .. }, .. } => AsksForAttestationData,
-        Input::Ask { question: Question::Block { .. }, .. } => AsksForBlock,
-        Input::Ask { question: Question::Aggregate { .. }, .. } => AsksForAggregate,
-        Input::Ask { question: Question::Contribution { .. }, .. } => AsksForContribution,
-        Input::Ask { question: Question::CommitteeSelections(_), .. } => AsksForCommitteeSelections,
-        Input::Ask { question: Question::SyncSelections(_), .. } => AsksForSyncSelections,
-        Input::Ask { question: Question::Aggregators(_), .. } => AsksWhoAggregates,
-        Input::Ask { question: Question::Payload { .. }, .. } => AsksForPayload,
-        Input::Ask { question: Question::PayloadAttestationData { .. }, .. } => AsksForPayloadVote,
-        Input::Ask { question: Question::SyncHead { .. }, .. } => AsksForSyncHead,
+        Input::Ask { query: ClientQuery::AttestationData { .. }, .. } => AsksForAttestationData,
+        Input::Ask { query: ClientQuery::Block { .. }, .. } => AsksForBlock,
+        Input::Ask { query: ClientQuery::Aggregate { .. }, .. } => AsksForAggregate,
+        Input::Ask { query: ClientQuery::Contribution { .. }, .. } => AsksForContribution,
+        Input::Ask { query: ClientQuery::CommitteeSelections(_), .. } => AsksForCommitteeSelections,
+        Input::Ask { query: ClientQuery::SyncSelections(_), .. } => AsksForSyncSelections,
+        Input::Ask { query: ClientQuery::Aggregators(_), .. } => AsksWhoAggregates,
+        Input::Ask { query: ClientQuery::Payload { .. }, .. } => AsksForPayload,
+        Input::Ask { query: ClientQuery::PayloadAttestationData { .. }, .. } => AsksForPayloadVote,
+        Input::Ask { query: ClientQuery::SyncHead { .. }, .. } => AsksForSyncHead,
         Input::Submit { submission: Submission::Attestations(_), .. } => SubmitsAttestations,
         Input::Submit { submission: Submission::Block(_), .. } => SubmitsBlock,
         Input::Submit { submission: Submission::Aggregates(_), .. } => SubmitsAggregates,

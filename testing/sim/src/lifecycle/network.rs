@@ -55,7 +55,7 @@ impl World {
         let (own, other) = (&self.machines[asking], &self.machines[asked]);
         let (Some(own_process), Some(other_process)) = (&own.process, &other.process) else { return };
         let (operator, lock, peer) = (own.disk.operator, own.disk.lock, other.disk.operator);
-        let mut evidence = other_process.proofs.evidence(&own_process.proofs.questions());
+        let mut evidence = other_process.proofs.evidence(&own_process.proofs.locks_to_query());
         // A removed operator gets no parcel, and gives none.
         if !self.locks[lock].operators.contains(&peer) {
             return self.learn(asking, &evidence);
@@ -97,7 +97,7 @@ impl World {
         if Some(own.disk.operator) == self.liar || self.flaw == Some(Flaw::OnlyFetches) {
             return;
         }
-        if let Some(proofs) = own_process.proofs.proofs_for(&other_process.proofs.questions()) {
+        if let Some(proofs) = own_process.proofs.proofs_for(&other_process.proofs.locks_to_query()) {
             self.learn(asked, &proofs);
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
-use duty::{Assignment, Duty, DutyKind, Question, Signed, Submission, Time};
+use duty::{Assignment, ClientQuery, Duty, DutyKind, Signed, Submission, Time};
 use eth::{
     AggregateAndProof, AggregatorQuery, Attestation, AttestationData, AttesterDuty, BeaconCommitteeSelection,
     ContributionAndProof, Epoch, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncAggregatorSelectionData,
@@ -121,12 +121,12 @@ impl World {
         let selections = self.selections(node, epoch);
         let size = if self.settings.one_selection_per_request { 1 } else { selections.len().max(1) };
         for batch in selections.chunks(size) {
-            let question = Question::CommitteeSelections(batch.to_vec());
-            self.put(node, Asked::CommitteeSelections(epoch), question);
+            let query = ClientQuery::CommitteeSelections(batch.to_vec());
+            self.put(node, Asked::CommitteeSelections(epoch), query);
         }
         if self.settings.asks_who_aggregates {
             let queries = self.aggregator_queries(node, epoch);
-            self.put(node, Asked::CommitteeSelections(epoch), Question::Aggregators(queries));
+            self.put(node, Asked::CommitteeSelections(epoch), ClientQuery::Aggregators(queries));
         }
     }
 
@@ -155,7 +155,7 @@ impl World {
         let selections = self.sync_selections(node, slot);
         let size = if self.settings.one_selection_per_request { 1 } else { selections.len().max(1) };
         for batch in selections.chunks(size) {
-            self.put(node, Asked::SyncSelections(slot), Question::SyncSelections(batch.to_vec()));
+            self.put(node, Asked::SyncSelections(slot), ClientQuery::SyncSelections(batch.to_vec()));
         }
     }
 
@@ -200,7 +200,7 @@ impl World {
         }
         let local = self.chain.head_root(slot, self.nodes[node].best_beacon());
         match self.speaks_fast(node) && !self.settings.event_driven_nodes.contains(&self.nodes[node].peer) {
-            true => self.put(node, Asked::SyncMessages(slot), Question::SyncHead { slot, local }),
+            true => self.put(node, Asked::SyncMessages(slot), ClientQuery::SyncHead { slot, local }),
             false => {
                 let announced = self.nodes[node].memory.peers_head.filter(|(of, _)| *of == slot);
                 self.client_signs_the_head(node, slot, announced.map_or(local, |(_, root)| root));

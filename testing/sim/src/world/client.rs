@@ -1,7 +1,7 @@
 //! Validator clients: they request data in time, sign it, and submit the signatures.
 
 use cluster::GroupKey;
-use duty::{Answer, Input, Question, RequestId, Signed, Submission, Time};
+use duty::{Answer, ClientQuery, Input, RequestId, Signed, Submission, Time};
 use eth::{
     AttestationData, CommitteeIndex, Epoch, Proposal, Root, SignatureBytes, SignedVoluntaryExit,
     SingleAttestation, Slot, SubcommitteeIndex, ValidatorIndex, VoluntaryExit,
@@ -113,13 +113,13 @@ impl World {
     }
 
     pub(super) fn ask(&mut self, node: usize, what: Asked) {
-        let question = match what {
-            Asked::Attestation(slot) => Question::AttestationData { slot, committee: Default::default() },
+        let query = match what {
+            Asked::Attestation(slot) => ClientQuery::AttestationData { slot, committee: Default::default() },
             Asked::Block(slot) => {
                 let Some(proposer) = self.chain.proposer(slot) else { return };
                 let epoch = self.spec.epoch_of(slot);
                 let root = Signed::Randao { epoch }.signing_root(&self.spec);
-                Question::Block { slot, randao_reveal: self.client_signs(node, &proposer.key, root) }
+                ClientQuery::Block { slot, randao_reveal: self.client_signs(node, &proposer.key, root) }
             }
             Asked::CommitteeSelections(epoch) => return self.ask_committee_selections(node, epoch),
             Asked::SyncSelections(slot) => return self.ask_sync_selections(node, slot),
@@ -127,23 +127,23 @@ impl World {
                 let Some(data) = self.nodes[node].memory.attested.get(&slot) else {
                     return self.ask_after_the_attestation(node, slot, what);
                 };
-                Question::Aggregate { slot, data_root: eth::Container::root(data), committee }
+                ClientQuery::Aggregate { slot, data_root: eth::Container::root(data), committee }
             }
             Asked::Contribution(slot, subcommittee) => {
                 let Some(block) = self.nodes[node].memory.heads.get(&slot).copied() else { return };
-                Question::Contribution { slot, subcommittee, block }
+                ClientQuery::Contribution { slot, subcommittee, block }
             }
             Asked::SyncMessages(slot) => return self.client_asks_for_the_head(node, slot),
             Asked::Exit(epoch) => return self.client_exits(node, 0, epoch),
             Asked::Payload(slot) => {
-                let Some(question) = self.payload_question(node, slot) else { return };
-                question
+                let Some(query) = self.payload_query(node, slot) else { return };
+                query
             }
-            Asked::PayloadVote(slot) => Question::PayloadAttestationData { slot },
+            Asked::PayloadVote(slot) => ClientQuery::PayloadAttestationData { slot },
             Asked::Preferences(slot) => return self.client_prefers(node, slot),
             Asked::BuilderRequests(slot) => return self.client_asks_builders(node, slot),
         };
-        self.put(node, what, question);
+        self.put(node, what, query);
     }
 
     /// A client that still waits for the attestation data when aggregates are due asks for the aggregate once it has the data.
@@ -160,9 +160,9 @@ impl World {
     }
 
     /// Sends any request.
-    pub fn put(&mut self, node: usize, what: Asked, question: Question) {
+    pub fn put(&mut self, node: usize, what: Asked, query: ClientQuery) {
         if let Some(request) = self.request(node, what) {
-            self.step(node, Input::Ask { request, question });
+            self.step(node, Input::Ask { request, query });
         }
     }
 

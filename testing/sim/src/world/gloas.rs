@@ -1,7 +1,7 @@
 //! What Gloas brings: payloads apart from their blocks, votes on them, and preferences of proposers.
 
 use cluster::GroupKey;
-use duty::{PayloadMember, Question, Signed, Submission};
+use duty::{ClientQuery, PayloadMember, Signed, Submission};
 use eth::containers::gloas::{ExecutionRequests, SELF_BUILD};
 use eth::containers::minimal::gloas::{BeaconBlock, BlockContents};
 use eth::{
@@ -187,9 +187,9 @@ impl World {
     }
 
     /// The question for the payload of the block that the client signed.
-    pub(super) fn payload_question(&self, node: usize, slot: Slot) -> Option<Question> {
+    pub(super) fn payload_query(&self, node: usize, slot: Slot) -> Option<ClientQuery> {
         let block = self.nodes[node].memory.blocks.get(&slot).copied()?;
-        Some(Question::Payload { slot, block })
+        Some(ClientQuery::Payload { slot, block })
     }
 
     pub(super) fn client_signs_payload(&mut self, node: usize, payload: &OwnPayload) {

@@ -1,6 +1,6 @@
 //! Validator clients get the data of all their duties, and a missing client costs the others nothing.
 
-use duty::{Question, Reason};
+use duty::{ClientQuery, Reason};
 use eth::{CommitteeIndex, Slot};
 use sim::world::client::{Asked, Client};
 use sim::world::{Settings, World, leader, proposing};
@@ -37,7 +37,7 @@ pub(crate) fn a_request_without_a_duty_is_refused_at_once() {
     world.run_until(world.at(slot.0, 4_000));
     assert!(world.chain.attesters(slot).is_empty());
     let committee = CommitteeIndex(0);
-    world.put(0, Asked::Attestation(slot), Question::AttestationData { slot, committee });
+    world.put(0, Asked::Attestation(slot), ClientQuery::AttestationData { slot, committee });
     let reported = (world.now, Asked::Attestation(slot), Reason::NotOurDuty);
     assert_eq!(world.nodes[0].rejections.last(), Some(&reported), "the client does not wait");
 }

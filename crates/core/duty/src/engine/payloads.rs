@@ -10,7 +10,7 @@ use super::Engine;
 use crate::kinds;
 use crate::state::PlannedStep;
 use crate::{
-    Answer, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, Question, Reason,
+    Answer, ClientQuery, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, Reason,
     RequestId, To,
 };
 
@@ -110,7 +110,7 @@ impl Engine {
         let duty = Duty::new(slot, DutyKind::Payload);
         match kinds::decided_payload(self.view(), slot, block) {
             Err(Reason::LeaderDidNotPublish) if self.now < self.window.answer_by(duty) => {
-                self.hold_request(duty, request, Question::Payload { slot, block }, out);
+                self.hold_request(duty, request, ClientQuery::Payload { slot, block }, out);
             }
             payload => out.push(Output::Answer {
                 request,
@@ -120,8 +120,8 @@ impl Engine {
     }
 
     fn answer_payload_requests(&mut self, slot: Slot, out: &mut Vec<Output>) {
-        for (request, question) in self.duties.release(Duty::new(slot, DutyKind::Payload)) {
-            self.serve_request(request, question, out);
+        for (request, query) in self.duties.release(Duty::new(slot, DutyKind::Payload)) {
+            self.serve_request(request, query, out);
         }
     }
 }

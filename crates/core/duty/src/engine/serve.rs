@@ -11,35 +11,35 @@ use crate::kinds::steps;
 use crate::permit::PermitStatus;
 use crate::selections::Asked;
 use crate::{
-    Answer, Duty, DutyKind, JobId, Output, Partial, ProposerSlot, Question, Reason, RequestId, Signed,
+    Answer, ClientQuery, Duty, DutyKind, JobId, Output, Partial, ProposerSlot, Reason, RequestId, Signed,
 };
 
 impl Engine {
-    pub(super) fn serve_request(&mut self, request: RequestId, question: Question, out: &mut Vec<Output>) {
-        let duty = match question {
-            Question::AttestationData { slot, .. } => Duty::new(slot, DutyKind::Attester),
-            Question::Aggregate { slot, .. } => Duty::new(slot, DutyKind::Aggregator),
-            Question::Contribution { slot, .. } => Duty::new(slot, DutyKind::SyncContribution),
-            Question::PayloadAttestationData { slot } => Duty::new(slot, DutyKind::PayloadAttestation),
-            Question::Payload { slot, block } => return self.serve_payload(request, slot, block, out),
-            Question::SyncHead { slot, local } => return self.serve_sync_head(request, slot, local, out),
-            Question::Block { slot, randao_reveal } => {
+    pub(super) fn serve_request(&mut self, request: RequestId, query: ClientQuery, out: &mut Vec<Output>) {
+        let duty = match query {
+            ClientQuery::AttestationData { slot, .. } => Duty::new(slot, DutyKind::Attester),
+            ClientQuery::Aggregate { slot, .. } => Duty::new(slot, DutyKind::Aggregator),
+            ClientQuery::Contribution { slot, .. } => Duty::new(slot, DutyKind::SyncContribution),
+            ClientQuery::PayloadAttestationData { slot } => Duty::new(slot, DutyKind::PayloadAttestation),
+            ClientQuery::Payload { slot, block } => return self.serve_payload(request, slot, block, out),
+            ClientQuery::SyncHead { slot, local } => return self.serve_sync_head(request, slot, local, out),
+            ClientQuery::Block { slot, randao_reveal } => {
                 return self.serve_block(request, slot, randao_reveal, out);
             }
-            Question::CommitteeSelections(items) => {
+            ClientQuery::CommitteeSelections(items) => {
                 return self.serve_selections(request, Asked::Committee(items), out);
             }
-            Question::SyncSelections(items) => {
+            ClientQuery::SyncSelections(items) => {
                 return self.serve_selections(request, Asked::Sync(items), out);
             }
-            Question::Aggregators(items) => {
+            ClientQuery::Aggregators(items) => {
                 return self.serve_selections(request, Asked::Aggregators(items), out);
             }
         };
         match self.check_requested_duty(duty) {
             Err(reason) => refuse(request, reason, out),
             Ok(()) => {
-                self.hold_request(duty, request, question, out);
+                self.hold_request(duty, request, query, out);
                 self.answer_held_requests(duty, out);
                 self.refuse_impossible_requests(duty, out);
             }
@@ -48,10 +48,10 @@ impl Engine {
 
     /// Refuses the requests for aggregates and contributions that will never exist, so that no client waits for them.
     pub(super) fn refuse_impossible_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
-        for (request, question) in self.duties.release(duty) {
-            match steps(duty.kind).why_it_cannot_come(self.view(), duty.slot, &question) {
+        for (request, query) in self.duties.release(duty) {
+            match steps(duty.kind).why_it_cannot_come(self.view(), duty.slot, &query) {
                 Some(reason) => refuse(request, reason, out),
-                None => self.hold_request(duty, request, question, out),
+                None => self.hold_request(duty, request, query, out),
             }
         }
     }
@@ -108,8 +108,8 @@ impl Engine {
             return refuse(request, reason, out);
         }
         let duty = Duty::new(slot, DutyKind::Proposer);
-        let question = Question::Block { slot, randao_reveal };
-        self.hold_request(duty, request, question, out);
+        let query = ClientQuery::Block { slot, randao_reveal };
+        self.hold_request(duty, request, query, out);
     }
 
     /// Repeats the requests for blocks that came before their proposer was known.
@@ -123,8 +123,8 @@ impl Engine {
             if duty.kind != DutyKind::Proposer || has_revealed {
                 continue;
             }
-            for (request, question) in self.duties.release(duty) {
-                if let Question::Block { slot, randao_reveal } = question {
+            for (request, query) in self.duties.release(duty) {
+                if let ClientQuery::Block { slot, randao_reveal } = query {
                     self.serve_block(request, slot, randao_reveal, out);
                 }
             }
@@ -145,8 +145,8 @@ impl Engine {
         if !self.is_answerable(duty) {
             return;
         }
-        for (request, question) in self.duties.release(duty) {
-            let answer = self.answer_to(duty, &question).unwrap_or_else(Answer::Refused);
+        for (request, query) in self.duties.release(duty) {
+            let answer = self.answer_to(duty, &query).unwrap_or_else(Answer::Refused);
             out.push(Output::Answer { request, answer });
         }
     }
@@ -164,7 +164,7 @@ impl Engine {
     }
 
     /// The response to a client's request for a decided duty.
-    fn answer_to(&self, duty: Duty, question: &Question) -> Result<Answer, Reason> {
+    fn answer_to(&self, duty: Duty, query: &ClientQuery) -> Result<Answer, Reason> {
         let none = BTreeMap::new();
         let permitted = match self.permit_status(duty) {
             Some(PermitStatus::Refused(reason)) => return Err(*reason),
@@ -176,7 +176,7 @@ impl Engine {
             Some(_) | None => &none,
         };
         let decision = self.decision(duty).ok_or(Reason::Undecided)?;
-        steps(duty.kind).answer(decision, permitted, question)
+        steps(duty.kind).answer(decision, permitted, query)
     }
 
     pub(super) fn handle_verification(&mut self, job: JobId, good: &[bool], out: &mut Vec<Output>) {
@@ -220,8 +220,8 @@ impl Engine {
             return self.serve_block(request, slot, partial.signature, out);
         }
         let duty = Duty::new(slot, DutyKind::Proposer);
-        let question = Question::Block { slot, randao_reveal: partial.signature };
-        self.hold_request(duty, request, question, out);
+        let query = ClientQuery::Block { slot, randao_reveal: partial.signature };
+        self.hold_request(duty, request, query, out);
         self.answer_held_requests(duty, out);
         let revealing = Duty::new(slot, DutyKind::Randao);
         if self.window.admits(revealing, self.now) {

@@ -6,7 +6,7 @@ use qbft::{PeerIndex, Time};
 use super::Engine;
 use crate::state::PlannedStep;
 use crate::sync_heads::Choice;
-use crate::{Answer, Duty, DutyKind, Head, Output, PeerMessage, Question, RequestId, SyncHead, To};
+use crate::{Answer, ClientQuery, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To};
 
 /// A client asks for the head to sign no earlier than this part of a slot before the messages are due, unless the slot's block has come.
 const EARLY_PART: i64 = 24;
@@ -45,7 +45,7 @@ impl Engine {
             self.duties.state(duty).sync_heads.wait_until = Some(wait_until);
             self.claim_sync_head(duty, root, out);
         }
-        self.hold_request(duty, request, Question::SyncHead { slot, local: root }, out);
+        self.hold_request(duty, request, ClientQuery::SyncHead { slot, local: root }, out);
         self.choose_sync_head(duty, out);
     }
 

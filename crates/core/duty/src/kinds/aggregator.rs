@@ -10,7 +10,7 @@ use super::attester::attester;
 use super::{Proposed, Steps, Submitted, View, decided_attestation, steps, together};
 use crate::partials::Complete;
 use crate::validation::{self, AggregatorView, Validity};
-use crate::{Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed};
+use crate::{Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed};
 
 /// Every attester has a selection proof; a few of them turn out to aggregate.
 pub(super) struct PrepareAggregator;
@@ -85,18 +85,18 @@ impl Steps for Aggregator {
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
-        question: &Question,
+        query: &ClientQuery,
     ) -> Result<Answer, Reason> {
-        match (decision, question) {
-            (Content::Aggregator(set), Question::Aggregate { data_root, committee, .. }) => {
+        match (decision, query) {
+            (Content::Aggregator(set), ClientQuery::Aggregate { data_root, committee, .. }) => {
                 aggregate(set.values(), *data_root, *committee)
             }
             _ => Err(Reason::NotTheDecidedValue),
         }
     }
 
-    fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, question: &Question) -> Option<Reason> {
-        let Question::Aggregate { data_root, committee, .. } = question else { return None };
+    fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, query: &ClientQuery) -> Option<Reason> {
+        let ClientQuery::Aggregate { data_root, committee, .. } = query else { return None };
         if decided_attestation(view, slot).is_some_and(|decided| decided.root() != *data_root) {
             return Some(Reason::NotTheDecidedValue);
         }

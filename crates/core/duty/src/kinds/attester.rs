@@ -8,7 +8,7 @@ use eth::{AttestationData, Root, SingleAttestation, Slot};
 use super::{Proposed, Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::validation::{self, AttesterView, Validity};
-use crate::{Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed};
+use crate::{Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed};
 
 pub(super) struct Attester;
 
@@ -48,7 +48,7 @@ impl Steps for Attester {
         &self,
         decision: &Content,
         permitted: &BTreeMap<GroupKey, Root>,
-        _question: &Question,
+        _query: &ClientQuery,
     ) -> Result<Answer, Reason> {
         let Content::Attester(set) = decision else { return Err(Reason::NotTheDecidedValue) };
         let datum = set.iter().find(|(key, _)| permitted.contains_key(key)).map(|(_, datum)| datum);

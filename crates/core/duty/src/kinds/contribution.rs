@@ -12,7 +12,7 @@ use super::{Proposed, Steps, Submitted, View, is_subcommittee, together};
 use crate::partials::Complete;
 use crate::validation::{self, ContributionView, Validity};
 use crate::{
-    Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed,
+    Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed,
     WantedContribution,
 };
 
@@ -101,10 +101,10 @@ impl Steps for SyncContribution {
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
-        question: &Question,
+        query: &ClientQuery,
     ) -> Result<Answer, Reason> {
-        let (Content::SyncContribution(set), Question::Contribution { subcommittee, block, .. }) =
-            (decision, question)
+        let (Content::SyncContribution(set), ClientQuery::Contribution { subcommittee, block, .. }) =
+            (decision, query)
         else {
             return Err(Reason::NotTheDecidedValue);
         };
@@ -116,8 +116,8 @@ impl Steps for SyncContribution {
         answer.ok_or(Reason::NotTheDecidedValue)
     }
 
-    fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, question: &Question) -> Option<Reason> {
-        let Question::Contribution { subcommittee, .. } = question else { return None };
+    fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, query: &ClientQuery) -> Option<Reason> {
+        let ClientQuery::Contribution { subcommittee, .. } = query else { return None };
         let members = view.sync_members(slot).values();
         let mut sits = members.filter(|member| member.subcommittees.contains(subcommittee)).peekable();
         let selected = selected(view, slot);

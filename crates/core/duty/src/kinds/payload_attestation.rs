@@ -9,7 +9,7 @@ use super::{Proposed, Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::state::Phase;
 use crate::validation::{self, PayloadVoteView, Validity};
-use crate::{Answer, Assignment, Content, Duty, DutyKind, Fetch, Publication, Question, Reason, Signed};
+use crate::{Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed};
 
 pub(super) struct PayloadAttestation;
 
@@ -47,14 +47,14 @@ impl Steps for PayloadAttestation {
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
-        _question: &Question,
+        _query: &ClientQuery,
     ) -> Result<Answer, Reason> {
         let Content::PayloadAttestation(votes) = decision else { return Err(Reason::NotTheDecidedValue) };
         let vote = votes.values().next().ok_or(Reason::NotTheDecidedValue)?;
         Ok(Answer::PayloadAttestationData(*vote))
     }
 
-    fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, _question: &Question) -> Option<Reason> {
+    fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, _query: &ClientQuery) -> Option<Reason> {
         let state = view.duties.get(&Duty::new(slot, DutyKind::PayloadAttestation))?;
         if matches!(state.phase, Phase::WithoutBlock) { Some(Reason::NoBlock) } else { None }
     }

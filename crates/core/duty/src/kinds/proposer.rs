@@ -13,8 +13,8 @@ use crate::partials::Complete;
 use crate::priority::CommonPriorities;
 use crate::validation::{self, ProposerView, Validity};
 use crate::{
-    Answer, Assignment, BlockPosition, BlockStatus, Content, Duty, DutyKind, Fetch, Protocol, Publication,
-    Question, Reason, Signed,
+    Answer, Assignment, BlockPosition, BlockStatus, ClientQuery, Content, Duty, DutyKind, Fetch, Protocol,
+    Publication, Reason, Signed,
 };
 
 pub(super) struct Proposer;
@@ -91,10 +91,10 @@ impl Steps for Proposer {
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
-        question: &Question,
+        query: &ClientQuery,
     ) -> Result<Answer, Reason> {
-        match (decision, question) {
-            (Content::Proposer { proposal, .. }, Question::Block { .. }) => {
+        match (decision, query) {
+            (Content::Proposer { proposal, .. }, ClientQuery::Block { .. }) => {
                 Ok(Answer::Block(Arc::clone(proposal)))
             }
             _ => Err(Reason::NotTheDecidedValue),

@@ -150,10 +150,10 @@ fn nobody_attests_only_where_the_beacon_node_said_so() {
 fn attestation_data_is_shown_if_the_ledger_permits_it_to_any_validator() {
     let datum = AttesterDatum { data: AttestationData::default(), duty: AttesterDuty::default() };
     let decision = Content::Attester([1, 2].into_iter().map(|number| (key(number), datum.clone())).collect());
-    let question = Question::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
+    let query = ClientQuery::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
     let answer = |permitted: &[u8]| {
         let permitted = permitted.iter().map(|number| (key(*number), Root::ZERO)).collect();
-        steps(DutyKind::Attester).answer(&decision, &permitted, &question)
+        steps(DutyKind::Attester).answer(&decision, &permitted, &query)
     };
     assert!(matches!(answer(&[2]), Ok(Answer::AttestationData(data)) if data == datum.data));
     assert!(matches!(answer(&[3]), Err(Reason::LedgerRefused)));
@@ -172,8 +172,8 @@ fn an_aggregate_is_answered_to_its_own_committee() {
     ])));
     let answer = |committee| {
         let committee = CommitteeIndex(committee);
-        let question = Question::Aggregate { slot: SLOT, data_root: data.root(), committee };
-        steps(DutyKind::Aggregator).answer(&decision, &BTreeMap::new(), &question)
+        let query = ClientQuery::Aggregate { slot: SLOT, data_root: data.root(), committee };
+        steps(DutyKind::Aggregator).answer(&decision, &BTreeMap::new(), &query)
     };
     assert!(matches!(answer(1), Ok(Answer::Aggregate(answered)) if *answered == aggregate(1)));
     assert!(matches!(answer(2), Err(Reason::NotTheDecidedValue)));
@@ -193,8 +193,8 @@ fn a_contribution_is_answered_to_its_own_subcommittee_and_block() {
     ])));
     let answer = |block, subcommittee| {
         let (block, subcommittee) = (Root([block; 32]), SubcommitteeIndex(subcommittee));
-        let question = Question::Contribution { slot: SLOT, subcommittee, block };
-        match steps(DutyKind::SyncContribution).answer(&decision, &BTreeMap::new(), &question) {
+        let query = ClientQuery::Contribution { slot: SLOT, subcommittee, block };
+        match steps(DutyKind::SyncContribution).answer(&decision, &BTreeMap::new(), &query) {
             Ok(Answer::Contribution(answered)) => Some(*answered),
             _ => None,
         }
@@ -231,8 +231,8 @@ fn a_contribution_cannot_come_once_all_members_have_proved_that_they_are_not_sel
     };
     let why = |node: &Node, subcommittee| {
         let (subcommittee, block) = (SubcommitteeIndex(subcommittee), Root::ZERO);
-        let question = Question::Contribution { slot: SLOT, subcommittee, block };
-        steps(DutyKind::SyncContribution).why_it_cannot_come(node.view(), SLOT, &question)
+        let query = ClientQuery::Contribution { slot: SLOT, subcommittee, block };
+        steps(DutyKind::SyncContribution).why_it_cannot_come(node.view(), SLOT, &query)
     };
     assert_eq!(why(&node, 1), None, "nobody has proved anything");
     node.prove(1, 1, proof(false));

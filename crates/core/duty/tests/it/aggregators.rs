@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{ConsensusMessage, Content, Duty, DutyKind, EngineEvent, Question, Reason};
+use duty::{ClientQuery, ConsensusMessage, Content, Duty, DutyKind, EngineEvent, Reason};
 use eth::{CommitteeIndex, Container, Preset, Slot};
 use qbft::{Draft, Kind, Round};
 
@@ -197,8 +197,8 @@ fn ask(world: &mut World, node: usize, slot: u64) {
     let slot = Slot(slot);
     let committee = world.chain.attesters(slot)[0].committee_index;
     let data_root = world.chain.attestation_data(slot, &world.nodes[node].beacon).root();
-    let question = Question::Aggregate { slot, data_root, committee };
-    world.put(node, Asked::Aggregate(slot, CommitteeIndex(0)), question);
+    let query = ClientQuery::Aggregate { slot, data_root, committee };
+    world.put(node, Asked::Aggregate(slot, CommitteeIndex(0)), query);
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn a_question_for_the_aggregate_of_something_else_ends_with_the_decision() {
     world.run_until(world.at(9, 0));
     let what = Asked::Aggregate(Slot(9), CommitteeIndex(3));
     let (slot, data_root, committee) = (Slot(9), eth::Root([1; 32]), CommitteeIndex(3));
-    world.put(0, what, Question::Aggregate { slot, data_root, committee });
+    world.put(0, what, ClientQuery::Aggregate { slot, data_root, committee });
     assert_eq!(world.nodes[0].rejections, [], "the cluster may decide on it");
     world.run_until(world.at(9, 7_000));
     let [(_, _, Reason::NotTheDecidedValue)] = world.nodes[0].rejections[..] else {
@@ -254,7 +254,7 @@ fn a_decided_aggregate_is_given_for_its_own_committee_and_data_only() {
     let mut refused = |data_root, committee| {
         world.nodes[0].rejections.clear();
         let what = Asked::Aggregate(slot, CommitteeIndex(committee));
-        world.put(0, what, Question::Aggregate { slot, data_root, committee: CommitteeIndex(committee) });
+        world.put(0, what, ClientQuery::Aggregate { slot, data_root, committee: CommitteeIndex(committee) });
         world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
     assert_eq!(refused(data_root, 3), None);

@@ -1,6 +1,6 @@
 //! Validator clients that are late, wrong, or ask for the impossible.
 
-use duty::{Duty, DutyKind, Question, Reason, Submission};
+use duty::{ClientQuery, Duty, DutyKind, Reason, Submission};
 use eth::{CommitteeIndex, SignatureBytes, SingleAttestation, Slot, ValidatorIndex};
 
 use sim::world::client::{Asked, Client};
@@ -116,8 +116,8 @@ fn duties_of_other_slots_are_refused() {
     world.run_until(world.at(20, 6_000));
     let ask = |world: &mut World, slot: u64| {
         world.nodes[0].rejections.clear();
-        let question = Question::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
-        world.put(0, Asked::Attestation(Slot(slot)), question);
+        let query = ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
+        world.put(0, Asked::Attestation(Slot(slot)), query);
         world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
     assert_eq!(ask(&mut world, 22), Some(Reason::TooEarly));
@@ -134,11 +134,11 @@ fn duties_of_nobody_are_refused_at_once() {
     world.run_until(world.at(4, 1_000));
     assert!(world.chain.attesters(Slot(4)).is_empty());
     for slot in [4, 5] {
-        let question = Question::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
-        world.put(0, Asked::Attestation(Slot(slot)), question);
+        let query = ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
+        world.put(0, Asked::Attestation(Slot(slot)), query);
     }
-    let question = Question::Block { slot: Slot(5), randao_reveal: SignatureBytes([0; 96]) };
-    world.put(0, Asked::Block(Slot(5)), question);
+    let query = ClientQuery::Block { slot: Slot(5), randao_reveal: SignatureBytes([0; 96]) };
+    world.put(0, Asked::Block(Slot(5)), query);
     let reasons: Vec<Reason> = world.nodes[0].rejections.iter().map(|(_, _, reason)| *reason).collect();
     assert_eq!(reasons, [Reason::NotOurDuty; 3]);
 }
@@ -164,8 +164,8 @@ fn clients_that_knew_nothing_of_a_duty_are_told_when_it_turns_out_to_be_nobodys(
     world.nodes[0].beacon.is_up = false;
     world.run_until(world.at(8, 1_000));
     let asked = Asked::Attestation(Slot(8));
-    let question = Question::AttestationData { slot: Slot(8), committee: CommitteeIndex(0) };
-    world.put(0, asked, question);
+    let query = ClientQuery::AttestationData { slot: Slot(8), committee: CommitteeIndex(0) };
+    world.put(0, asked, query);
     let refused =
         |world: &World| world.nodes[0].rejections.iter().find(|(_, what, _)| *what == asked).copied();
     assert_eq!(refused(&world), None, "who knows");

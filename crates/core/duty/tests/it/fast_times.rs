@@ -1,6 +1,6 @@
 //! How long duties take under the fast protocol, and how many bytes. The time is simulated, so the bounds are exact.
 
-use duty::{ConsensusRules, Duty, DutyKind, EngineEvent, Question, SkipCause};
+use duty::{ClientQuery, ConsensusRules, Duty, DutyKind, EngineEvent, SkipCause};
 use eth::Slot;
 use sim::world::beacon::Builds;
 use sim::world::client::Asked;
@@ -29,8 +29,8 @@ fn an_attestation_takes_three_delays_after_a_quorum_has_the_head_whoever_leads()
         let quorum = qbft::quorum(nodes);
         for slot in 2..2 + nodes as u64 {
             world.run_until_slot(slot);
-            let question = Question::AttestationData { slot: Slot(slot), committee: Default::default() };
-            (0..nodes).for_each(|node| world.put(node, Asked::Attestation(Slot(slot)), question.clone()));
+            let query = ClientQuery::AttestationData { slot: Slot(slot), committee: Default::default() };
+            (0..nodes).for_each(|node| world.put(node, Asked::Attestation(Slot(slot)), query.clone()));
             world.run_until(world.at(slot, 5_000));
             for node in 0..quorum {
                 let took_ms = completed_ms(&world, node, attesting(slot)) - head_ms(quorum - 1);

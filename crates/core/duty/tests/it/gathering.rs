@@ -2,8 +2,8 @@
 
 use cluster::GroupKey;
 use duty::{
-    Assignment, Duty, DutyFault, DutyKind, EngineEvent, Input, Output, PartialSet, Question, Reason, Signed,
-    To,
+    Assignment, ClientQuery, Duty, DutyFault, DutyKind, EngineEvent, Input, Output, PartialSet, Reason,
+    Signed, To,
 };
 use eth::{
     AttestationData, Epoch, Slot, SubcommitteeIndex, SyncAggregatorSelectionData, SyncCommitteeSelection,
@@ -140,7 +140,7 @@ fn an_older_peer_is_sent_one_selection_of_a_validator() {
             node.step(Input::PeerInfo { peer: PeerIndex(peer), reads_plural_contributions });
         }
         let selections = [2, 3].map(|subcommittee| selected(&node, subcommittee));
-        let asked = node.ask(Question::SyncSelections(selections.to_vec()));
+        let asked = node.ask(ClientQuery::SyncSelections(selections.to_vec()));
         assert_eq!(sent(&node.carry_out(&asked)), expected);
         let again = node.step(Input::Connected(PeerIndex(1)));
         assert_eq!(sent(&again).len(), if older.is_some() { 1 } else { 2 });

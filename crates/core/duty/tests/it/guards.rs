@@ -1,7 +1,7 @@
 //! Guards that lie behind each other. A test that goes the usual way stops at the first of them, so each test here takes every
 //! way on which one guard stands alone.
 
-use duty::{Duty, DutyKind, Input, Question, Signed, ValidatorConfig, Watermark, Watermarks};
+use duty::{ClientQuery, Duty, DutyKind, Input, Signed, ValidatorConfig, Watermark, Watermarks};
 use eth::{Address, Epoch, Fork, Slot};
 use qbft::Kind;
 use sim::world::beacon::Beacon;
@@ -240,7 +240,7 @@ fn assert_may_be_signed(scene: &mut Scene, sample: &Sample, may_be_signed: bool,
     if let [(_, Signed::Block(block))] = &sample.signed[..]
         && block.own_payload_root().is_some()
     {
-        let asked = scene.node.ask(Question::Payload { slot: block.slot(), block: block.block_root() });
+        let asked = scene.node.ask(ClientQuery::Payload { slot: block.slot(), block: block.block_root() });
         assert_eq!(asked.rejections().is_empty(), may_be_signed, "{what}: its payload is shown");
         let payload = Sample::new(&scene.node, block.slot().0, DutyKind::Payload);
         scene.client_signs(&payload);

@@ -1,6 +1,6 @@
 //! What an engine holds, over days and under attack.
 
-use duty::{Holdings, Input, Output, Question, Reason};
+use duty::{ClientQuery, Holdings, Input, Output, Reason};
 use eth::{CommitteeIndex, Slot};
 
 use sim::world::client::{Asked, Client};
@@ -70,8 +70,8 @@ fn requests_beyond_the_limit_are_refused_and_none_is_lost() {
     let mut world = World::new(Settings { propose_every: 0, ..Settings::default() });
     world.run_until_slot(9);
     for _ in 0..5_000 {
-        let question = Question::AttestationData { slot: Slot(9), committee: CommitteeIndex(0) };
-        world.put(0, Asked::Attestation(Slot(9)), question);
+        let query = ClientQuery::AttestationData { slot: Slot(9), committee: CommitteeIndex(0) };
+        world.put(0, Asked::Attestation(Slot(9)), query);
     }
     assert_eq!(holdings(&world).requests, 4_096);
     assert_eq!(world.nodes[0].rejections.len(), 5_000 - 4_096);
@@ -88,7 +88,7 @@ fn questions_for_selections_beyond_the_limit_are_refused_and_none_is_lost() {
     let selection = world.selection(0, &duty);
     for _ in 0..5_000 {
         let what = Asked::CommitteeSelections(eth::Epoch(1));
-        world.put(0, what, Question::CommitteeSelections(vec![selection]));
+        world.put(0, what, ClientQuery::CommitteeSelections(vec![selection]));
     }
     assert_eq!(holdings(&world).jobs, 4_096);
     assert_eq!(world.nodes[0].rejections.len(), 5_000 - 4_096);

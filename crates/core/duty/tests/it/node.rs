@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, Config, ConsensusMessage, Content, Duty, Engine, EngineEvent, Fetch, Input, JobId, Output,
-    Partial, PartialSet, Question, Reason, RequestId, Signed, Submission, Time, To, ValidatorConfig, Value,
+    Answer, ClientQuery, Config, ConsensusMessage, Content, Duty, Engine, EngineEvent, Fetch, Input, JobId,
+    Output, Partial, PartialSet, Reason, RequestId, Signed, Submission, Time, To, ValidatorConfig, Value,
     Verify,
 };
 use eth::{AttestationData, Epoch, Fork, Genesis, Preset, Root, SingleAttestation, Slot, Spec, Version};
@@ -153,9 +153,9 @@ impl Node {
     }
 
     /// The validator client asks.
-    pub(crate) fn ask(&mut self, question: Question) -> Outputs {
+    pub(crate) fn ask(&mut self, query: ClientQuery) -> Outputs {
         self.requests += 1;
-        self.step(Input::Ask { request: RequestId(self.requests), question })
+        self.step(Input::Ask { request: RequestId(self.requests), query })
     }
 
     /// The validator client hands in.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, AttestationEpochs, EngineEvent, Input, PartialSet, Question, Reason, Submission, Value, Watermark,
+    Answer, AttestationEpochs, ClientQuery, EngineEvent, Input, PartialSet, Reason, Submission, Value,
+    Watermark,
 };
 use eth::{AttestationData, CommitteeIndex, Epoch, Root, Slot};
 use qbft::PeerIndex;
@@ -16,8 +17,8 @@ use sim::world::{attesting, proposing};
 
 use crate::node::{Node, Outputs, data, vote_of};
 
-fn question(slot: u64) -> Question {
-    Question::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) }
+fn query(slot: u64) -> ClientQuery {
+    ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) }
 }
 
 /// The validators on duty in the slot, with the vote that each signs.
@@ -38,7 +39,7 @@ fn shown(outputs: &Outputs) -> Option<AttestationData> {
 fn decided() -> (Node, Value, Outputs) {
     let mut node = Node::before(10);
     node.at(10, 4_000);
-    assert!(node.ask(question(10)).answers().is_empty());
+    assert!(node.ask(query(10)).answers().is_empty());
     // The own beacon node sees another head: what counts is the decision.
     let own = node.vote(10, 1);
     node.fetched(attesting(10), &own);
@@ -61,7 +62,7 @@ fn a_vote_is_recorded_then_shown_then_signed_then_verified_then_sent() {
     assert!(request.items.iter().all(|item| item.what == vote));
 
     assert_eq!(shown(&decided), None, "the ledger has not answered");
-    assert_eq!(shown(&node.ask(question(10))), None);
+    assert_eq!(shown(&node.ask(query(10))), None);
     let early = node.submit(node.attestations(data));
     assert_eq!(early.received(), [Err(Reason::Undecided); 2]);
     assert!(early.verified().is_empty() && early.sent().is_empty());
@@ -116,25 +117,25 @@ fn nothing_but_the_recorded_vote_is_signed_for_any_validator() {
 fn a_client_may_ask_after_the_permit_too() {
     let (mut node, value, decided) = decided();
     node.carry_out(&decided);
-    assert_eq!(shown(&node.ask(question(10))), Some(data(&value)));
+    assert_eq!(shown(&node.ask(query(10))), Some(data(&value)));
     assert!(node.decided(attesting(10), &value).permits().is_empty(), "it is asked for once");
 }
 
 /// A node in slot 12, where validator 3 proposes, with a client that waits for a block.
-fn proposes() -> (Node, Value, Question) {
+fn proposes() -> (Node, Value, ClientQuery) {
     let mut node = Node::before(12);
     node.at(12, 10);
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let revealed = duty::Signed::Randao { epoch: Epoch(1) };
     let randao_reveal = node.partial(0, &key, revealed).signature;
-    let question = Question::Block { slot: Slot(12), randao_reveal };
-    let asked = node.ask(question.clone());
+    let query = ClientQuery::Block { slot: Slot(12), randao_reveal };
+    let asked = node.ask(query.clone());
     let own = node.carry_out(&asked);
     assert!(own.answers().is_empty());
     assert_eq!(own.sent().len(), 1, "its part of the RANDAO reveal");
     let block = node.chain.block(Slot(12), randao_reveal, block_root(Slot(11), 0), FEE_RECIPIENT);
     let content = duty::Content::Proposer { key, proposal: block.into() };
-    (node, sim::world::beacon::value(content), question)
+    (node, sim::world::beacon::value(content), query)
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn a_block_is_shown_after_the_ledger_has_recorded_it() {
 
 #[test]
 fn a_block_that_the_ledger_refuses_is_not_shown() {
-    let (mut node, value, question) = proposes();
+    let (mut node, value, query) = proposes();
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let other = Item { key, what: Signable::Block { slot: Slot(12) }, signing_root: Root([1; 32]) };
     let duty = DutyId { slot: Slot(12), kind: Kind::Block };
@@ -164,7 +165,7 @@ fn a_block_that_the_ledger_refuses_is_not_shown() {
         event,
         EngineEvent::SigningRefused { key: Some(of), rejection: Rejection::ConflictingBlock { .. }, .. } if *of == key
     )));
-    let again = node.ask(question);
+    let again = node.ask(query);
     assert_eq!(node.carry_out(&again).rejections(), [Reason::LedgerRefused]);
 }
 
@@ -222,7 +223,7 @@ fn a_permit_that_was_taken_back_is_used_for_nothing() {
     assert_eq!(validators(&verified.sent()), [keys[0]]);
     let again = node.submit(node.attestations(data(&value)));
     assert_eq!(again.received(), [Ok(()), Err(Reason::LedgerRefused)]);
-    assert_eq!(shown(&node.ask(question(10))), Some(data(&value)), "the other validator may still sign");
+    assert_eq!(shown(&node.ask(query(10))), Some(data(&value)), "the other validator may still sign");
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn assert_all_has_ended(scene: &Scene, sample: &Sample, what: &str) {
         }
     }
     answered.sort_unstable();
-    let requests = sample.signed.len() + sample.question(&scene.node).iter().count();
+    let requests = sample.signed.len() + sample.query(&scene.node).iter().count();
     assert_eq!(answered, (1..=requests as u64).collect::<Vec<_>>(), "{what}");
     assert_eq!(reported, expected, "{what}");
     let held = scene.node.engine.holdings();

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, Content, Duty, DutyKind, EngineEvent, Fetch, Input, Output, PayloadMember, Publication, Question,
-    Reason, Signed, Submission, Value,
+    Answer, ClientQuery, Content, Duty, DutyKind, EngineEvent, Fetch, Input, Output, PayloadMember,
+    Publication, Reason, Signed, Submission, Value,
 };
 use eth::{Epoch, Fork, PayloadAttestationData, PayloadAttestationMessage, Root, Slot, ValidatorIndex};
 use qbft::Kind;
@@ -60,7 +60,7 @@ fn begun(node: &mut Node, value: &Value) {
 #[test]
 fn what_was_decided_is_answered_signed_and_published() {
     let (mut node, members) = before();
-    let held = node.ask(Question::PayloadAttestationData { slot: SLOT });
+    let held = node.ask(ClientQuery::PayloadAttestationData { slot: SLOT });
     assert!(held.answers().is_empty(), "nothing is decided");
     assert_eq!(asked(&node.at(12, 6_000)), 1);
     let own = votes(&members, SEEN);
@@ -95,12 +95,12 @@ fn what_was_decided_is_answered_signed_and_published() {
 #[test]
 fn nobody_votes_and_nobody_misses_a_duty_where_there_is_no_block() {
     let (mut node, _) = before();
-    node.ask(Question::PayloadAttestationData { slot: SLOT });
+    node.ask(ClientQuery::PayloadAttestationData { slot: SLOT });
     let begun = node.at(12, 6_000);
     assert!(!begun.events().iter().any(|event| matches!(event, EngineEvent::Expected { duty: VOTING, .. })));
     node.at(12, 9_500);
     assert_eq!(node.step(Input::FetchFailed { duty: VOTING, source: None }).rejections(), [Reason::NoBlock]);
-    assert_eq!(node.ask(Question::PayloadAttestationData { slot: SLOT }).rejections(), [Reason::NoBlock]);
+    assert_eq!(node.ask(ClientQuery::PayloadAttestationData { slot: SLOT }).rejections(), [Reason::NoBlock]);
     let end = node.time(15, 0);
     let over = node.wake_through(end);
     assert!(over.reported(VOTING).is_empty() && !over.has(&EngineEvent::Undecided(VOTING)), "{over:?}");
@@ -208,10 +208,10 @@ fn only_members_are_answered() {
     let (mut node, members) = before();
     begun(&mut node, &votes(&members, SEEN));
     assert_eq!(
-        node.ask(Question::PayloadAttestationData { slot: Slot(13) }).rejections(),
+        node.ask(ClientQuery::PayloadAttestationData { slot: Slot(13) }).rejections(),
         [Reason::NotOurDuty],
         "no validator of the cluster is in that committee"
     );
-    let answered = node.ask(Question::PayloadAttestationData { slot: SLOT });
+    let answered = node.ask(ClientQuery::PayloadAttestationData { slot: SLOT });
     assert!(matches!(answered.answers()[..], [Answer::PayloadAttestationData(SEEN)]));
 }

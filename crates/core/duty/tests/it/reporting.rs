@@ -1,6 +1,6 @@
 //! What a node tells its operator of each duty: who had it, what became of it, and how much is held meanwhile.
 
-use duty::{Duty, DutyKind, EngineEvent, Holdings, Question, Reason, Tally};
+use duty::{ClientQuery, Duty, DutyKind, EngineEvent, Holdings, Reason, Tally};
 use eth::{CommitteeIndex, Slot};
 
 use sim::world::{attesting, of_kind};
@@ -103,14 +103,14 @@ fn all_that_is_held_is_counted() {
     let vote = vote_of(data(&node.vote(10, 0)), &duty);
     node.signed(1, DUTY, key, vote.clone());
     node.signed(2, DUTY, key, vote);
-    node.ask(Question::AttestationData { slot: Slot(10), committee: CommitteeIndex(0) });
+    node.ask(ClientQuery::AttestationData { slot: Slot(10), committee: CommitteeIndex(0) });
     let signed = duty::Signed::CommitteeSelection { slot: Slot(10), validator: duty.validator_index };
     let selection = eth::BeaconCommitteeSelection {
         validator_index: duty.validator_index,
         slot: Slot(10),
         selection_proof: node.partial(0, &key, signed).signature,
     };
-    let asked = node.ask(Question::CommitteeSelections(vec![selection]));
+    let asked = node.ask(ClientQuery::CommitteeSelections(vec![selection]));
     let before = node.engine.holdings();
     assert_eq!((before.requests, before.jobs), (1, 1), "the proof is being verified");
     node.carry_out(&asked);

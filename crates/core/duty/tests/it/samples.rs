@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::priority::{CommonPriorities, PROPOSALS, PeerPriorities, SignedPriorities, Topic, score};
-use duty::{Content, Duty, DutyKind, Fetch, Question, Signed, Value, WantedContribution};
+use duty::{ClientQuery, Content, Duty, DutyKind, Fetch, Signed, Value, WantedContribution};
 use eth::{
     AggregateAndProof, AttesterDuty, BuilderRequestAuth, Container, ContributionAndProof, Fork,
     ProposerPreferences, Root, Slot, SyncAggregatorSelectionData, ValidatorIndex, VoluntaryExit,
@@ -137,27 +137,27 @@ impl Sample {
     }
 
     /// What a validator client asks in order to get the value. None where it needs to ask nothing.
-    pub(crate) fn question(&self, node: &Node) -> Option<Question> {
+    pub(crate) fn query(&self, node: &Node) -> Option<ClientQuery> {
         let slot = self.duty.slot;
         let (key, signed) = self.signed.first()?;
         match signed {
             Signed::Attestation { committee, .. } => {
-                Some(Question::AttestationData { slot, committee: *committee })
+                Some(ClientQuery::AttestationData { slot, committee: *committee })
             }
             // The client asks for the payload once it has got the block.
             Signed::Block(_) | Signed::Payload { .. } => {
                 let reveal = Signed::Randao { epoch: node.spec.epoch_of(slot) };
-                Some(Question::Block { slot, randao_reveal: node.partial(0, key, reveal).signature })
+                Some(ClientQuery::Block { slot, randao_reveal: node.partial(0, key, reveal).signature })
             }
             Signed::Aggregate(message) => {
                 let (data_root, committee) = (message.data().root(), message.aggregate().committees()[0]);
-                Some(Question::Aggregate { slot, data_root, committee })
+                Some(ClientQuery::Aggregate { slot, data_root, committee })
             }
             Signed::Contribution(message) => {
                 let block = message.contribution().beacon_block_root();
-                Some(Question::Contribution { slot, subcommittee: message.subcommittee_index(), block })
+                Some(ClientQuery::Contribution { slot, subcommittee: message.subcommittee_index(), block })
             }
-            Signed::PayloadAttestation { .. } => Some(Question::PayloadAttestationData { slot }),
+            Signed::PayloadAttestation { .. } => Some(ClientQuery::PayloadAttestationData { slot }),
             Signed::Randao { .. }
             | Signed::BlockRoot { .. }
             | Signed::CommitteeSelection { .. }

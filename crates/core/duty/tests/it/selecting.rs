@@ -2,7 +2,7 @@
 
 use cluster::GroupKey;
 use duty::{
-    Duty, DutyKind, EngineEvent, Fetch, Input, Output, Question, Reason, Signed, Submission,
+    ClientQuery, Duty, DutyKind, EngineEvent, Fetch, Input, Output, Reason, Signed, Submission,
     WantedContribution,
 };
 use eth::{
@@ -106,12 +106,12 @@ fn contributions_are_fetched_for_the_block_that_the_members_signed() {
         assert!(subscribed(&proved).is_empty(), "that is for attesters");
     }
     node.at(10, 8_000);
-    let question = Question::Contribution {
+    let query = ClientQuery::Contribution {
         slot: Slot(10),
         subcommittee: SubcommitteeIndex(0),
         block: block_root(Slot(10), 0),
     };
-    assert!(node.ask(question.clone()).answers().is_empty(), "it waits");
+    assert!(node.ask(query.clone()).answers().is_empty(), "it waits");
     let complete = node.completed(of_kind(10, DutyKind::SyncMessage), key(1), &message(10, 1));
     let [(duty, Fetch::Contributions(wanted))] = complete.fetched()[..] else { panic!("{complete:?}") };
     let (subcommittee, block) = (SubcommitteeIndex(1), block_root(Slot(10), 0));
@@ -176,7 +176,7 @@ fn what_a_contribution_lacked_is_told_to_who_waited_for_it() {
         }
         node.at(10, 8_000);
         let (slot, subcommittee, block) = (Slot(10), SubcommitteeIndex(0), block_root(Slot(10), 0));
-        assert!(node.ask(Question::Contribution { slot, subcommittee, block }).answers().is_empty());
+        assert!(node.ask(ClientQuery::Contribution { slot, subcommittee, block }).answers().is_empty());
         let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
         assert_eq!((node.now, ended.rejections()), (node.time(11, 1_000), vec![reason]));
     }
@@ -190,12 +190,12 @@ fn who_aggregates_nothing_is_told_at_once() {
     assert!(node.chain.attesters(Slot(13)).is_empty());
     node.at(13, 1_000);
     let (slot, block) = (Slot(13), block_root(Slot(13), 0));
-    for question in [
-        Question::AttestationData { slot, committee: CommitteeIndex(0) },
-        Question::Aggregate { slot, data_root: block, committee: CommitteeIndex(0) },
-        Question::Contribution { slot, subcommittee: SubcommitteeIndex(0), block },
+    for query in [
+        ClientQuery::AttestationData { slot, committee: CommitteeIndex(0) },
+        ClientQuery::Aggregate { slot, data_root: block, committee: CommitteeIndex(0) },
+        ClientQuery::Contribution { slot, subcommittee: SubcommitteeIndex(0), block },
     ] {
-        assert_eq!(node.ask(question.clone()).rejections(), [Reason::NotOurDuty], "{question:?}");
+        assert_eq!(node.ask(query.clone()).rejections(), [Reason::NotOurDuty], "{query:?}");
     }
 }
 
@@ -205,7 +205,7 @@ fn ask_selection(node: &mut Node, slot: u64) -> Outputs {
     let proof = node.partial(0, &GroupKey(duty.pubkey), selection(&duty)).signature;
     let (validator_index, slot) = (duty.validator_index, duty.slot);
     let asked = BeaconCommitteeSelection { validator_index, slot, selection_proof: proof };
-    let outputs = node.ask(Question::CommitteeSelections(vec![asked]));
+    let outputs = node.ask(ClientQuery::CommitteeSelections(vec![asked]));
     node.carry_out(&outputs)
 }
 
@@ -242,7 +242,7 @@ fn a_proof_of_another_slot_proves_nothing() {
     let signature = node.partial(0, &GroupKey(first.pubkey), selection(&other)).signature;
     let (validator_index, slot) = (first.validator_index, Slot(10));
     let asked = BeaconCommitteeSelection { validator_index, slot, selection_proof: signature };
-    let outputs = node.ask(Question::CommitteeSelections(vec![asked]));
+    let outputs = node.ask(ClientQuery::CommitteeSelections(vec![asked]));
     assert_eq!(node.carry_out(&outputs).rejections(), [Reason::WrongSignature]);
 }
 

@@ -1,6 +1,6 @@
 //! Selection proofs: partial ones in, complete ones out.
 
-use duty::{DutyKind, PartialSet, Question, Reason, Signed};
+use duty::{ClientQuery, DutyKind, PartialSet, Reason, Signed};
 use eth::{AggregatorQuery, CommitteeIndex, Epoch, Slot, SubcommitteeIndex, ValidatorIndex};
 
 use sim::world::chain::validator_index;
@@ -25,7 +25,7 @@ const EPOCH: Asked = Asked::CommitteeSelections(Epoch(1));
 fn ask(world: &mut World, node: usize, slots: std::ops::Range<u64>) {
     let on_duty = slots.flat_map(|slot| world.chain.attesters(Slot(slot)));
     let selections = on_duty.map(|duty| world.selection(node, &duty)).collect();
-    world.put(node, EPOCH, Question::CommitteeSelections(selections));
+    world.put(node, EPOCH, ClientQuery::CommitteeSelections(selections));
 }
 
 fn rejections(world: &World, node: usize) -> Vec<(i64, Reason)> {
@@ -124,7 +124,7 @@ fn who_aggregates_is_told_from_the_complete_proof() {
     world.run_until_slot(7);
     for node in 0..4 {
         let queries = asked(&world, node);
-        world.put(node, EPOCH, Question::Aggregators(queries));
+        world.put(node, EPOCH, ClientQuery::Aggregators(queries));
     }
     world.run_until_slot(8);
     for node in &world.nodes {
@@ -134,7 +134,7 @@ fn who_aggregates_is_told_from_the_complete_proof() {
     for query in &mut elsewhere {
         query.committee_index = CommitteeIndex((query.committee_index.0 + 1) % 4);
     }
-    world.put(0, EPOCH, Question::Aggregators(elsewhere));
+    world.put(0, EPOCH, ClientQuery::Aggregators(elsewhere));
     let (_, verdicts) = world.nodes[0].verdicts.last().expect("it is answered from memory");
     assert!(!verdicts.contains(&true), "nobody aggregates in a committee that is not its own");
 }
@@ -153,7 +153,7 @@ fn a_bad_item_costs_the_others_nothing() {
         wrong.selection_proof.0[0] ^= 1;
         items[3] = wrong;
         items.extend([nobodys, early]);
-        world.put(node, EPOCH, Question::CommitteeSelections(items));
+        world.put(node, EPOCH, ClientQuery::CommitteeSelections(items));
     }
     world.run_until(world.at(0, 2_000));
     assert!((0..3).all(|node| known_proofs(&world, node) == 3), "the good ones are there at once");
@@ -182,7 +182,7 @@ fn questions_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_n
         let mut item = world.selection(0, &duty);
         (item.slot, item.validator_index) = (Slot(slot), validator_index);
         world.nodes[0].rejections.clear();
-        world.put(0, EPOCH, Question::CommitteeSelections(vec![item]));
+        world.put(0, EPOCH, ClientQuery::CommitteeSelections(vec![item]));
         world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
     let ours = validator_index(0);
@@ -193,9 +193,9 @@ fn questions_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_n
     let mut item = world.sync_selections(0, Slot(40))[0];
     item.subcommittee_index = SubcommitteeIndex(4);
     world.nodes[0].rejections.clear();
-    world.put(0, EPOCH, Question::SyncSelections(vec![item]));
+    world.put(0, EPOCH, ClientQuery::SyncSelections(vec![item]));
     assert_eq!(world.nodes[0].rejections.last().map(|(_, _, reason)| *reason), Some(Reason::WrongCommittee));
-    world.put(0, EPOCH, Question::CommitteeSelections(vec![]));
+    world.put(0, EPOCH, ClientQuery::CommitteeSelections(vec![]));
     assert_eq!(world.nodes[0].rejections.len(), 1, "nothing is asked, nothing is refused");
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{Answer, Duty, DutyKind, Question, Signed};
+use duty::{Answer, ClientQuery, Duty, DutyKind, Signed};
 use eth::{
     AggregateAndProof, AttestationData, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex,
     ContributionAndProof, Preset, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncAggregatorSelectionData,
@@ -34,8 +34,8 @@ fn a_peers_aggregate_tells_a_client_that_waits_for_the_proof() {
     let signed = Signed::CommitteeSelection { slot: SLOT, validator };
     let proof = group_sign(&key, signed.signing_root(&node.spec));
     let own = node.partial(0, &key, signed).signature;
-    let question = BeaconCommitteeSelection { validator_index: validator, slot: SLOT, selection_proof: own };
-    let asked = node.ask(Question::CommitteeSelections(vec![question]));
+    let query = BeaconCommitteeSelection { validator_index: validator, slot: SLOT, selection_proof: own };
+    let asked = node.ask(ClientQuery::CommitteeSelections(vec![query]));
     assert!(node.carry_out(&asked).answers().is_empty(), "its own proof is the only one");
 
     let lie = aggregating(1, &mut node, &duty, SignatureBytes([7; 96]));
@@ -43,7 +43,7 @@ fn a_peers_aggregate_tells_a_client_that_waits_for_the_proof() {
     let shown = aggregating(2, &mut node, &duty, proof);
     let answered = node.carry_out(&shown);
     let [Answer::CommitteeSelections(reported)] = answered.answers()[..] else { panic!("{answered:?}") };
-    assert_eq!(reported[..], [BeaconCommitteeSelection { selection_proof: proof, ..question }]);
+    assert_eq!(reported[..], [BeaconCommitteeSelection { selection_proof: proof, ..query }]);
     let known = aggregating(3, &mut node, &duty, proof);
     assert!(node.carry_out(&known).answers().is_empty() && known.verifications() == 0, "it is known");
 }
@@ -80,8 +80,8 @@ fn a_peers_contribution_does_the_same() {
     node.carry_out(&shown);
     let (slot, subcommittee_index) = (SLOT, SubcommitteeIndex(0));
     let own = node.partial(0, &key, signed).signature;
-    let question = SyncCommitteeSelection { validator_index, slot, subcommittee_index, selection_proof: own };
-    let answered = node.ask(Question::SyncSelections(vec![question]));
+    let query = SyncCommitteeSelection { validator_index, slot, subcommittee_index, selection_proof: own };
+    let answered = node.ask(ClientQuery::SyncSelections(vec![query]));
     let [Answer::SyncSelections(reported)] = answered.answers()[..] else { panic!("{answered:?}") };
     assert_eq!(reported[0].selection_proof, proof);
 }

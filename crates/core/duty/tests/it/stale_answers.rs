@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use duty::beacon_nodes::Role;
 use duty::{
-    Answer, BeaconNodeId, Content, Duty, DutyKind, EngineEvent, Head, Input, Output, PayloadMember, Question,
+    Answer, BeaconNodeId, ClientQuery, Content, Duty, DutyKind, EngineEvent, Head, Input, Output,
+    PayloadMember,
 };
 use eth::{Epoch, Fork, PayloadAttestationData, Root, Slot};
 use sim::world::beacon::{Beacon, value};
@@ -125,7 +126,7 @@ fn the_sync_committee_gets_the_announced_head_in_place_of_an_older_one() {
     let unannounced = Root([9; 32]);
     for (local, expected) in [(block_root(Slot(10), 0), block_root(Slot(11), 0)), (unannounced, unannounced)]
     {
-        let outputs = after_two_heads(Fork::Fulu).ask(Question::SyncHead { slot: Slot(11), local });
+        let outputs = after_two_heads(Fork::Fulu).ask(ClientQuery::SyncHead { slot: Slot(11), local });
         assert!(
             matches!(outputs.answers()[..], [Answer::SyncHead(head)] if *head == expected),
             "{outputs:?}"

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use duty::{Assignment, Duty, DutyKind, EngineEvent, Question, Reason, Signed, Submission, SyncMember};
+use duty::{Assignment, ClientQuery, Duty, DutyKind, EngineEvent, Reason, Signed, Submission, SyncMember};
 use eth::{
     Epoch, Slot, SubcommitteeIndex, SyncAggregatorSelectionData, SyncCommitteeMessage, SyncCommitteeSelection,
 };
@@ -83,7 +83,7 @@ fn who_signs_the_genesis_all_the_same_is_heard_and_accuses_nobody() {
             }
         }
         assert!(!messages.is_empty());
-        world.put(node, Asked::SyncSelections(slot), Question::SyncSelections(selections));
+        world.put(node, Asked::SyncSelections(slot), ClientQuery::SyncSelections(selections));
         world.hand_in(node, Asked::SyncMessages(slot), Submission::SyncMessages(messages));
     }
     world.run_until_slot(2);

@@ -1,14 +1,14 @@
 //! Requests of the validator client that wait while the node learns who has which duty.
 
-use duty::{Answer, Duty, DutyKind, Input, Output, Question, Reason, Signed};
+use duty::{Answer, ClientQuery, Duty, DutyKind, Input, Output, Reason, Signed};
 use eth::{CommitteeIndex, Epoch, Slot};
 
 use sim::world::attesting;
 
 use crate::node::{Node, settings};
 
-fn for_data(slot: u64) -> Question {
-    Question::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) }
+fn for_data(slot: u64) -> ClientQuery {
+    ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) }
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn a_block_is_asked_for_again_only_while_its_reveal_is_missing() {
     node.at(12, 100);
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let randao_reveal = node.partial(0, &key, Signed::Randao { epoch: Epoch(1) }).signature;
-    let early = node.ask(Question::Block { slot: Slot(12), randao_reveal });
+    let early = node.ask(ClientQuery::Block { slot: Slot(12), randao_reveal });
     assert!(early.answers().is_empty() && early.verified().is_empty(), "who proposes is not known yet");
     let reported = node.resolve(1);
     assert_eq!(reported.verified().len(), 1, "now it is: {reported:?}");
@@ -76,7 +76,7 @@ fn a_request_ends_at_the_time_of_its_own_slot() {
     node.at(12, 100);
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let randao_reveal = node.partial(0, &key, Signed::Randao { epoch: Epoch(1) }).signature;
-    let asked = node.ask(Question::Block { slot: Slot(12), randao_reveal });
+    let asked = node.ask(ClientQuery::Block { slot: Slot(12), randao_reveal });
     node.carry_out(&asked);
     let ended = node.wake_until(node.time(15, 0), is_answer).expect("it ends");
     assert_eq!((node.now, ended.rejections()), (node.time(12, 5_000), vec![Reason::RandaoIncomplete]));

@@ -456,9 +456,9 @@ fn a_node_that_has_only_the_reports_goes_on_asking_who_has_left() {
     let (mut proofs, removal) =
         (ReplacementProofs::open(lock(1, 3).summary, key(0), &[]), removal_of(vec![0]));
     proofs.take(&removal.reports).expect("they are signed");
-    assert_eq!((proofs.unsettled(), proofs.questions()), (vec![], vec![Root([1; 32])]));
+    assert_eq!((proofs.unsettled(), proofs.locks_to_query()), (vec![], vec![Root([1; 32])]));
     proofs.take_evidence(&removal).expect("they are signed");
-    assert_eq!(proofs.questions(), []);
+    assert_eq!(proofs.locks_to_query(), []);
 }
 
 #[test]
@@ -467,7 +467,7 @@ fn a_node_asks_about_a_lock_until_its_key_shares_have_ended() {
     node.learn_replacement(None);
     assert_eq!(node.proofs.unsettled(), [Root([1; 32])], "added validators leave the key shares valid");
     node.proofs.begin(LockSummary { shares: Root([1; 32]), ..lock(2, 3).summary });
-    assert_eq!(node.proofs.questions(), [Root([2; 32]), Root([1; 32])]);
+    assert_eq!(node.proofs.locks_to_query(), [Root([2; 32]), Root([1; 32])]);
     node.learn_replacement(Some(Epoch(9)));
     assert_eq!(node.proofs.unsettled(), [Root([2; 32])]);
 }

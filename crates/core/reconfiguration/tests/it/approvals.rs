@@ -3,7 +3,7 @@
 use eth::{Epoch, SignatureBytes};
 use reconfiguration::exit_record::Holder;
 use reconfiguration::limits::{AFTER_EXPIRY_S, USUAL_LIFETIME_S};
-use reconfiguration::{Action, Body, Content, Question, Rejection, State, SuggestionPool};
+use reconfiguration::{Action, Body, Content, Query, Rejection, State, SuggestionPool};
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 
@@ -92,7 +92,7 @@ fn nothing_is_due_after_a_withdrawal_a_revoked_approval_or_the_expiry() {
     assert_eq!(scene.pools[0].actions(expires - 1), [Action::Release(id)]);
     assert_eq!(scene.pools[0].actions(expires), []);
     assert_eq!(scene.pools[0].sweep(expires + AFTER_EXPIRY_S), [id]);
-    let replayed = Question::of(&scene.pools[0]).answer(&scene.pools[1])[0].clone();
+    let replayed = Query::of(&scene.pools[0]).answer(&scene.pools[1])[0].clone();
     assert_eq!(scene.pools[0].take(replayed, expires + AFTER_EXPIRY_S), Err(Rejection::Time));
 }
 

@@ -4,7 +4,7 @@ use eth::{Address, Root, SignatureBytes};
 use qbft::PeerIndex;
 use reconfiguration::limits::{LIFETIME_S, NEW_VALIDATORS, PER_AUTHOR};
 use reconfiguration::{
-    Body, Content, NewValidators, Newcomer, Question, Rejection, SignedMessage, State, Suggestion,
+    Body, Content, NewValidators, Newcomer, Query, Rejection, SignedMessage, State, Suggestion,
 };
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
@@ -58,7 +58,7 @@ fn a_flood_fills_only_its_authors_room() {
         assert_eq!(scene.pools[node].take(message, NOW), expected);
     }
     let honest = scene.pools[1].suggest(exit(), NOW + 1, 60).expect("its room is free");
-    assert_eq!(Question::of(&scene.pools[0]).answer(&scene.pools[1]), [&honest]);
+    assert_eq!(Query::of(&scene.pools[0]).answer(&scene.pools[1]), [&honest]);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use qbft::PeerIndex;
 use reconfiguration::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
 use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 use reconfiguration::{
-    Body, Content, Id, NewValidators, Question, Rejection, Replacement, ReplacementProofs, SignedMessage,
+    Body, Content, Id, NewValidators, Query, Rejection, Replacement, ReplacementProofs, SignedMessage,
     Suggestion,
 };
 
@@ -80,12 +80,12 @@ fn what_does_not_fit_into_one_answer_comes_with_the_next() {
         }
         let first = count.min(ANSWER_STATEMENTS);
         for expected in [first, count - first, 0] {
-            let answer = Question::of(&scene.pools[0]).answer(&scene.pools[1]);
+            let answer = Query::of(&scene.pools[0]).answer(&scene.pools[1]);
             let answer: Vec<SignedMessage> = answer.into_iter().cloned().collect();
             assert_eq!(answer.len(), expected, "of {count}");
             answer.into_iter().for_each(|one| assert_eq!(scene.pools[0].take(one, NOW), Ok(true)));
         }
-        assert_eq!(Question::of(&scene.pools[0]), Question::of(&scene.pools[1]));
+        assert_eq!(Query::of(&scene.pools[0]), Query::of(&scene.pools[1]));
     }
 }
 

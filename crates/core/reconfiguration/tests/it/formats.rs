@@ -3,7 +3,7 @@
 use cluster::NodeKey;
 use eth::{Address, Epoch, Root, SignatureBytes};
 use qbft::PeerIndex;
-use reconfiguration::{Body, Content, NewValidators, Question, SignedMessage, Suggestion};
+use reconfiguration::{Body, Content, NewValidators, Query, SignedMessage, Suggestion};
 
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 
@@ -50,18 +50,18 @@ fn questions_keep_their_form_and_an_earlier_release_gets_nothing_that_it_cannot_
     scene.approve(&[0, 1], id);
     let (lock, id) = (scene.lock.lock_hash, id.0);
     let json = format!(r#"{{"lock":"{lock}","has":{{"{id}":{{"suggestion":[1],"approval":[0,1]}}}}}}"#);
-    let question = Question::of(&scene.pools[2]);
+    let query = Query::of(&scene.pools[2]);
     let written = json.replace("}}}", r#"}},"knows_exit_files":true,"knows_builders":true}"#);
-    assert_eq!(serde_json::to_string(&question).expect("it is written"), written);
-    assert_eq!(serde_json::from_str::<Question>(&written).expect("it is read"), question);
+    assert_eq!(serde_json::to_string(&query).expect("it is written"), written);
+    assert_eq!(serde_json::from_str::<Query>(&written).expect("it is read"), query);
 
     let files = scene.suggest(1, crate::scene::exit_files());
     let content = serde_json::to_string(scene.pools[1].entry(files).expect("it is known").content());
     let expected =
         r#"{"exit_files":{"epoch":"5","validators":[{"position":0,"index":"7"}],"recipient":"age1x"}}"#;
     assert_eq!(content.expect("it is written"), expected);
-    let of_earlier_release = serde_json::from_str::<Question>(&json).expect("it is read");
-    assert_eq!([of_earlier_release, question].map(|asking| asking.answer(&scene.pools[1]).len()), [0, 1]);
+    let of_earlier_release = serde_json::from_str::<Query>(&json).expect("it is read");
+    assert_eq!([of_earlier_release, query].map(|asking| asking.answer(&scene.pools[1]).len()), [0, 1]);
 }
 
 #[test]
@@ -72,8 +72,8 @@ fn a_list_of_builders_keeps_its_form_and_release_0_4_gets_no_suggestion_of_one()
     assert_eq!(serde_json::to_string(&content).expect("it is written"), json);
 
     let mut scene = Scene::new();
-    let mut question = Question::of(&scene.pools[2]);
-    question.builders = Some(reconfiguration::builders::BuilderReport::new(
+    let mut query = Query::of(&scene.pools[2]);
+    query.builders = Some(reconfiguration::builders::BuilderReport::new(
         serde_json::from_str(list).expect("it is read"),
         &[],
     ));
@@ -82,9 +82,9 @@ fn a_list_of_builders_keeps_its_form_and_release_0_4_gets_no_suggestion_of_one()
     let written = format!(
         r#"{of_release_0_4},"knows_builders":true,"builders":{{"list":{list},"signed":"{signed}"}}}}"#
     );
-    assert_eq!(serde_json::to_string(&question).expect("it is written"), written);
+    assert_eq!(serde_json::to_string(&query).expect("it is written"), written);
 
     scene.suggest(1, content);
-    let of_release_0_4: Question = serde_json::from_str(&format!("{of_release_0_4}}}")).expect("it is read");
-    assert_eq!([of_release_0_4, question].map(|asking| asking.answer(&scene.pools[1]).len()), [0, 1]);
+    let of_release_0_4: Query = serde_json::from_str(&format!("{of_release_0_4}}}")).expect("it is read");
+    assert_eq!([of_release_0_4, query].map(|asking| asking.answer(&scene.pools[1]).len()), [0, 1]);
 }

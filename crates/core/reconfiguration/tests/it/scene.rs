@@ -7,7 +7,7 @@ use eth::{Address, Epoch, ValidatorIndex};
 use qbft::PeerIndex;
 use reconfiguration::limits::USUAL_LIFETIME_S;
 use reconfiguration::{
-    Body, Content, Exiting, FeeGroup, Id, Newcomer, Question, SignedMessage, State, SuggestionPool,
+    Body, Content, Exiting, FeeGroup, Id, Newcomer, Query, SignedMessage, State, SuggestionPool,
 };
 
 pub(crate) const NOW: u64 = 1_800_000_000;
@@ -52,8 +52,8 @@ impl Scene {
     pub(crate) fn spread(&mut self) {
         let nodes = self.pools.len();
         for (asking, asked) in (0..nodes).flat_map(|asking| (0..nodes).map(move |asked| (asking, asked))) {
-            let question = Question::of(&self.pools[asking]);
-            for message in question.answer(&self.pools[asked]).into_iter().cloned().collect::<Vec<_>>() {
+            let query = Query::of(&self.pools[asking]);
+            for message in query.answer(&self.pools[asked]).into_iter().cloned().collect::<Vec<_>>() {
                 self.pools[asking].take(message, NOW).expect("an honest node sends what can be taken");
             }
         }

@@ -55,7 +55,7 @@ pub(crate) struct Given {
     /// The votes that aggregates were asked for.
     pub(crate) votes: Vec<Root>,
     /// How often the backend was asked for aggregators.
-    pub(crate) questions: usize,
+    pub(crate) queries: usize,
     /// The head that peers have, for each event stream that begins.
     pub(crate) peers_head: Option<beacon::api::HeadEvent>,
 }
@@ -154,7 +154,7 @@ impl Backend for TestBackend {
         &self,
         items: Vec<BeaconCommitteeSelection>,
     ) -> Result<Vec<BeaconCommitteeSelection>, ApiError> {
-        self.given.lock().expect("no panic").questions += 1;
+        self.given.lock().expect("no panic").queries += 1;
         let combined = |item| BeaconCommitteeSelection { selection_proof: COMBINED, ..item };
         Ok(items.into_iter().filter(|item| ours(item.validator_index).is_ok()).map(combined).collect())
     }
@@ -163,7 +163,7 @@ impl Backend for TestBackend {
         &self,
         items: Vec<SyncCommitteeSelection>,
     ) -> Result<Vec<SyncCommitteeSelection>, ApiError> {
-        self.given.lock().expect("no panic").questions += 1;
+        self.given.lock().expect("no panic").queries += 1;
         if items.iter().any(|item| item.slot == Slot(404)) {
             return undecided();
         }
@@ -172,7 +172,7 @@ impl Backend for TestBackend {
     }
 
     async fn are_aggregators(&self, items: Vec<AggregatorQuery>) -> Result<Vec<bool>, ApiError> {
-        self.given.lock().expect("no panic").questions += 1;
+        self.given.lock().expect("no panic").queries += 1;
         Ok(items.iter().map(|item| ours(item.validator_index).is_ok()).collect())
     }
 

@@ -25,7 +25,7 @@ async fn failing(status: StatusCode) -> Node {
 }
 
 /// The number of requests of the test, without health checks.
-fn questions(node: &Node) -> usize {
+fn queries(node: &Node) -> usize {
     node.asked().iter().filter(|line| line.ends_with(VERSION)).count()
 }
 
@@ -57,7 +57,7 @@ async fn an_endpoint_that_failed_is_asked_last() {
     for _ in 0..3 {
         assert_eq!(client.version().await.expect("an answer"), "second");
     }
-    assert_eq!(questions(&first), 1);
+    assert_eq!(queries(&first), 1);
 }
 
 #[tokio::test]
@@ -114,7 +114,7 @@ async fn after_an_invalid_answer_the_next_endpoint_is_asked() {
         let (first, second) = (Node::start(routes).await, named("second").await);
         let client = client([first.url(), second.url()]);
         assert_eq!(client.version().await.expect("an answer"), "second");
-        assert_eq!(questions(&first), 1, "it was asked");
+        assert_eq!(queries(&first), 1, "it was asked");
     }
 }
 
@@ -247,7 +247,7 @@ async fn accepted_submissions_do_not_make_an_endpoint_healthy() {
         assert_eq!(client.version().await.expect("an answer"), "second");
         assert_eq!(client.prepare_beacon_proposer(&[]).await[0].1, Ok(()));
     }
-    assert_eq!(questions(&ill), 1, "it is asked last");
+    assert_eq!(queries(&ill), 1, "it is asked last");
 }
 
 #[tokio::test]

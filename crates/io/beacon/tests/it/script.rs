@@ -63,8 +63,8 @@ impl Script {
     }
 
     /// Answers selections only when so many questions are there at once, as if each completed the others.
-    pub(crate) fn answering_selections_in(self, questions: usize) -> Script {
-        Script { gate: Some(Arc::new(Barrier::new(questions))), ..self }
+    pub(crate) fn answering_selections_in(self, queries: usize) -> Script {
+        Script { gate: Some(Arc::new(Barrier::new(queries))), ..self }
     }
 
     /// The beacon node and the validator API.

@@ -95,7 +95,7 @@ async fn an_empty_list_gets_an_empty_answer() {
         assert_eq!(answered(&api, path, &json!([])).await, json!({ "data": [] }));
     }
     assert_eq!(answered(&api, IS_AGGREGATOR, &json!([])).await, json!([]));
-    assert_eq!(api.backend.given.lock().expect("no panic").questions, 0);
+    assert_eq!(api.backend.given.lock().expect("no panic").queries, 0);
 }
 
 #[tokio::test]
@@ -106,7 +106,7 @@ async fn a_request_without_readable_items_is_refused() {
             assert_eq!(rejection(posted(&api, path, &body).await).await.0, 400, "{body}");
         }
     }
-    assert_eq!(api.backend.given.lock().expect("no panic").questions, 0);
+    assert_eq!(api.backend.given.lock().expect("no panic").queries, 0);
 }
 
 #[tokio::test]

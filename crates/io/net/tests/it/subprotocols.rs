@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fixtures::samples::{key, partials};
 use futures::{AsyncReadExt, AsyncWriteExt};
 use libp2p::core::muxing::SubstreamBox;
-use net::joining::{Host, Question, QuestionLimits};
+use net::joining::{Host, Query, QueryLimits};
 use net::{Class, Event, HostConfig, PeerConfig, Subprotocol, To};
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
@@ -17,7 +17,7 @@ use crate::cluster::{
 use crate::raw_peer::{RawPeer, frame};
 
 const SUBPROTOCOLS: &str = "/phalanx/lane/1";
-const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 100, answer_bytes: 200 };
+const LIMITS: QueryLimits = QueryLimits { query_bytes: 100, answer_bytes: 200 };
 /// The key of a guest.
 const GUEST: u8 = 50;
 
@@ -36,17 +36,17 @@ fn subprotocol(name: &str, me: u8, keys: &[u8], carrier: Option<&Node>) -> HostC
     HostConfig { key: key(me), me: mine.index, peers, subprotocol, ..config(0, 1).host }
 }
 
-async fn open(config: HostConfig) -> (Host, mpsc::Receiver<Question>) {
+async fn open(config: HostConfig) -> (Host, mpsc::Receiver<Query>) {
     Host::start_with(config, LIMITS).await.expect("the lane opens")
 }
 
 /// A host that answers with the index of who asks, and the question.
 async fn echo(config: HostConfig) -> Host {
-    let (host, mut questions) = open(config).await;
+    let (host, mut queries) = open(config).await;
     tokio::spawn(async move {
-        while let Some(question) = questions.recv().await {
-            let answer = [&[question.from.0], &question.bytes[..]].concat();
-            question.answer(answer);
+        while let Some(query) = queries.recv().await {
+            let answer = [&[query.from.0], &query.bytes[..]].concat();
+            query.answer(answer);
         }
     });
     host
@@ -95,7 +95,7 @@ async fn partials_arrive(node: &mut Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
     let nodes = pair_with_one_connection().await;
-    let (asking, _questions) = open(subprotocol("changes", 0, &[1, 0], Some(&nodes[0]))).await;
+    let (asking, _queries) = open(subprotocol("changes", 0, &[1, 0], Some(&nodes[0]))).await;
     assert_eq!(asking.connected(), [PeerIndex(0)].into(), "the lane has its own indices");
     let _other = echo(subprotocol("other", 1, &[1, 0], Some(&nodes[1]))).await;
     for _ in 0..3 {
@@ -118,7 +118,7 @@ async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
 async fn a_peer_of_an_earlier_release_leaves_a_question_unanswered_and_is_not_blamed() {
     let node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    let (asking, _questions) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;
+    let (asking, _queries) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;
     wait_until(|| !asking.connected().is_empty()).await;
     let (answer, ()) = tokio::join!(asking.ask(PeerIndex(1), b"?"), peer.refuse(SUBPROTOCOLS));
     assert!(answer.is_err());

@@ -140,7 +140,7 @@ fn say_no(
         return Ok(ExitCode::SUCCESS);
     }
     require_open(entry)?;
-    let (verb, question) = if entry.author == me {
+    let (verb, prompt) = if entry.author == me {
         ("retract", "Permanently retract this suggestion for all operators?")
     } else {
         ("decline", "Permanently decline this suggestion?")
@@ -154,7 +154,7 @@ fn say_no(
     }
     consent::print_for_decision(&pending_changes.with_nicknames(&head), !yes)?;
     if !yes {
-        terminal::confirm(question, "yes")?;
+        terminal::confirm(prompt, "yes")?;
     }
     let claim = pending_changes.claim()?;
     let decline = pending_changes.stored.pool.decline(id, unix_now()).with_context(cannot)?;

@@ -398,7 +398,7 @@ fn decide(
         }
         _ => {}
     }
-    let question = if number.is_some() {
+    let prompt = if number.is_some() {
         "Do all operators, including the joining one, see this verification code, and do you approve"
     } else {
         "Approve"
@@ -408,7 +408,7 @@ fn decide(
     proposals.iter().for_each(|(_, proposal)| *words.entry(proposal.word()).or_default() += 1);
     if !yes {
         for (word, number) in words {
-            terminal::confirm(&format!("{question} {}?", count(number, "suggestion")), word)?;
+            terminal::confirm(&format!("{prompt} {}?", count(number, "suggestion")), word)?;
         }
     }
     for (name, proposal) in proposals {

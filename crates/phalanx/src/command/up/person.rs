@@ -212,8 +212,8 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
         terminal::drop_typed(&keyboard).ok()?;
     }
     loop {
-        let question = "Do all operators see this verification code, and is the configuration correct? Type \"yes\" or \"no\": ";
-        match terminal::ask(&keyboard, question).ok()??.as_str() {
+        let prompt = "Do all operators see this verification code, and is the configuration correct? Type \"yes\" or \"no\": ";
+        match terminal::ask(&keyboard, prompt).ok()??.as_str() {
             "yes" => return Some(true),
             "no" => return Some(false),
             _ => {}

@@ -89,10 +89,10 @@ impl Reader {
             if shown.contains(text) {
                 return shown;
             }
-            let question = shown.rsplit('\n').next().filter(|last| last.ends_with(": "));
-            if question.is_some() && !self.echoes() {
+            let prompt = shown.rsplit('\n').next().filter(|last| last.ends_with(": "));
+            if prompt.is_some() && !self.echoes() {
                 self.press("a sample, and no secret\n");
-            } else if let Some(word) = question.and_then(|question| question.split('"').nth(1)) {
+            } else if let Some(word) = prompt.and_then(|prompt| prompt.split('"').nth(1)) {
                 self.press(&format!("{word}\n"));
             }
         }

@@ -12,7 +12,7 @@ use super::{INSTRUCTION, Machines, Terminal, written};
 use crate::beacon_node;
 use crate::program::{Running, finish, json as read_json};
 
-const QUESTION: &str = "Type \"yes\" or \"no\"";
+const PROMPT: &str = "Type \"yes\" or \"no\"";
 const SEPOLIA: eth::Version = eth::Version([0x90, 0, 0, 0x69]);
 
 #[test]
@@ -62,7 +62,7 @@ fn an_invitation_is_taken_as_it_arrives_by_every_way() {
     let mut third = Terminal::start(&machines.up(3, &[]));
     third.answer("Paste the invitation", &invitations[2][..120]);
     third.answer("is incomplete", &message(2));
-    third.answer(QUESTION, "yes");
+    third.answer(PROMPT, "yes");
     // The line "no" of the message was not taken for the answer.
     third.shows("waiting for all operators");
     [first, third].into_iter().for_each(Terminal::stop);
@@ -123,11 +123,11 @@ fn after_a_no_all_end_and_begin_again_with_nothing_to_remove() {
             &machines.up(machine, &[invitation, "--nickname", &format!("name{machine}")]),
         ));
     }
-    terminals[..3].iter_mut().for_each(|terminal| terminal.answer(QUESTION, "yes"));
+    terminals[..3].iter_mut().for_each(|terminal| terminal.answer(PROMPT, "yes"));
     terminals[0].shows("waiting for operator 3 (name3) to confirm");
     terminals[1].shows("waiting for all operators");
     terminals[2].shows("waiting for all operators");
-    terminals[3].answer(QUESTION, "no");
+    terminals[3].answer(PROMPT, "no");
     for (machine, terminal) in terminals.into_iter().enumerate() {
         let who = if machine == 3 { "you" } else { "operator 3 (name3)" };
         let screen =

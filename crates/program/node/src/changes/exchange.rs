@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use net::joining::{self, QuestionLimits};
+use net::joining::{self, QueryLimits};
 use qbft::PeerIndex;
 use reconfiguration::builders::{BuilderReport, PeerReports};
-use reconfiguration::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUESTION_BYTES};
-use reconfiguration::{Question, Rejection, SignedMessage, SuggestionPool};
+use reconfiguration::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUERY_BYTES};
+use reconfiguration::{Query, Rejection, SignedMessage, SuggestionPool};
 use store::changes::StoredPool;
 use store::clock::unix_now;
 use tokio::sync::mpsc;
@@ -31,19 +31,19 @@ const RETRY_DELAY: Duration = Duration::from_secs(15);
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
-    Asked(joining::Question),
+    Asked(joining::Query),
     Answered(PeerIndex, Option<Vec<SignedMessage>>),
 }
 
 pub(super) struct Exchange {
     host: Arc<joining::Host>,
     cluster: net::Host,
-    questions: mpsc::Receiver<joining::Question>,
+    queries: mpsc::Receiver<joining::Query>,
     asking: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
     /// This node's question to its peers, from the last call of `ask_if_due`. A question lists the node's statements, so any new statement
     /// changes the question.
-    previous_question: Option<Question>,
+    previous_query: Option<Query>,
     /// The builders that the peers have reported in their questions.
     builder_reports: PeerReports,
 }
@@ -58,18 +58,18 @@ struct Peer {
 
 impl Exchange {
     pub(super) async fn start(context: &Context) -> Result<Exchange, net::Error> {
-        let limits = QuestionLimits { question_bytes: QUESTION_BYTES, answer_bytes: ANSWER_BYTES };
-        let (host, questions) =
+        let limits = QueryLimits { query_bytes: QUERY_BYTES, answer_bytes: ANSWER_BYTES };
+        let (host, queries) =
             joining::Host::start_with(context.subprotocol_host(SUBPROTOCOL), limits).await?;
         let host = Arc::new(host);
         let cluster = context.host.clone();
         Ok(Exchange {
             host,
             cluster,
-            questions,
+            queries,
             asking: JoinSet::new(),
             peers: BTreeMap::new(),
-            previous_question: None,
+            previous_query: None,
             builder_reports: PeerReports::default(),
         })
     }
@@ -81,7 +81,7 @@ impl Exchange {
     /// Waits for a peer's question, or for the answer to one of this node's questions.
     pub(super) async fn next(&mut self) -> Event {
         tokio::select! {
-            Some(question) = self.questions.recv() => Event::Asked(question),
+            Some(query) = self.queries.recv() => Event::Asked(query),
             // A panicked request task is ignored.
             Some(Ok(answer)) = self.asking.join_next() => answer,
             // The host has shut down and no answer is ready, so there is no event to return.
@@ -93,22 +93,22 @@ impl Exchange {
     pub(super) fn handle(&mut self, event: Event, stored: &mut StoredPool) -> Result<(), store::Error> {
         match event {
             Event::Asked(asked) => {
-                self.answer_question(asked, &stored.pool);
+                self.respond_to_query(asked, &stored.pool);
                 Ok(())
             }
             Event::Answered(from, answer) => self.store_answer(from, answer, stored),
         }
     }
 
-    /// Sends a peer the statements that it lacks. The request's bytes are a [`Question`], which lists the statements that the peer has.
-    fn answer_question(&mut self, request: joining::Question, pool: &SuggestionPool) {
-        let Ok(question) = serde_json::from_slice::<Question>(&request.bytes) else { return };
+    /// Sends a peer the statements that it lacks. The request's bytes are a [`Query`], which lists the statements that the peer has.
+    fn respond_to_query(&mut self, request: joining::Query, pool: &SuggestionPool) {
+        let Ok(query) = serde_json::from_slice::<Query>(&request.bytes) else { return };
         // If the peer has statements that we lack, shorten the pause before our next question to that peer.
-        if question.has_more_than(&Question::of(pool)) {
+        if query.has_more_than(&Query::of(pool)) {
             self.peers.entry(request.from).and_modify(|peer| peer.interval = MIN_INTERVAL);
         }
-        self.builder_reports.note(request.from, question.builders.clone());
-        let missing_messages = question.answer(pool);
+        self.builder_reports.note(request.from, query.builders.clone());
+        let missing_messages = query.answer(pool);
         let response = serde_json::to_vec(&missing_messages).expect("statements always make JSON");
         request.answer(response);
     }
@@ -149,11 +149,11 @@ impl Exchange {
     /// A question lists this node's statements, so the peer can tell which statements each side lacks. The pause is shorter if this node
     /// has a new statement.
     pub(super) fn ask_if_due(&mut self, pool: &SuggestionPool, builders: BuilderReport) {
-        let mut question = Question::of(pool);
-        question.builders = Some(builders);
+        let mut query = Query::of(pool);
+        query.builders = Some(builders);
         let connected = self.cluster.connected();
         let now = Instant::now();
-        let has_question_changed = self.previous_question.as_ref() != Some(&question);
+        let has_query_changed = self.previous_query.as_ref() != Some(&query);
         self.peers.retain(|index, peer| connected.contains(index) || peer.is_asking);
         for index in connected {
             let peer = self.peers.entry(index).or_insert(Peer {
@@ -161,7 +161,7 @@ impl Exchange {
                 is_asking: false,
                 interval: MIN_INTERVAL,
             });
-            if has_question_changed {
+            if has_query_changed {
                 peer.interval = MIN_INTERVAL;
             }
             let is_backoff_over = peer.asked_at.is_none_or(|asked_at| now >= asked_at + peer.interval);
@@ -169,16 +169,16 @@ impl Exchange {
                 // This question will bring both nodes up to date. So the next question can wait for the long `IDLE_INTERVAL`, unless
                 // something changes.
                 *peer = Peer { asked_at: Some(now), is_asking: true, interval: IDLE_INTERVAL };
-                self.send_question(index, &question);
+                self.send_query(index, &query);
             }
         }
-        self.previous_question = Some(question);
+        self.previous_query = Some(query);
     }
 
     /// Sends the question in the background. The answer comes back as an [`Event`].
-    fn send_question(&mut self, peer: PeerIndex, question: &Question) {
+    fn send_query(&mut self, peer: PeerIndex, query: &Query) {
         let host = Arc::clone(&self.host);
-        let request = serde_json::to_vec(question).expect("a list always makes JSON");
+        let request = serde_json::to_vec(query).expect("a list always makes JSON");
         self.asking.spawn(async move {
             let response = host.ask(peer, &request).await.ok();
             Event::Answered(peer, response.and_then(|json| parse_messages(&json)))

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use cluster::NodePublicKey;
 use futures::future::join_all;
-use net::joining::{Host, Question};
+use net::joining::{Host, Query};
 use net::{HostConfig, PeerConfig};
 use parking_lot::Mutex;
 use qbft::PeerIndex;
@@ -60,7 +60,7 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     let carrier = Some(recovery.context.host.carrier().with_recovery_links());
     let subprotocol = Some(net::Subprotocol { name: SUBPROTOCOL.to_owned(), carrier });
     let config = HostConfig { peers, subprotocol, ..recovery.context.subprotocol_host(SUBPROTOCOL) };
-    let (host, questions) = match Host::start_with(config, LIMITS).await {
+    let (host, queries) = match Host::start_with(config, LIMITS).await {
         Ok(started) => started,
         Err(error) => {
             tracing::warn!(topic = "change", %error, "Unable to check whether this node's cluster lock has been replaced");
@@ -69,7 +69,7 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
     };
     let asking = join_all(recovery.peers().map(|peer| recovery.keep_asking(Asked { host: &host, peer })));
     tokio::join!(
-        recovery.serve(questions, node_keys),
+        recovery.serve(queries, node_keys),
         asking,
         recovery.keep_visiting(),
         recovery.keep_informing_removed()
@@ -120,15 +120,11 @@ impl RecoveryProtocol {
     }
 
     /// Answers the requests of other nodes. `nodes` has the node key for each peer index.
-    async fn serve(
-        &self,
-        mut questions: mpsc::Receiver<Question>,
-        nodes: BTreeMap<PeerIndex, NodePublicKey>,
-    ) {
-        while let Some(question) = questions.recv().await {
-            let Some(sender) = nodes.get(&question.from) else { continue };
-            if let Some(answer) = block_in_place(|| self.answer(sender, &question.bytes)) {
-                question.answer(answer);
+    async fn serve(&self, mut queries: mpsc::Receiver<Query>, nodes: BTreeMap<PeerIndex, NodePublicKey>) {
+        while let Some(query) = queries.recv().await {
+            let Some(sender) = nodes.get(&query.from) else { continue };
+            if let Some(answer) = block_in_place(|| self.answer(sender, &query.bytes)) {
+                query.answer(answer);
             }
         }
     }
@@ -141,7 +137,7 @@ impl RecoveryProtocol {
             Request::State(locks) => {
                 let own_proofs = self.context.proofs.watch().borrow().clone();
                 let evidence = own_proofs.evidence(&locks);
-                let locks_without_proof = own_proofs.questions();
+                let locks_without_proof = own_proofs.locks_to_query();
                 serde_json::to_vec(&RecoveryState {
                     evidence,
                     unsettled: locks_without_proof,
@@ -198,7 +194,7 @@ impl RecoveryProtocol {
     /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer
     /// lacks. Returns the peer's response to the first request.
     async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<RecoveryState> {
-        let locks_without_proof = self.context.proofs.watch().borrow().questions();
+        let locks_without_proof = self.context.proofs.watch().borrow().locks_to_query();
         let request_for_proofs = Request::State(locks_without_proof);
         let json = peer.ask(&request_for_proofs).await?;
         let response: RecoveryState = serde_json::from_slice(&json).ok()?;

@@ -4,7 +4,7 @@ mod beacon_nodes;
 mod fast_protocol;
 mod minute;
 
-use duty::{Question, RequestId};
+use duty::{ClientQuery, RequestId};
 use eth::{CommitteeIndex, Fork, Genesis, Preset, SignatureBytes, Slot, Version};
 use store::names::RECORD;
 
@@ -127,7 +127,7 @@ fn without_signatures(outputs: &[Output]) -> String {
 fn inputs() -> Vec<(i64, Input)> {
     let ask = Input::Ask {
         request: RequestId(3),
-        question: Question::AttestationData { slot: Slot(1), committee: CommitteeIndex(0) },
+        query: ClientQuery::AttestationData { slot: Slot(1), committee: CommitteeIndex(0) },
     };
     vec![
         (0, Input::Tick),
@@ -266,7 +266,7 @@ fn lines_of_the_first_release_say_what_they_said() {
             r#"{"contribution":{"slot":"1","subcommittee":"2","block":"ROOT"}}"#,
         ),
     ] {
-        let asked = |question| said(&format!(r#"{{"ask":{{"request":1,"question":{question}}}}}"#));
+        let asked = |query| said(&format!(r#"{{"ask":{{"request":1,"question":{query}}}}}"#));
         assert_eq!(asked(old), asked(new));
     }
 }

@@ -8,9 +8,9 @@
 //! The newcomer trusts the invitation for the hash of the lock, and checks all else against that lock.
 
 mod inviter;
+mod messages;
 mod newcomer;
 mod pending;
-mod question;
 mod rendezvous;
 
 pub use inviter::Inviter;

@@ -33,12 +33,13 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) lock_hash: Root,
-    pub(super) question: Question,
+    #[serde(rename = "question")]
+    pub(super) query: Query,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Question {
+pub(super) enum Query {
     /// Reads a page of the ledger. The request's lock hash is ignored, because the client might not know the cluster lock.
     Read(PageRequest),
     /// Checks, stores or removes the last epoch of the key shares.
@@ -46,7 +47,7 @@ pub(super) enum Question {
     Handover(Command),
 }
 
-/// The reply to [`Question::Read`].
+/// The reply to [`Query::Read`].
 ///
 /// An earlier release does not know that question, and answers with [`Reply::Refused`]. [`PageReply::Refused`] has the same encoding, so
 /// such an answer can be parsed too.
@@ -64,13 +65,13 @@ pub(super) enum PageReply {
 /// Sends a command to the node at `socket`. The command concerns the last epoch in which the key shares may sign. Returns `None` if no node
 /// listens there.
 pub(super) async fn request(socket: &Path, lock_hash: Root, command: Command) -> io::Result<Option<Reply>> {
-    exchange(socket, &Request { lock_hash, question: Question::Handover(command) }).await
+    exchange(socket, &Request { lock_hash, query: Query::Handover(command) }).await
 }
 
 /// Requests a page of the ledger from the node at this socket. Returns `None` if no node listens there.
 pub(super) async fn request_page(socket: &Path, page: PageRequest) -> io::Result<Option<PageReply>> {
     // When a page is requested, the node ignores the lock hash. So send zero.
-    exchange(socket, &Request { lock_hash: Root::ZERO, question: Question::Read(page) }).await
+    exchange(socket, &Request { lock_hash: Root::ZERO, query: Query::Read(page) }).await
 }
 
 async fn exchange<T: DeserializeOwned>(socket: &Path, request: &Request) -> io::Result<Option<T>> {
@@ -116,15 +117,15 @@ mod tests {
     #[test]
     fn messages_are_those_of_released_nodes() {
         let json = |message: &Request| serde_json::to_string(message).expect("it makes JSON");
-        let request = |command| Request { lock_hash: Root([1; 32]), question: Question::Handover(command) };
+        let request = |command| Request { lock_hash: Root([1; 32]), query: Query::Handover(command) };
         let hash = Root([1; 32]);
-        for (command, question) in [
+        for (command, query) in [
             (Command::Unchanged, r#""unchanged""#),
             (Command::SignedUpTo, r#""signed_up_to""#),
             (Command::Promise(Epoch(3)), r#"{"promise":"3"}"#),
             (Command::Release, r#""release""#),
         ] {
-            let expected = format!(r#"{{"lock_hash":"{hash}","question":{question}}}"#);
+            let expected = format!(r#"{{"lock_hash":"{hash}","question":{query}}}"#);
             assert_eq!(json(&request(command)), expected);
             assert_eq!(json(&serde_json::from_str(&expected).expect("it is read")), expected);
         }

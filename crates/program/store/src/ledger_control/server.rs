@@ -11,7 +11,7 @@ use eth::Root;
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 use tokio::task::JoinHandle;
 
-use super::codec::{self, PageReply, Question};
+use super::codec::{self, PageReply, Query};
 use crate::clock::EpochClock;
 use crate::lock_rotation::LockRotation;
 use crate::{DataDirectory, names};
@@ -101,16 +101,16 @@ async fn serve_one(
             return;
         }
     };
-    match request.question {
+    match request.query {
         // A client that only reads might not know the cluster lock, so the lock hash is not checked here.
-        Question::Read(page_request) => {
+        Query::Read(page_request) => {
             let reply = match ledger.page(page_request).await {
                 Ok(page) => PageReply::Page { lock_hash, page },
                 Err(rejection) => PageReply::Refused(rejection.to_string()),
             };
             let _ = codec::write(&mut stream, &reply).await;
         }
-        Question::Handover(command) => {
+        Query::Handover(command) => {
             let reply = if request.lock_hash == lock_hash {
                 execute_command(command, is_this_node, clock, ledger, lock_rotation).await
             } else {

@@ -67,12 +67,12 @@ pub(super) fn ask_for_confirmation(
     if given.yes {
         return Ok(());
     }
-    let question = if expected_number.is_some() {
+    let prompt = if expected_number.is_some() {
         "Do all operators, including the joining one, see this verification code, and do you approve?"
     } else if needs_our_approval {
         "Approve?"
     } else {
         "Suggest this change?"
     };
-    terminal::confirm(question, word)
+    terminal::confirm(prompt, word)
 }

@@ -8,7 +8,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use cluster::{GroupKey, ShareKey};
 use diagnosis::Readiness;
-use duty::{Answer, Input, Question, Submission, Time};
+use duty::{Answer, ClientQuery, Input, Submission, Time};
 use eth::{PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
@@ -246,14 +246,14 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
     let engine = async {
         while let Some(request) = asked.recv().await {
             let (position, sender, answer) = match request {
-                EngineRequest::Question(Question::SyncSelections(_), sender) => {
+                EngineRequest::Query(ClientQuery::SyncSelections(_), sender) => {
                     (0, sender, Answer::SyncSelections(Vec::new()))
                 }
                 EngineRequest::Submission(Submission::SyncMessages(items), sender) => {
                     assert_eq!(items[0].beacon_block_root, BLOCK);
                     (1, sender, Answer::Received(vec![Ok(())]))
                 }
-                EngineRequest::Question(Question::SyncHead { local, .. }, sender) => {
+                EngineRequest::Query(ClientQuery::SyncHead { local, .. }, sender) => {
                     sender.send(Answer::SyncHead(local)).expect("the client waits");
                     continue;
                 }

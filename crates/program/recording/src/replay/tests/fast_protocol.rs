@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use cluster::{GroupKey, NodeKey};
 use duty::{
-    ConsensusMessage, ConsensusRules, Content, Duty, DutyKind, FetchInfo, Input, Output, PeerMessage,
-    PeerStatus, Question, RequestId, SyncHead, Time, Value,
+    ClientQuery, ConsensusMessage, ConsensusRules, Content, Duty, DutyKind, FetchInfo, Input, Output,
+    PeerMessage, PeerStatus, RequestId, SyncHead, Time, Value,
 };
 use eth::containers::minimal::fulu::BlockContents;
 use eth::{Fork, Preset, Proposal, PublicKeyBytes, Root, Slot};
@@ -130,10 +130,10 @@ fn a_blinded_block_and_a_question_for_the_head_keep_their_lines() {
         &[&value.bytes, whole.to_ssz()],
     );
 
-    let question = Question::SyncHead { slot: Slot(3), local: Root([4; 32]) };
+    let query = ClientQuery::SyncHead { slot: Slot(3), local: Root([4; 32]) };
     let line = r#"{"ask":{"request":1,"question":{"sync_head":{"slot":"3","local":"ROOT"}}}}"#;
     let line = line.replace("ROOT", &Root([4; 32]).to_string());
-    is_written_as(&Input::Ask { request: RequestId(1), question }, &line, &[]);
+    is_written_as(&Input::Ask { request: RequestId(1), query }, &line, &[]);
 }
 
 /// Records inputs at these milliseconds. A new file begins after ten minutes.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bls::ShareIndex;
 use cluster::{GroupKey, NodeKey};
 use duty::{
-    Answer, AttesterDatum, Combination, ConsensusMessage, Content, Duty, DutyKind, EpochDuties, Fetch,
-    FetchInfo, Head, Input, Output, PeerMessage, PeerStatus, ProposerSlot, Question, RequestId, Signed,
+    Answer, AttesterDatum, ClientQuery, Combination, ConsensusMessage, Content, Duty, DutyKind, EpochDuties,
+    Fetch, FetchInfo, Head, Input, Output, PeerMessage, PeerStatus, ProposerSlot, RequestId, Signed,
     Submission, SyncMember, Time, To, Value,
 };
 use eth::containers::mainnet::fulu::BlockContents;
@@ -410,11 +410,11 @@ impl Minute {
         (value(&self.spec, content), info)
     }
 
-    fn ask(&mut self, slot: Slot, question: Question) {
+    fn ask(&mut self, slot: Slot, query: ClientQuery) {
         self.next += 1;
         let request = RequestId(self.next);
         self.asked.insert(request, slot);
-        self.step(Input::Ask { request, question });
+        self.step(Input::Ask { request, query });
     }
 
     fn hand_in(&mut self, submission: Submission) {
@@ -433,7 +433,7 @@ impl Minute {
                     selection_proof: self.signature(),
                 };
                 let proofs = duties.into_iter().map(proof).collect();
-                self.ask(slot, Question::CommitteeSelections(proofs));
+                self.ask(slot, ClientQuery::CommitteeSelections(proofs));
             }
             Task::SyncSelectionProofs if self.sync_members > 0 => {
                 let members = self.members();
@@ -444,15 +444,17 @@ impl Minute {
                     selection_proof: self.signature(),
                 };
                 let proofs = members.into_iter().map(proof).collect();
-                self.ask(slot, Question::SyncSelections(proofs));
+                self.ask(slot, ClientQuery::SyncSelections(proofs));
             }
             Task::Block => {
                 let randao_reveal = self.signature();
-                self.ask(slot, Question::Block { slot, randao_reveal });
+                self.ask(slot, ClientQuery::Block { slot, randao_reveal });
             }
-            Task::Attest => self.ask(slot, Question::AttestationData { slot, committee: CommitteeIndex(0) }),
+            Task::Attest => {
+                self.ask(slot, ClientQuery::AttestationData { slot, committee: CommitteeIndex(0) })
+            }
             Task::SyncMessages if self.sync_members > 0 => {
-                self.ask(slot, Question::SyncHead { slot, local: block_root(slot) });
+                self.ask(slot, ClientQuery::SyncHead { slot, local: block_root(slot) });
                 let members = self.members();
                 let message = |member: SyncMember| SyncCommitteeMessage {
                     slot,
@@ -468,11 +470,11 @@ impl Minute {
                 let data_root = eth::Container::root(&data(slot));
                 let selected = self.selected.iter().filter(|(proof, _)| proof.slot == slot);
                 for committee in selected.map(|(_, committee)| *committee).collect::<BTreeSet<_>>() {
-                    self.ask(slot, Question::Aggregate { slot, data_root, committee });
+                    self.ask(slot, ClientQuery::Aggregate { slot, data_root, committee });
                 }
                 let selected = self.sync_selected.iter().filter(|proof| proof.slot == slot);
                 for subcommittee in selected.map(|proof| proof.subcommittee_index).collect::<BTreeSet<_>>() {
-                    self.ask(slot, Question::Contribution { slot, subcommittee, block: block_root(slot) });
+                    self.ask(slot, ClientQuery::Contribution { slot, subcommittee, block: block_root(slot) });
                 }
             }
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::{NodePublicKey, OperatorName, utc_time, words};
 use dkg::Plan;
 use error_help::Explanation;
-use net::joining::{Host, Question as Incoming};
+use net::joining::{Host, Query as Incoming};
 use net::{PeerId, peers};
 use qbft::PeerIndex;
 use store::clock::unix_now;

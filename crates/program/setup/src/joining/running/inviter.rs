@@ -16,10 +16,10 @@ use store::clock::unix_now;
 use store::{fees, names};
 use tokio::task::block_in_place;
 
-use super::pending::{self, PendingInvitation};
-use super::question::{
+use super::messages::{
     Document, GUEST, INVITER, JoinAnswer, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
 };
+use super::pending::{self, PendingInvitation};
 use super::rendezvous::{Rendezvous, in_subprotocol};
 use crate::Error;
 use crate::joining::invitation::OF_RUNNING_CLUSTER;
@@ -66,12 +66,12 @@ impl Inviter {
 
     async fn watch(&self) -> Result<Infallible, Error> {
         let keys = self.lock.operators().unwrap_or_default().into_iter().map(|operator| operator.public_key);
-        let (rendezvous, questions) =
+        let (rendezvous, queries) =
             Rendezvous::open(&self.carrier, &self.key, (0..=u8::MAX).map(PeerIndex).zip(keys).collect())
                 .await?;
         tokio::select! {
             failed = self.watch_file(&rendezvous) => failed,
-            never = rendezvous.serve(questions) => Ok(never),
+            never = rendezvous.serve(queries) => Ok(never),
         }
     }
 
@@ -131,19 +131,19 @@ impl Inviter {
             subprotocol_name(&guest),
             [(INVITER, me), (GUEST, guest)],
         );
-        let (host, mut questions) = Host::start_with(subprotocol, LIMITS).await?;
+        let (host, mut queries) = Host::start_with(subprotocol, LIMITS).await?;
         let registrations = block_in_place(|| fees::read(&self.overrides_file)).unwrap_or_default();
         let (lock, fees) = block_in_place(|| (self.lock.to_json(), to_json(&registrations)));
         let mut exit_record = Vec::new();
         loop {
-            let question = tokio::time::timeout(TICK, questions.recv()).await;
+            let query = tokio::time::timeout(TICK, queries.recv()).await;
             let is_served =
                 |latest: &PendingInvitation| latest.secret == pending.secret && is_of_use(latest, stored);
             if !block_in_place(|| PendingInvitation::load(stored))?.as_ref().is_some_and(is_served) {
                 break;
             }
-            let question = match question {
-                Ok(Some(question)) => question,
+            let query = match query {
+                Ok(Some(query)) => query,
                 Ok(None) => break,
                 Err(_) => {
                     block_in_place(|| stored.refresh(unix_now()))?;
@@ -151,7 +151,7 @@ impl Inviter {
                 }
             };
             // A question without an answer is asked again.
-            match serde_json::from_slice(&question.bytes) {
+            match serde_json::from_slice(&query.bytes) {
                 Ok(Request::Part { document, from }) => {
                     let bytes = match document {
                         Document::Lock => &lock,
@@ -165,7 +165,7 @@ impl Inviter {
                             &exit_record
                         }
                     };
-                    question.answer(bytes.iter().skip(from).take(PART_BYTES).copied().collect());
+                    query.answer(bytes.iter().skip(from).take(PART_BYTES).copied().collect());
                 }
                 Ok(Request::Join { member, declines }) => {
                     let Some(mut join_answer) = block_in_place(|| admit(stored, pending, member, declines))?
@@ -177,7 +177,7 @@ impl Inviter {
                         join_answer.has_exit_record =
                             block_in_place(|| self.data.path(names::EXIT_RECORD).exists());
                     }
-                    question.answer(to_json(&join_answer));
+                    query.answer(to_json(&join_answer));
                 }
                 Err(_) => {}
             }

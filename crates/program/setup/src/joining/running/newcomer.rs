@@ -19,7 +19,7 @@ use store::clock::unix_now;
 use store::{cluster_files, directory, exit_record, fees, names};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::question::{
+use super::messages::{
     Document, GUEST, INVITER, JoinAnswer, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
 };
 use crate::Error;
@@ -123,7 +123,7 @@ impl Newcomer {
     /// # Errors
     /// The invitation has expired, the lock is another one or not valid, or the directory cannot be written.
     pub async fn meet(self, connection: &Connection, report: fn(&str)) -> Result<Admission, Error> {
-        let (host, _questions) = Host::start_with(self.network(connection)?, LIMITS).await?;
+        let (host, _queries) = Host::start_with(self.network(connection)?, LIMITS).await?;
         let Invitation { addresses, relays, params_hash, .. } = &self.invitation;
         let places = addresses.iter().cloned().chain(relays.iter().map(ToString::to_string));
         let places = places.collect::<Vec<_>>().join(", ");
@@ -445,7 +445,7 @@ impl Call {
             Err(why) => why,
         };
         if self.last_response.elapsed() >= SILENCE {
-            let question = match why {
+            let query = match why {
                 Unanswered::Refused => {
                     "Is it running? The invitation may also have been withdrawn or replaced by a newer one."
                 }
@@ -453,7 +453,7 @@ impl Call {
                     "Is it running, and is its port reachable? If not, another operator can invite you."
                 }
             };
-            self.say(format!("the inviting node is not responding ({}). {question} Retrying", self.places));
+            self.say(format!("the inviting node is not responding ({}). {query} Retrying", self.places));
         }
         sleep(POLL_INTERVAL).await;
         None

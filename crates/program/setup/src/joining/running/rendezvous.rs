@@ -9,24 +9,24 @@ use std::time::Duration;
 
 use cluster::{NodeKey, NodePublicKey};
 use futures::future::join_all;
-use net::joining::{Host, Question, QuestionLimits};
+use net::joining::{Host, Query, QueryLimits};
 use net::{AddressSnapshot, Carrier, HostConfig, PeerConfig, RelaySource, Subprotocol};
 use qbft::PeerIndex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::question::{GUEST, INVITER};
+use super::messages::{GUEST, INVITER};
 use crate::Error;
 
 const SUBPROTOCOL: &str = "guests";
 
 /// A question is the guest's compressed public key, and the answer is one byte.
-const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 33, answer_bytes: 1 };
+const LIMITS: QueryLimits = QueryLimits { query_bytes: 33, answer_bytes: 1 };
 const ADMITTED: &[u8] = &[1];
 
 /// How long a guest stays admitted, how often the inviting node asks, and how long it waits for an answer.
 const ADMITTED_FOR: Duration = Duration::from_secs(30);
-const BETWEEN_QUESTIONS: Duration = Duration::from_secs(5);
+const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How soon a peer may name another guest. A former guest keeps its place for a moment, and places are few.
@@ -78,23 +78,23 @@ impl Rendezvous {
         carrier: &Carrier,
         key: &NodeKey,
         operators: Vec<(PeerIndex, NodePublicKey)>,
-    ) -> Result<(Rendezvous, mpsc::Receiver<Question>), Error> {
-        let (host, questions) =
+    ) -> Result<(Rendezvous, mpsc::Receiver<Query>), Error> {
+        let (host, queries) =
             Host::start_with(in_subprotocol(carrier, key, SUBPROTOCOL.to_owned(), operators.clone()), LIMITS)
                 .await?;
-        Ok((Rendezvous { host, carrier: carrier.clone(), key: key.clone(), operators }, questions))
+        Ok((Rendezvous { host, carrier: carrier.clone(), key: key.clone(), operators }, queries))
     }
 
     /// Admits one guest for each peer that asks.
-    pub(super) async fn serve(&self, mut questions: mpsc::Receiver<Question>) -> Infallible {
+    pub(super) async fn serve(&self, mut queries: mpsc::Receiver<Query>) -> Infallible {
         let mut guests = BTreeMap::<PeerIndex, Guest>::new();
         loop {
-            let question = timeout(BETWEEN_QUESTIONS, questions.recv()).await;
+            let query = timeout(QUERY_INTERVAL, queries.recv()).await;
             guests.retain(|_, guest| guest.asked.elapsed() < ADMITTED_FOR);
-            match question {
-                Ok(Some(question)) => {
-                    let is_admitted = self.admit(&question, &mut guests).await.is_some();
-                    question.answer(vec![is_admitted.into()]);
+            match query {
+                Ok(Some(query)) => {
+                    let is_admitted = self.admit(&query, &mut guests).await.is_some();
+                    query.answer(vec![is_admitted.into()]);
                 }
                 // The node's network has stopped.
                 Ok(None) => std::future::pending().await,
@@ -103,26 +103,26 @@ impl Rendezvous {
         }
     }
 
-    async fn admit(&self, question: &Question, guests: &mut BTreeMap<PeerIndex, Guest>) -> Option<()> {
-        let key = NodePublicKey::from_bytes(question.bytes[..].try_into().ok()?).ok()?;
+    async fn admit(&self, query: &Query, guests: &mut BTreeMap<PeerIndex, Guest>) -> Option<()> {
+        let key = NodePublicKey::from_bytes(query.bytes[..].try_into().ok()?).ok()?;
         let now = Instant::now();
-        match guests.get_mut(&question.from) {
+        match guests.get_mut(&query.from) {
             Some(guest) if guest.key == key => {
                 guest.asked = now;
                 return Some(());
             }
             Some(guest) if guest.since.elapsed() < BETWEEN_GUESTS => return None,
-            _ => drop(guests.remove(&question.from)),
+            _ => drop(guests.remove(&query.from)),
         }
         // Nothing reads the guest's questions, so it can only be relayed.
         let subprotocol = in_subprotocol(
             &self.carrier,
             &self.key,
-            format!("guest/{}", question.from),
+            format!("guest/{}", query.from),
             [(INVITER, self.key.public_key()), (GUEST, key)],
         );
         let (_subprotocol, _) = Host::start_with(subprotocol, LIMITS).await.ok()?;
-        guests.insert(question.from, Guest { key, _subprotocol, since: now, asked: now });
+        guests.insert(query.from, Guest { key, _subprotocol, since: now, asked: now });
         Some(())
     }
 
@@ -158,7 +158,7 @@ impl Rendezvous {
             let named =
                 self.operators.iter().filter(|(_, key)| relays.iter().any(|relay| relay.is_node(key)));
             join_all(named.map(|(peer, _)| self.ask(*peer, guest))).await;
-            sleep(BETWEEN_QUESTIONS).await;
+            sleep(QUERY_INTERVAL).await;
         }
     }
 

@@ -24,7 +24,7 @@ enum Seen {
     /// In the requests to the beacon node whose paths begin with `path`. A request counts only if its body contains `text`.
     Request { path: &'static str, text: &'static str },
     /// In the questions that a peer gets in this subprotocol.
-    Question(Subprotocol),
+    Query(Subprotocol),
     /// In the brake's file. Its job stands for all jobs of the node's lifecycle, which `changes::lifecycle::jobs` repeats alike.
     BrakeFile,
 }
@@ -53,8 +53,8 @@ const ACTIONS: &[(&str, Seen)] = &[
     ),
     ("the exit publishing task", request("/eth/v1/beacon/pool/voluntary_exits", "\"signature\"")),
     ("the fork schedule task", request("/eth/v1/beacon/states/head/finality_checkpoints", "")),
-    ("the recovery task", Seen::Question(Subprotocol::Proofs)),
-    ("the suggested changes task", Seen::Question(Subprotocol::Changes)),
+    ("the recovery task", Seen::Query(Subprotocol::Proofs)),
+    ("the suggested changes task", Seen::Query(Subprotocol::Changes)),
     ("the node lifecycle task", Seen::BrakeFile),
 ];
 
@@ -119,8 +119,8 @@ async fn each_recurring_action_is_tried_a_second_time_and_again_after_a_failure(
                 beacon_node.count_requests(path, text, attempts.clone());
                 format!("{task}, {path}")
             }
-            Seen::Question(subprotocol) => {
-                peer.count_questions(subprotocol, attempts.clone()).await;
+            Seen::Query(subprotocol) => {
+                peer.count_queries(subprotocol, attempts.clone()).await;
                 format!("{task}, {subprotocol:?}")
             }
             Seen::BrakeFile => {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cluster::{NewCluster, NodeKey};
 use eth::{Root, Spec};
 use fixtures::attempts::{Attempts, Outcome};
-use net::joining::{self, QuestionLimits};
+use net::joining::{self, QueryLimits};
 use net::peers::PeerAddress;
 use prometheus_client::registry::Registry;
 use qbft::PeerIndex;
@@ -58,7 +58,7 @@ impl Peer {
         PeerAddress { peer: ME.0, address: self.host.listening()[0].to_string() }
     }
 
-    pub(super) async fn count_questions(&self, subprotocol: Subprotocol, attempts: Attempts) {
+    pub(super) async fn count_queries(&self, subprotocol: Subprotocol, attempts: Attempts) {
         let name = match subprotocol {
             Subprotocol::Proofs => "line/1",
             Subprotocol::Changes => "changes/1",
@@ -74,19 +74,19 @@ impl Peer {
             refused: None,
             subprotocol: Some(net::Subprotocol { name: name.to_owned(), carrier: Some(self.host.carrier()) }),
         };
-        let limits = QuestionLimits { question_bytes: 1 << 20, answer_bytes: 1 << 20 };
-        let (host, mut questions) = joining::Host::start_with(config, limits).await.expect("the lane opens");
+        let limits = QueryLimits { query_bytes: 1 << 20, answer_bytes: 1 << 20 };
+        let (host, mut queries) = joining::Host::start_with(config, limits).await.expect("the lane opens");
         let key = self.key.clone();
         let lock_hash = self.lock_hash;
         tokio::spawn(async move {
             let _open_subprotocol = host;
             let mut answers = 0;
-            while let Some(question) = questions.recv().await {
+            while let Some(query) = queries.recv().await {
                 if attempts.count() == Outcome::Failure {
                     continue;
                 }
                 answers += 1;
-                question.answer(match subprotocol {
+                query.answer(match subprotocol {
                     Subprotocol::Proofs => br#"{"reports":[]}"#.to_vec(),
                     Subprotocol::Changes => response_with_update(lock_hash, &key, answers),
                 });

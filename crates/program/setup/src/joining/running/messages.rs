@@ -1,7 +1,7 @@
 //! What a newcomer asks the node that has invited it, and the answers.
 
 use cluster::NodePublicKey;
-use net::joining::QuestionLimits;
+use net::joining::QueryLimits;
 use qbft::PeerIndex;
 use reconfiguration::SignedMessage;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ pub(super) const GUEST: PeerIndex = PeerIndex(1);
 /// The bytes of a document in one answer. With the rate of questions, this bounds what a guest takes of a node's uplink.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
-pub(super) const LIMITS: QuestionLimits = QuestionLimits { question_bytes: 16 << 10, answer_bytes: 1 << 20 };
+pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 16 << 10, answer_bytes: 1 << 20 };
 
 /// The subprotocol of the invitation with this key.
 pub(super) fn subprotocol_name(guest: &NodePublicKey) -> String {
