@@ -62,8 +62,8 @@ fn tools() -> Result<PathBuf, String> {
     if let Some(named) = std::env::var_os("LLVM_TOOLS") {
         return Ok(named.into());
     }
-    let asked = Command::new("rustc").args(["--print", "target-libdir"]).output();
-    let libraries = asked.map_err(|error| format!("rustc: {error}"))?.stdout;
+    let requested = Command::new("rustc").args(["--print", "target-libdir"]).output();
+    let libraries = requested.map_err(|error| format!("rustc: {error}"))?.stdout;
     let tools = Path::new(String::from_utf8_lossy(&libraries).trim()).with_file_name("bin");
     match tools.join("llvm-cov").with_extension(std::env::consts::EXE_EXTENSION).exists() {
         true => Ok(tools),

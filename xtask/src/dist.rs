@@ -31,22 +31,22 @@ const TARGETS: [(&str, &str); 2] =
 
 /// The options of the command.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Asked {
+struct Options {
     target: Option<String>,
     program: Option<PathBuf>,
 }
 
-impl Asked {
-    fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Asked> {
-        let mut asked = Asked::default();
+impl Options {
+    fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
+        let mut options = Options::default();
         while let Some(argument) = arguments.next() {
             match (argument.as_str(), arguments.next()?) {
-                ("--target", target) => asked.target = Some(target),
-                ("--program", file) => asked.program = Some(file.into()),
+                ("--target", target) => options.target = Some(target),
+                ("--program", file) => options.program = Some(file.into()),
                 _ => return None,
             }
         }
-        Some(asked)
+        Some(options)
     }
 }
 
@@ -65,11 +65,11 @@ struct Release {
 
 /// Makes all packages and names them.
 pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitCode {
-    let Some(asked) = Asked::parse(arguments) else {
+    let Some(options) = Options::parse(arguments) else {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    match pack(root, &asked) {
+    match pack(root, &options) {
         Ok(files) => {
             for file in files {
                 let size = fs::metadata(&file).map_or(0, |file| file.len());
@@ -84,9 +84,9 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
     }
 }
 
-fn pack(root: &Path, asked: &Asked) -> Result<Vec<PathBuf>, String> {
-    let release = Release::new(root, asked.target.clone(), root.join(DIRECTORY))?;
-    let program = match &asked.program {
+fn pack(root: &Path, options: &Options) -> Result<Vec<PathBuf>, String> {
+    let release = Release::new(root, options.target.clone(), root.join(DIRECTORY))?;
+    let program = match &options.program {
         Some(program) => program.clone(),
         None => program::build(&release)?,
     };
@@ -203,10 +203,13 @@ mod tests {
 
     #[test]
     fn options_have_values() {
-        let parse = |arguments: &[&str]| Asked::parse(arguments.iter().map(ToString::to_string));
-        assert_eq!(parse(&[]), Some(Asked::default()));
+        let parse = |arguments: &[&str]| Options::parse(arguments.iter().map(ToString::to_string));
+        assert_eq!(parse(&[]), Some(Options::default()));
         let target = Some("aarch64-unknown-linux-gnu".to_owned());
-        assert_eq!(parse(&["--target", "aarch64-unknown-linux-gnu"]), Some(Asked { target, program: None }));
+        assert_eq!(
+            parse(&["--target", "aarch64-unknown-linux-gnu"]),
+            Some(Options { target, program: None })
+        );
         for wrong in [&["--target"][..], &["--help"], &["--help", "me"]] {
             assert_eq!(parse(wrong), None, "{wrong:?}");
         }

@@ -34,7 +34,7 @@ const SKIPPED: u8 = 77;
 
 /// The options of the command.
 #[derive(Debug, PartialEq, Eq)]
-struct Asked {
+struct Options {
     crates: Vec<String>,
     /// Part K of N, from 1: every Nth mutant.
     part: Option<(u32, u32)>,
@@ -44,7 +44,7 @@ struct Asked {
 
 /// Runs the mutants and compares the survivors with the accepted ones.
 pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitCode {
-    let Some(asked) = Asked::parse(arguments) else {
+    let Some(options) = Options::parse(arguments) else {
         eprintln!("{USAGE}\nthe crates are {}", CRATES.join(", "));
         return ExitCode::from(2);
     };
@@ -54,11 +54,11 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
         eprintln!("cargo-mutants is missing: cargo install --locked cargo-mutants");
         return ExitCode::from(SKIPPED);
     }
-    let Some(existing) = asked.list(root) else { return ExitCode::FAILURE };
-    let accepted = accepted(&read(&root.join(ACCEPTED)), &asked.crates);
+    let Some(existing) = options.list(root) else { return ExitCode::FAILURE };
+    let accepted = accepted(&read(&root.join(ACCEPTED)), &options.crates);
     let gone = gone(&accepted, &existing);
-    let Some(outcome) = asked.test(root, began) else { return ExitCode::FAILURE };
-    let summaries = asked.crates.iter().filter_map(|name| outcome.summary(name, &accepted));
+    let Some(outcome) = options.test(root, began) else { return ExitCode::FAILURE };
+    let summaries = options.crates.iter().filter_map(|name| outcome.summary(name, &accepted));
     let summaries = summaries.collect::<Vec<_>>().join("\n");
     println!("{}", if summaries.is_empty() { "no mutant was tested" } else { &summaries });
     let unexpected = unexpected(&outcome.missed, &accepted);
@@ -68,12 +68,12 @@ pub(crate) fn run(root: &Path, arguments: impl Iterator<Item = String>) -> ExitC
     }
     // Who tests a part is told of outdated lines, but only what its mutants show makes it fail.
     let is_sound =
-        !summaries.is_empty() && unexpected.is_empty() && (gone.is_empty() || asked.part.is_some());
+        !summaries.is_empty() && unexpected.is_empty() && (gone.is_empty() || options.part.is_some());
     if is_sound { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-impl Asked {
-    fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Asked> {
+impl Options {
+    fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Options> {
         let (mut crates, mut part, mut seconds) = (Vec::new(), None, None);
         while let Some(argument) = arguments.next() {
             match (argument.as_str(), arguments.next()?) {
@@ -92,7 +92,7 @@ impl Asked {
         if crates.is_empty() {
             crates = CRATES.map(str::to_owned).into();
         }
-        Some(Asked { crates, part, seconds })
+        Some(Options { crates, part, seconds })
     }
 
     /// The `cargo mutants` command with its time limit.
@@ -266,17 +266,17 @@ mod tests {
 
     const ONE: &str = "crates/basics/qbft/src/quorum.rs: replace + with - in quorum";
 
-    fn parse(arguments: &[&str]) -> Option<Asked> {
-        Asked::parse(arguments.iter().map(|argument| (*argument).to_owned()))
+    fn parse(arguments: &[&str]) -> Option<Options> {
+        Options::parse(arguments.iter().map(|argument| (*argument).to_owned()))
     }
 
     #[test]
     fn a_crate_and_a_part_may_be_chosen() {
         assert_eq!(
             parse(&[]),
-            Some(Asked { crates: CRATES.map(str::to_owned).into(), part: None, seconds: None })
+            Some(Options { crates: CRATES.map(str::to_owned).into(), part: None, seconds: None })
         );
-        let chosen = Asked { crates: vec!["bls".to_owned()], part: Some((3, 3)), seconds: Some(300) };
+        let chosen = Options { crates: vec!["bls".to_owned()], part: Some((3, 3)), seconds: Some(300) };
         assert_eq!(parse(&["--part", "3/3", "--crate", "bls", "--minutes", "5"]), Some(chosen));
         assert_eq!(parse(&["--seconds", "300"]), parse(&["--minutes", "5"]));
         for wrong in [

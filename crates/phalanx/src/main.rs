@@ -147,10 +147,10 @@ fn run(settings: &mut Settings) -> anyhow::Result<ExitCode> {
         };
         settings.path("log-output-path").inspect(|path| logging::name_file(path, format));
     }
-    let asks_version = |error: &anyhow::Error| {
+    let requests_version = |error: &anyhow::Error| {
         error.downcast_ref().map(clap::Error::kind) == Some(ErrorKind::DisplayVersion)
     };
-    if resolved.as_ref().is_err_and(asks_version) {
+    if resolved.as_ref().is_err_and(requests_version) {
         return command::version::run();
     }
     let arguments = resolved?;

@@ -53,7 +53,7 @@ pub(crate) fn for_keystores(directory: &Path, file: Option<&Path>) -> anyhow::Re
         crate::terminal::one_line(&directory.display().to_string())
     );
     for _ in 0..ATTEMPTS {
-        let typed = terminal.ask(&prompt)?;
+        let typed = terminal.prompt(&prompt)?;
         if read(Some(&typed)).is_some_and(|found| found.accepts_passphrase()) {
             return Ok(Some(keep(typed)));
         }
@@ -76,10 +76,10 @@ pub(crate) fn for_further_keystores(
     for_keystores(directory, file)
 }
 
-/// The passphrase to write keystores with; `None` if each is to get a password file. `asks` has the operator choose one.
-pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Result<Option<Passphrase>> {
+/// The passphrase to write keystores with; `None` if each is to get a password file. `requests` has the operator choose one.
+pub(crate) fn for_new_keystores(file: Option<&Path>, requests: bool) -> anyhow::Result<Option<Passphrase>> {
     if let Some(source) = source(file)
-        && asks
+        && requests
     {
         bail!(
             Explanation::new(format!(
@@ -89,7 +89,7 @@ pub(crate) fn for_new_keystores(file: Option<&Path>, asks: bool) -> anyhow::Resu
             .help("Use only one of the two")
         );
     }
-    let passphrase = if asks {
+    let passphrase = if requests {
         Some(keep(choose("--validator-keys-password-file")?))
     } else {
         at_hand(file)?.map(accept_new).transpose()?
@@ -114,7 +114,7 @@ pub(crate) fn at_hand(file: Option<&Path>) -> anyhow::Result<Option<Passphrase>>
 }
 
 /// Whether a person can be asked.
-pub(crate) fn can_ask() -> bool {
+pub(crate) fn can_prompt() -> bool {
     Terminal::open().is_some()
 }
 
@@ -127,10 +127,10 @@ pub(crate) fn choose(flag: &str) -> anyhow::Result<Passphrase> {
 pub(crate) fn choose_for(what: &str, flag: &str) -> anyhow::Result<Passphrase> {
     let terminal = Terminal::require(flag)?;
     for _ in 0..ATTEMPTS {
-        let typed = terminal.ask(&format!("New passphrase for {what}: "))?;
+        let typed = terminal.prompt(&format!("New passphrase for {what}: "))?;
         if typed.length() == 0 {
             eprintln!("The passphrase cannot be empty.");
-        } else if typed.is_same(&terminal.ask("Repeat the passphrase: ")?) {
+        } else if typed.is_same(&terminal.prompt("Repeat the passphrase: ")?) {
             return accept_new(typed);
         } else {
             eprintln!("The passphrases do not match.");
@@ -140,14 +140,14 @@ pub(crate) fn choose_for(what: &str, flag: &str) -> anyhow::Result<Passphrase> {
 }
 
 /// Asks for a passphrase until `open` takes one. `None` if it takes none of a few.
-pub(crate) fn ask_until<T>(
+pub(crate) fn prompt_until<T>(
     what: &str,
     flag: &str,
     open: impl Fn(&Passphrase) -> Option<T>,
 ) -> anyhow::Result<Option<T>> {
     let terminal = Terminal::require(flag)?;
     for _ in 0..ATTEMPTS {
-        if let Some(opened) = open(&terminal.ask(&format!("Passphrase for {what}: "))?) {
+        if let Some(opened) = open(&terminal.prompt(&format!("Passphrase for {what}: "))?) {
             return Ok(Some(opened));
         }
         eprintln!("Wrong passphrase.");
@@ -248,7 +248,7 @@ impl Terminal {
     }
 
     /// Reads a line without showing it.
-    fn ask(&self, prompt: &str) -> anyhow::Result<Passphrase> {
+    fn prompt(&self, prompt: &str) -> anyhow::Result<Passphrase> {
         let mut bytes = Zeroizing::new(vec![0; MAX_BYTES]);
         let length = self.read_unseen(prompt, &mut bytes).context("cannot prompt for the passphrase")?;
         let line = bytes[..length].strip_suffix(b"\n").context("cancelled: no passphrase entered")?;

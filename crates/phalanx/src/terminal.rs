@@ -34,7 +34,7 @@ pub(crate) async fn waiting_for<T>(whom: &str, work: impl Future<Output = T>) ->
 }
 
 /// [`waiting_for`] the beacon nodes.
-pub(crate) async fn asking_chain<T>(work: impl Future<Output = T>) -> T {
+pub(crate) async fn waiting_for_chain<T>(work: impl Future<Output = T>) -> T {
     waiting_for("the beacon nodes to respond; `phalanx check` shows which one is slow", work).await
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     let mut question = format!("{question} Type \"{word}\" to continue: ");
     drop_typed(io::stdin()).context("cannot use the terminal")?;
     loop {
-        match ask(io::stdin(), &question).context("cannot read your answer")?.as_deref() {
+        match prompt(io::stdin(), &question).context("cannot read your answer")?.as_deref() {
             Some(answer) if answer == word => return Ok(()),
             None | Some("" | "n" | "no") => bail!(Declined),
             Some(_) => question = format!("Type \"{word}\" to continue, or \"no\": "),
@@ -111,7 +111,7 @@ pub(crate) fn is_attended(keyboard: impl AsFd) -> bool {
 }
 
 /// The answer in lower case, or `None` at the end of the input.
-pub(crate) fn ask(keyboard: impl Read, question: &str) -> io::Result<Option<String>> {
+pub(crate) fn prompt(keyboard: impl Read, question: &str) -> io::Result<Option<String>> {
     eprint!("{question}");
     let mut answer = String::new();
     let length = BufReader::new(keyboard).read_line(&mut answer)?;

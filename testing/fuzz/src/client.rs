@@ -58,12 +58,12 @@ pub(crate) fn answer(bytes: &[u8]) {
     ];
     let body = Bytes::copy_from_slice(choices.0);
     fuzzing::answer_everything_with(Canned { headers, body, is_known: query != 0 });
-    block_on(ask(query));
+    block_on(send_request(query));
 }
 
 const QUERIES: u8 = 17;
 
-async fn ask(query: u8) {
+async fn send_request(query: u8) {
     // A client that has read the genesis from these bytes cannot be used again.
     let client = if query == 0 { client() } else { CLIENT.with(|client| (**client).clone()) };
     let (preset, root, one) = (Preset::Minimal, Root([1; 32]), ValidatorIndex(1));

@@ -135,7 +135,7 @@ fn send_watermarks(world: &mut World, choices: &mut Choices<'_>) {
     let (began, at) = (time(), time());
     let instance = InstanceId { began, nonce: [choices.byte(); 16] };
     if choices.byte() < 128 {
-        let query = WatermarkQuery { instance, echo: Some(at), asks: true };
+        let query = WatermarkQuery { instance, echo: Some(at), wants_watermarks: true };
         let query = phalanx::decode_watermark_query(&phalanx::encode_watermark_query(&query))
             .expect("an encoded query decodes");
         return world.inject(to, Input::WatermarkQuery { from, id: WatermarkQueryId(0), query });

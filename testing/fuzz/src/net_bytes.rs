@@ -186,7 +186,7 @@ pub(crate) fn watermarks(bytes: &[u8]) {
 
 pub(crate) fn watermark_seeds() -> Vec<Vec<u8>> {
     let instance = InstanceId { began: Time(-1), nonce: [7; 16] };
-    let query = WatermarkQuery { instance, echo: Some(Time(300)), asks: true };
+    let query = WatermarkQuery { instance, echo: Some(Time(300)), wants_watermarks: true };
     let vote = AttestationEpochs { source: Epoch(0), target: Epoch(300) };
     let seen = Watermarks::from([
         (group_key(1), Watermark { vote: Some(vote), block: None }),
@@ -199,12 +199,12 @@ pub(crate) fn watermark_seeds() -> Vec<Vec<u8>> {
         linked_since: Some(Time(2)),
         duplicate: Some(instance),
     };
-    let unasked =
+    let unqueried =
         WatermarkReply { at: Time(5), seen: None, since: None, linked_since: None, duplicate: None };
     vec![
         phalanx::encode_watermark_query(&query),
         phalanx::encode_watermark_reply(&answered),
-        phalanx::encode_watermark_reply(&unasked),
+        phalanx::encode_watermark_reply(&unqueried),
     ]
 }
 

@@ -22,7 +22,7 @@ use self::agreement::Agreement;
 use self::combination::{Combination, items};
 use self::lifetimes::Lifetimes;
 use self::slashing::{Released, Signature};
-use crate::world::client::{Asked, share};
+use crate::world::client::{ClientAction, share};
 use crate::world::cryptography::Cryptography;
 
 pub use self::invariant::{Invariant, Violation};
@@ -135,7 +135,7 @@ impl Checker {
         self.agreement.reported(data);
     }
 
-    pub(crate) fn given(&mut self, node: usize, query: (Asked, Root), answer: Root) {
+    pub(crate) fn given(&mut self, node: usize, query: (ClientAction, Root), answer: Root) {
         if !self.liars.contains(&node) && !self.has_too_many_liars() {
             let verdict = self.agreement.given(query, answer);
             self.note(verdict);

@@ -132,7 +132,7 @@ fn of_input(input: &Input) -> (&'static str, Option<Duty>, u64) {
         Input::FeeRecipients(changed) => ("fee recipients", None, changed.len() as u64),
         Input::PeerClock { peer, .. } => ("peer clock", None, u64::from(peer.0)),
         Input::PeerInfo { peer, .. } => ("peer version", None, u64::from(peer.0)),
-        Input::Ask { request, .. } => ("ask", None, request.0),
+        Input::Query { request, .. } => ("ask", None, request.0),
         Input::Submit { request, .. } => ("submit", None, request.0),
         Input::Consulted { duty, refused, .. } => ("consulted", Some(*duty), refused.len() as u64),
         Input::Permitted { duty, permit } => ("permitted", Some(*duty), u64::from(permit.is_ok())),
@@ -260,7 +260,7 @@ fn shown_input(input: &Input) -> String {
             Ok(permit) => format!(", {} granted", permit.granted().len()),
             Err(rejection) => format!(", nothing: {rejection}"),
         },
-        Input::Ask { query, .. } => format!(" {}", name_of(&format!("{query:?}"))),
+        Input::Query { query, .. } => format!(" {}", name_of(&format!("{query:?}"))),
         Input::Submit { submission, .. } => format!(" {}", name_of(&format!("{submission:?}"))),
         _ => String::new(),
     }

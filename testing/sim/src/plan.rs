@@ -249,7 +249,7 @@ fn extra_faults(base: u64, settings: &mut Settings, faults_end: u64, first: usiz
     if random.one_in(2) {
         return Vec::new();
     }
-    settings.asks_who_aggregates = random.one_in(3);
+    settings.queries_aggregators = random.one_in(3);
     let planned = (first..first + random.below(8)).map(|number| {
         let at = Time(0).plus_ms(random.between(0, faults_end as i64 * 12_000 - 1));
         let fault = EXTRA_KINDS[random.below(EXTRA_KINDS.len())](&mut random);

@@ -58,7 +58,7 @@ use self::aggregator::Memory;
 use self::beacon::Beacon;
 use self::blocks::Blocks;
 use self::chain::Chain;
-use self::client::{Asked, Client};
+use self::client::{Client, ClientAction};
 use self::clock::Clock;
 use self::cryptography::Cryptography;
 use self::fake::{Random, keys};
@@ -124,7 +124,7 @@ pub struct World {
     requests: u64,
     queries: u64,
     /// Which node sent each watermark query.
-    askers: BTreeMap<WatermarkQueryId, usize>,
+    requesters: BTreeMap<WatermarkQueryId, usize>,
     /// The watermarks that each node knew as the last slots began, kept while a duplicate runs.
     earlier_watermarks: VecDeque<Vec<PeerWatermarks>>,
     /// The changes of the fee recipient that the operators have made.
@@ -182,11 +182,11 @@ pub struct Node {
     /// Its notices.
     pub events: Vec<(Time, EngineEvent)>,
     /// The requests that it refused.
-    pub rejections: Vec<(Time, Asked, Reason)>,
+    pub rejections: Vec<(Time, ClientAction, Reason)>,
     /// Its answers to submissions, by item.
-    pub received: Vec<(Asked, Vec<Result<(), Reason>>)>,
+    pub received: Vec<(ClientAction, Vec<Result<(), Reason>>)>,
     /// Its answers about which validators aggregate.
-    pub verdicts: Vec<(Asked, Vec<bool>)>,
+    pub verdicts: Vec<(ClientAction, Vec<bool>)>,
     /// When it sent builder registrations.
     pub registrations: Vec<(Time, Epoch)>,
     /// The aggregators that it subscribed with its beacon node.
@@ -210,7 +210,7 @@ pub struct Node {
     /// What its clock showed at the last step of its engine. It may have jumped since.
     stepped_at: Time,
     ledger: Option<Ledger<MemoryStore>>,
-    asked: BTreeMap<RequestId, (Time, Asked)>,
+    actions: BTreeMap<RequestId, (Time, ClientAction)>,
     own: VecDeque<ConsensusMessage>,
     /// How often it has crashed.
     restarts: u32,
@@ -245,9 +245,9 @@ enum Event {
         what: Box<Publication>,
     },
     /// The validator client sends a request.
-    Ask { node: usize, what: Asked },
+    Query { node: usize, what: ClientAction },
     /// The validator client submits signatures.
-    Submit { node: usize, what: Asked, submission: Box<duty::Submission> },
+    Submit { node: usize, what: ClientAction, submission: Box<duty::Submission> },
 }
 
 impl World {
@@ -296,7 +296,7 @@ impl World {
             outputs: Vec::new(),
             requests: 0,
             queries: 0,
-            askers: BTreeMap::new(),
+            requesters: BTreeMap::new(),
             spec,
             settings,
         };
@@ -360,7 +360,7 @@ impl World {
         it.wake = None;
         it.stage = Stage::Down;
         it.crashes_after = None;
-        it.asked.clear();
+        it.actions.clear();
         it.own.clear();
         it.suspended_until = Time(i64::MIN);
         self.checks.crashed(node);
@@ -479,8 +479,10 @@ impl World {
                     self.publish(node, duty, assignments, *what);
                 }
             }
-            Event::Ask { node, what } if self.client_asks_to_aggregate(node, what) => self.ask(node, what),
-            Event::Ask { .. } => {}
+            Event::Query { node, what } if self.client_requests_aggregate(node, what) => {
+                self.query(node, what)
+            }
+            Event::Query { .. } => {}
             Event::Submit { node, what, submission } => self.submit(node, what, *submission),
         }
     }
@@ -559,7 +561,7 @@ impl Node {
             suspended_until: Time(i64::MIN),
             stepped_at: Time(0),
             ledger: Some(disk::empty(spec, settings.validators)),
-            asked: BTreeMap::new(),
+            actions: BTreeMap::new(),
             own: VecDeque::new(),
             restarts: 0,
             wake: None,

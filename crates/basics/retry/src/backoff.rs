@@ -4,7 +4,7 @@ use std::ops::Add;
 use std::time::Duration;
 
 /// The longest `Retry-After` that is respected.
-const LONGEST_ASKED: Duration = Duration::from_secs(30);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// Exponential backoff: delays that double with each failure, up to a limit. They are durations, or numbers of slots.
 #[derive(Clone, Copy, Debug)]
@@ -58,10 +58,10 @@ impl Backoff {
     }
 }
 
-/// Lengthens a pause to what the party has `asked` for. If that would leave no further try, half of the time that is left has to do.
-pub fn with_retry_after(delay: Duration, asked: Option<Duration>, left: Duration) -> Duration {
-    let asked = asked.unwrap_or_default().min(LONGEST_ASKED);
-    if asked < left { delay.max(asked) } else { delay.max(left / 2) }
+/// Lengthens a pause to what the party has `requested` for. If that would leave no further try, half of the time that is left has to do.
+pub fn with_retry_after(delay: Duration, requested: Option<Duration>, left: Duration) -> Duration {
+    let requested = requested.unwrap_or_default().min(MAX_RETRY_AFTER);
+    if requested < left { delay.max(requested) } else { delay.max(left / 2) }
 }
 
 #[cfg(test)]
@@ -92,8 +92,9 @@ mod tests {
     #[test]
     fn a_party_gets_the_pause_that_it_asks_for_unless_that_ends_all_tries() {
         let seconds = Duration::from_secs;
-        let delay =
-            |(asked, left)| with_retry_after(seconds(1), Some(seconds(asked)), seconds(left)).as_secs();
+        let delay = |(requested, left)| {
+            with_retry_after(seconds(1), Some(seconds(requested)), seconds(left)).as_secs()
+        };
         assert_eq!([(0, 8), (5, 8), (8, 8), (9, 8), (86_400, 999)].map(delay), [1, 5, 4, 4, 30]);
     }
 }

@@ -218,13 +218,13 @@ impl EndpointState {
         let left = request.until.saturating_sub(now);
 
         let delay = request.policy.backoff.after(request.failures, left);
-        let asked = match request.policy.priority {
+        let requested = match request.policy.priority {
             // The block would be lost by the end of any pause that a party can name.
             Priority::Block => None,
             // A duty loses value long before its answer is useless.
-            Priority::Usual => retry_after.map(|asked| asked.min(left / 2)),
+            Priority::Usual => retry_after.map(|requested| requested.min(left / 2)),
         };
-        request.backoff_until = now + with_retry_after(delay, asked, left);
+        request.backoff_until = now + with_retry_after(delay, requested, left);
         request.failures += 1;
         queue.next_try_at.get_or_insert(now);
     }

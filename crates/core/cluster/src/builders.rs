@@ -172,15 +172,15 @@ impl BuilderList {
     /// An own builder with the data of a listed one changes only that builder's address, for example to the operator's sidecar. The
     /// other own builders follow the listed ones, as far as there is room.
     pub fn with_own(&self, own: &[Builder]) -> Vec<Builder> {
-        let mut asked = self.builders.clone();
+        let mut requested = self.builders.clone();
         for builder in own {
             match self.builders.iter().position(|listed| listed.data == builder.data) {
-                Some(position) => asked[position].url.clone_from(&builder.url),
-                None => asked.push(builder.clone()),
+                Some(position) => requested[position].url.clone_from(&builder.url),
+                None => requested.push(builder.clone()),
             }
         }
-        asked.truncate(BUILDERS_MAX);
-        asked
+        requested.truncate(BUILDERS_MAX);
+        requested
     }
 }
 

@@ -114,7 +114,7 @@ pub struct Advice {
 
 impl Advice {
     /// Whether anything has to be paid.
-    pub fn asks_for_payment(&self) -> bool {
+    pub fn needs_payment(&self) -> bool {
         !self.unpaid.is_empty() || !self.top_ups.is_empty()
     }
 }
@@ -180,7 +180,7 @@ pub fn advise(lock: &Lock, nodes: &[NodeState], observations: &[Observation]) ->
     if !unpaid.is_empty() {
         advice.amounts = lock.definition.activating_deposits().map_err(Blocker::Amounts)?;
     }
-    if advice.asks_for_payment() && !has_enough_nodes(lock, nodes) {
+    if advice.needs_payment() && !has_enough_nodes(lock, nodes) {
         return Err(Blocker::TooFewNodes);
     }
     let mut distinct = advice.amounts.clone();

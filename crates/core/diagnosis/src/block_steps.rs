@@ -57,7 +57,7 @@ impl BlockSteps {
         let name = |peer: PeerIndex| names.get(usize::from(peer.0)).cloned();
         BlockSteps {
             slot: slot.0,
-            requested_ms: steps.builds.values().map(|build| build.asked).min(),
+            requested_ms: steps.builds.values().map(|build| build.requested_at).min(),
             built_ms: steps.fetched,
             decided_ms: steps.decided,
             signed_ms: steps.signed,

@@ -68,7 +68,9 @@ fn details(facts: &Facts) -> Option<Advice> {
             WAITS_AFTER_RESTORE,
             "keep the node running. The check takes one epoch, or three if the cluster is down",
         ),
-        Blocker::RestoredShares(Some(peers)) => Advice::new(WAITS_AFTER_RESTORE, whom_to_ask(facts, peers)),
+        Blocker::RestoredShares(Some(peers)) => {
+            Advice::new(WAITS_AFTER_RESTORE, whom_to_contact(facts, peers))
+        }
         Blocker::RestoredShares(None) => Advice::new(
             WAITS_AFTER_RESTORE,
             "connect this node to every attesting peer: open its P2P port, and send those operators its address for --p2p-peers",
@@ -161,7 +163,7 @@ fn unsigned(by_signer: &BTreeMap<String, Vec<GroupKey>>) -> Advice {
 }
 
 /// The operator of a restored node has to find out whether the key shares were replaced since the backup.
-fn whom_to_ask(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
+fn whom_to_contact(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
     let with_cause = |(peer, lock): &(PeerIndex, PeerLock)| {
         let name = facts.operator(peer.0.into());
         match lock {
@@ -174,13 +176,13 @@ fn whom_to_ask(facts: &Facts, peers: &[(PeerIndex, PeerLock)]) -> String {
             PeerLock::Unknown => format!("{name}, whose node is offline,"),
         }
     };
-    let ask = if peers.is_empty() {
+    let send = if peers.is_empty() {
         "Find out".to_owned()
     } else {
         format!("Ask {}", listed(peers.iter().map(with_cause)))
     };
     format!(
-        "{ask} whether the cluster has reshared its keys or changed operators since the backup. Run `phalanx slashing resume \
+        "{send} whether the cluster has reshared its keys or changed operators since the backup. Run `phalanx slashing resume \
          --no-new-shares` only if it has not: getting this wrong can get the validators slashed"
     )
 }

@@ -314,8 +314,8 @@ impl Moment<'_> {
         let unjustified =
             checkpoints.map(|seen| seen.target.epoch.0.saturating_sub(seen.source.epoch.0)).min();
         let unfinalized = match self.observed.finality {
-            Some((asked_in, finalized)) if asked_in.0 + 1 >= self.epoch().0 => {
-                asked_in.0.saturating_sub(finalized.0)
+            Some((requested_in, finalized)) if requested_in.0 + 1 >= self.epoch().0 => {
+                requested_in.0.saturating_sub(finalized.0)
             }
             _ => 0,
         };

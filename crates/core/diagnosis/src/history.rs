@@ -128,7 +128,7 @@ pub struct Steps {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Build {
     /// When it was first asked.
-    pub asked: i64,
+    pub requested_at: i64,
     /// When it delivered its first block.
     pub built: Option<i64>,
     /// Whether it was asked too late, or was known to be unhealthy.

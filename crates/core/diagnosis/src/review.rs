@@ -128,7 +128,7 @@ impl Review<'_> {
 
     fn fault_of(&self, slot: Slot, build: &Build) -> Option<BuildFault> {
         let Some(built) = build.built else { return Some(BuildFault::NoBlock) };
-        let took_ms = built - build.asked;
+        let took_ms = built - build.requested_at;
         if build.pays_other_address {
             Some(BuildFault::FeeRecipient)
         } else if took_ms > late_from_ms(slot, self.spec).max(SLOW_BUILD_MS) {
@@ -263,8 +263,8 @@ impl Review<'_> {
             Component::Signer(name) => signers.as_ref().is_none_or(|own| !own.includes(name)),
             Component::ValidatorClient => !*has_validator_api || signs_for_all,
             Component::Peer(name) => !self.identity.peers.contains(name),
-            Component::Builder(name) => !builders.asked.contains(name),
-            Component::Builders(names) => builders.asked != *names,
+            Component::Builder(name) => !builders.configured.contains(name),
+            Component::Builders(names) => builders.configured != *names,
         });
     }
 

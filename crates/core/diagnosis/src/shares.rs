@@ -169,7 +169,7 @@ impl SharesFacts {
                  {RESTORE} with {backup}"
             ),
             Fix::Restore => format!("unless you were removed, {RESTORE} with {backup}. {BE_REPLACED}"),
-            Fix::AskPeers => format!(
+            Fix::ContactOperators => format!(
                 "ask them whether the cluster has changed. If it has, {RESTORE} with {backup}. {BE_REPLACED}. If it has not, ask them \
                  to stop the outdated nodes, then restart this one"
             ),

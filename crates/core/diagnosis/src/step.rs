@@ -72,13 +72,13 @@ pub enum Step {
     /// Call the operators of all failed nodes.
     CallOperators,
     /// Have this operator start and connect its node.
-    AskToStart(String),
+    StartPeer(String),
     /// Have this operator follow its own finding.
-    AskForStatus(String),
+    CheckPeerStatus(String),
     /// The same while the beacon nodes have split.
-    AskForStatusInSplit(String),
+    CheckPeerStatusInSplit(String),
     /// The same for a node that does not sign.
-    AskToSign(String),
+    FixPeerSigning(String),
     /// Stop a second node with the key of this node, or of that operator.
     StopSecondNode(Option<String>),
     /// Give the two-client rule a second client, or remove it.
@@ -178,16 +178,16 @@ impl fmt::Display for Step {
             Step::CallOperators => {
                 "Contact the operators of the failed nodes now. Never start a second copy of a node."
             }
-            Step::AskToStart(operator) => {
+            Step::StartPeer(operator) => {
                 &format!("Ask {operator} to check that their node is running and online.")
             }
-            Step::AskForStatus(operator) => {
+            Step::CheckPeerStatus(operator) => {
                 &format!("Ask {operator} to run `phalanx status` and follow its advice.")
             }
-            Step::AskForStatusInSplit(operator) => {
+            Step::CheckPeerStatusInSplit(operator) => {
                 &format!("Ask {operator} to run `phalanx status`. {SPLIT_ADVICE}")
             }
-            Step::AskToSign(operator) => {
+            Step::FixPeerSigning(operator) => {
                 &format!("Ask {operator} to run `phalanx status` and check their validator client or signer.")
             }
             Step::StopSecondNode(None) => "Stop one of the two nodes.",

@@ -4,7 +4,7 @@
 //! Our own announcement takes four steps:
 //!
 //! 1. The ceremony asks its caller to serialize the announcement (output `Encode`), and gets the bytes back (input `Encoded`).
-//! 2. The ceremony asks each peer to sign (output `AskEndorsement`).
+//! 2. The ceremony asks each peer to sign (output `RequestEndorsement`).
 //! 3. Each peer returns its signature (input `Endorsement`).
 //! 4. The ceremony sends the announcement with all signatures to each peer (output `Announce`).
 //!
@@ -181,7 +181,7 @@ impl Announcements {
 impl OwnAnnouncement {
     /// Returns the request that `endorser` sign this announcement.
     fn endorsement_request(&self, endorser: PeerIndex) -> Output {
-        Output::AskEndorsement { of: endorser, announcement: self.announcement.clone() }
+        Output::RequestEndorsement { of: endorser, announcement: self.announcement.clone() }
     }
 }
 

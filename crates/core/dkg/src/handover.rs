@@ -25,7 +25,7 @@ pub const NOTICE_EPOCHS: u64 = 10;
 pub(crate) struct HandoverAgreement {
     /// Each old operator's report: its last signed epoch, and a hash that ties the report to this ceremony and to that operator.
     signed_up_to: PerOperator<(Epoch, Digest)>,
-    is_asked: bool,
+    is_requested: bool,
     /// The last signed epoch according to our own ledger.
     own_signed_epoch: Option<Epoch>,
     is_promised: bool,
@@ -35,15 +35,15 @@ impl HandoverAgreement {
     /// If this node has old key shares that will expire, asks the ledger for the last epoch in which they signed.
     pub(crate) fn begin(&mut self, plan: &Plan, out: &mut Vec<Output>) {
         if plan.has_handover() && plan.is_dealer(plan.me()) {
-            self.is_asked = true;
-            out.push(Output::AskSignedUpTo);
+            self.is_requested = true;
+            out.push(Output::RequestSignedUpTo);
         }
     }
 
     /// Stores our ledger's answer: the latest epoch in which our old shares may have signed. Does nothing if we have not asked the ledger,
     /// or already have its answer.
     pub(crate) fn set_own_epoch(&mut self, epoch: Epoch) {
-        if self.is_asked && self.own_signed_epoch.is_none() {
+        if self.is_requested && self.own_signed_epoch.is_none() {
             self.own_signed_epoch = Some(epoch);
         }
     }
@@ -144,8 +144,8 @@ impl HandoverAgreement {
 
     /// Asks our ledger again for its last signed epoch, if the earlier request is unanswered. Call this after a restart.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
-        if self.is_asked && self.own_signed_epoch.is_none() {
-            out.push(Output::AskSignedUpTo);
+        if self.is_requested && self.own_signed_epoch.is_none() {
+            out.push(Output::RequestSignedUpTo);
         }
     }
 }

@@ -85,7 +85,7 @@ pub enum Input {
         /// The reason that the peer gave.
         why: String,
     },
-    /// The response to [`Output::AskSignedUpTo`](crate::Output::AskSignedUpTo). The value is the higher of two epochs: the current epoch,
+    /// The response to [`Output::RequestSignedUpTo`](crate::Output::RequestSignedUpTo). The value is the higher of two epochs: the current epoch,
     /// and the latest epoch in the old shares' ledger.
     SignedUpTo(Epoch),
     /// The ledger has durably stored the last epoch in which the old key shares may sign. This input answers

@@ -24,7 +24,7 @@ pub enum Output {
     /// Encode this node's announcement and return it as [`Input::Encoded`](crate::Input::Encoded).
     Encode(Announcement),
     /// Request a peer's endorsement of this node's announcement.
-    AskEndorsement {
+    RequestEndorsement {
         /// The peer that is asked to endorse.
         of: PeerIndex,
         /// The announcement.
@@ -67,7 +67,7 @@ pub enum Output {
         set: Arc<SignatureSet>,
     },
     /// Ask the ledger for the last epoch in which the old key shares signed. Respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
-    AskSignedUpTo,
+    RequestSignedUpTo,
     /// Store this epoch in the ledger as the last epoch in which the old key shares may sign. Respond with
     /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
     /// [`Input::HandoverTooLate`](crate::Input::HandoverTooLate) if the shares have already signed after this epoch.

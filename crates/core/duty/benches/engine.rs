@@ -147,7 +147,7 @@ impl Cluster {
             self.queue.push_back((node, sim::world::head_event(head)));
             let query = ClientQuery::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
             let request = self.request();
-            self.queue.push_back((node, Input::Ask { request, query }));
+            self.queue.push_back((node, Input::Query { request, query }));
         }
         self.settle();
         assert_eq!(self.done, usize::from(NODES), "all four came to the end");

@@ -109,7 +109,7 @@ pub(crate) struct OwnView {
     /// The requests to several beacon nodes.
     pub(crate) fan_out: FanOut,
     /// When to repeat the request.
-    pub(crate) ask_at: Option<Time>,
+    pub(crate) retry_at: Option<Time>,
     /// How many requests have failed since the beacon node last had news.
     failures: u32,
     /// Whether one of them has failed when no client waited any more.
@@ -324,25 +324,25 @@ impl Agreement {
     }
 
     /// Plans to repeat the request to the beacon node, unless that is planned already or a request is running.
-    pub(crate) fn ask_again(&mut self, now: Time) {
+    pub(crate) fn schedule_retry(&mut self, now: Time) {
         let own = &mut self.own;
-        if self.decided.is_none() && own.ask_at.is_none() && !own.fetching {
+        if self.decided.is_none() && own.retry_at.is_none() && !own.fetching {
             let left = crate::window::time_between(now, self.answer_by);
             let delay_ms = if own.is_late {
                 LATE_RETRY_DELAY_MS
             } else {
                 BACKOFF.after(own.failures, left).as_millis() as i64
             };
-            own.ask_at = Some(now.plus_ms(delay_ms));
+            own.retry_at = Some(now.plus_ms(delay_ms));
             own.failures = own.failures.saturating_add(1);
             own.is_late = left.is_zero();
         }
     }
 
     /// Moves the planned request to now, because the beacon node has news.
-    pub(crate) fn ask_now(&mut self, now: Time) {
-        if self.own.ask_at.is_some() {
-            self.own.ask_at = Some(now);
+    pub(crate) fn retry_now(&mut self, now: Time) {
+        if self.own.retry_at.is_some() {
+            self.own.retry_at = Some(now);
         }
         self.own.failures = 0;
         self.own.is_late = false;
@@ -372,36 +372,36 @@ mod tests {
     fn a_question_is_planned_once_and_only_while_its_answer_is_of_use() {
         let (mut agreement, _) = agreement();
         agreement.own.fetching = true;
-        agreement.ask_again(Time(0));
-        assert_eq!(agreement.own.ask_at, None, "the answer is on its way");
+        agreement.schedule_retry(Time(0));
+        assert_eq!(agreement.own.retry_at, None, "the answer is on its way");
         agreement.own.fetching = false;
-        agreement.ask_again(Time(0));
+        agreement.schedule_retry(Time(0));
         let planned = Some(Time(0).plus_ms(250));
-        agreement.ask_again(Time(7));
-        assert_eq!(agreement.own.ask_at, planned);
-        agreement.ask_now(Time(9));
-        assert_eq!(agreement.own.ask_at, Some(Time(9)));
+        agreement.schedule_retry(Time(7));
+        assert_eq!(agreement.own.retry_at, planned);
+        agreement.retry_now(Time(9));
+        assert_eq!(agreement.own.retry_at, Some(Time(9)));
         agreement.decide(Hash([1; 32]));
-        agreement.ask_again(Time(10));
-        agreement.ask_now(Time(10));
-        assert_eq!(agreement.own.ask_at, None, "it is decided");
+        agreement.schedule_retry(Time(10));
+        agreement.retry_now(Time(10));
+        assert_eq!(agreement.own.retry_at, None, "it is decided");
     }
 
     #[test]
     fn pauses_double_up_to_a_second_shrink_near_the_end_and_are_long_once_no_client_waits() {
         let (mut agreement, answer_by) = agreement();
         let mut delay = |now: Time| {
-            agreement.ask_again(now);
-            agreement.own.ask_at.take().map(|at| (at.0 - now.0) / 1_000_000)
+            agreement.schedule_retry(now);
+            agreement.own.retry_at.take().map(|at| (at.0 - now.0) / 1_000_000)
         };
         let last = Time(answer_by.0 - 1);
         assert_eq!([answer_by.plus_ms(-3_000); 4].map(&mut delay), [250, 500, 1_000, 1_000].map(Some));
         assert_eq!([answer_by.plus_ms(-1_500), last].map(&mut delay), [500, 250].map(Some));
         assert_eq!([answer_by; 2].map(&mut delay), [250, 8_000].map(Some));
-        agreement.ask_again(last);
-        agreement.ask_now(last);
-        agreement.own.ask_at = None;
-        agreement.ask_again(last);
-        assert_eq!(agreement.own.ask_at, Some(last.plus_ms(250)), "after news the first pause comes first");
+        agreement.schedule_retry(last);
+        agreement.retry_now(last);
+        agreement.own.retry_at = None;
+        agreement.schedule_retry(last);
+        assert_eq!(agreement.own.retry_at, Some(last.plus_ms(250)), "after news the first pause comes first");
     }
 }

@@ -94,7 +94,7 @@ impl Duties {
     }
 
     /// The duties that the validator client waits for.
-    pub(crate) fn asked_for(&self) -> Vec<Duty> {
+    pub(crate) fn awaited(&self) -> Vec<Duty> {
         self.waiting(|state| !state.requests.is_empty())
     }
 
@@ -235,7 +235,7 @@ mod tests {
         assert_eq!(released(duty(0)), [RequestId(0), RequestId(1)]);
         assert_eq!(released(duty(0)), []);
         assert_eq!((duties.requests(), duties.deadline(&window)), (1, Time(3 * SLOT_NS)));
-        assert_eq!(duties.asked_for(), [duty(1)]);
+        assert_eq!(duties.awaited(), [duty(1)]);
     }
 
     #[test]
@@ -269,7 +269,7 @@ mod tests {
             signatures.publish(&assignment);
         }
         for slot in 1..3 {
-            duties.state(duty(slot)).phase = Phase::Decided(PermitStatus::NotAsked);
+            duties.state(duty(slot)).phase = Phase::Decided(PermitStatus::NotRequested);
         }
         duties.sweep(Time(3 * SLOT_NS), &window);
         let kept = [0, 1, 2].map(|slot| duties.state(duty(slot)).signatures.len());

@@ -51,7 +51,7 @@ use crate::presence::Presence;
 use crate::priority::CommonPriorities;
 use crate::rollback::RollbackCheck;
 use crate::schedule::Schedule;
-use crate::selections::Asked;
+use crate::selections::SelectionRequest;
 use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
@@ -183,7 +183,11 @@ enum Job {
     /// Verifying that a peer signs with its share of this node's lock.
     Share { peer: PeerIndex, epoch: eth::Epoch },
     /// Verifying the partial selection proofs in the validator client's request for complete proofs.
-    Selections { request: RequestId, asked: Asked, items: Vec<(Duty, GroupKey, Partial)> },
+    Selections {
+        request: RequestId,
+        selection_request: SelectionRequest,
+        items: Vec<(Duty, GroupKey, Partial)>,
+    },
 }
 
 /// One item of a submission: refused already, or waiting for its signature to be verified.
@@ -311,7 +315,7 @@ impl Engine {
             Input::PeerInfo { peer, reads_plural_contributions } => {
                 self.plural_readers.insert(peer, reads_plural_contributions);
             }
-            Input::Ask { request, query: client_query } => self.serve_request(request, client_query, out),
+            Input::Query { request, query: client_query } => self.serve_request(request, client_query, out),
             Input::Submit { request, submission } => self.handle_submission(request, submission, out),
             Input::Consulted { duty, value, refused } => {
                 self.handle_ledger_verdict(duty, value, &refused, out)

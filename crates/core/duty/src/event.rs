@@ -34,7 +34,7 @@ pub enum EngineEvent {
         missing: qbft::Missing,
     },
     /// This node has asked its peers to skip a round. The round ends early only if a quorum asks.
-    SkipAsked {
+    SkipRequested {
         /// The duty.
         duty: Duty,
         /// The round to leave.

@@ -186,7 +186,7 @@ pub enum Input {
     },
 
     /// The validator client requests something to sign.
-    Ask {
+    Query {
         /// Identifies the request in the response.
         request: RequestId,
         /// What the client requests.

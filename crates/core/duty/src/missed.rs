@@ -164,9 +164,9 @@ fn stopped_at<'a>(
         | Phase::Agreeing => undecided(duty, agreement, progress),
         Phase::DecidedWithoutValue { .. } => Reason::Undecided.into(),
         Phase::Decided(PermitStatus::Refused(reason) | PermitStatus::Withheld(reason)) => (*reason).into(),
-        Phase::Decided(PermitStatus::NotAsked) => decided(duty, assignment, agreement, progress).into(),
+        Phase::Decided(PermitStatus::NotRequested) => decided(duty, assignment, agreement, progress).into(),
         // A permit that was withheld until the last moment has left the ledger no time.
-        Phase::Decided(PermitStatus::Asked) => {
+        Phase::Decided(PermitStatus::Requested) => {
             state.withheld_too_long.unwrap_or(Reason::LedgerUnavailable).into()
         }
         Phase::Decided(PermitStatus::Unavailable { rejection, .. }) => {
@@ -418,9 +418,9 @@ mod tests {
         let decided = |permit| begun(DutyKind::Attester, Phase::Decided(permit), |_| {});
         assert_eq!(missed(&decided(PermitStatus::Refused(Reason::WrongSlot)), SIGNED), Reason::WrongSlot);
         assert_eq!(missed(&decided(PermitStatus::Withheld(Reason::RunTwice)), SIGNED), Reason::RunTwice);
-        assert_eq!(missed(&decided(PermitStatus::Asked), SIGNED), Reason::LedgerUnavailable);
+        assert_eq!(missed(&decided(PermitStatus::Requested), SIGNED), Reason::LedgerUnavailable);
         let closed = Rejection::LedgerClosed;
-        let (duty, state) = decided(PermitStatus::Unavailable { ask_at: None, rejection: closed.clone() });
+        let (duty, state) = decided(PermitStatus::Unavailable { retry_at: None, rejection: closed.clone() });
         let expected = MissCause { reason: Reason::LedgerUnavailable, rejection: Some(&closed) };
         assert_eq!(miss_cause(duty, None, Some(&state), SIGNED), expected);
 
@@ -441,7 +441,7 @@ mod tests {
         for (kind, content, subcommittee) in
             [(DutyKind::Aggregator, aggregates(), 0), (DutyKind::SyncContribution, contributions(), 2)]
         {
-            let (duty, state) = begun(kind, Phase::Decided(PermitStatus::NotAsked), |agreement| {
+            let (duty, state) = begun(kind, Phase::Decided(PermitStatus::NotRequested), |agreement| {
                 agreement.values.hold(value(content));
                 agreement.decide(Hash([1; 32]));
             });

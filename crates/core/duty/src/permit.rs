@@ -17,11 +17,11 @@ const RETRY_MS: i64 = 500;
 #[derive(Debug)]
 pub(crate) enum PermitStatus {
     /// The duty is not slashable, so it needs no permit.
-    NotAsked,
+    NotRequested,
     /// The permit has been requested.
-    Asked,
-    /// The ledger could not write. The request is repeated at `ask_at`, which is `None` if the permit would come too late.
-    Unavailable { ask_at: Option<Time>, rejection: Rejection },
+    Requested,
+    /// The ledger could not write. The request is repeated at `retry_at`, which is `None` if the permit would come too late.
+    Unavailable { retry_at: Option<Time>, rejection: Rejection },
     /// This node may sign nothing slashable at the moment. The permit is requested as soon as that changes.
     Withheld(Reason),
     /// The decision does not fit its duty: more peers are Byzantine than the cluster tolerates, or the operators have configured their
@@ -40,8 +40,8 @@ impl PermitStatus {
         let again = now.plus_ms(RETRY_MS);
         match permit {
             Err(rejection) => {
-                let ask_at = if again < answer_by { Some(again) } else { None };
-                PermitStatus::Unavailable { ask_at, rejection }
+                let retry_at = if again < answer_by { Some(again) } else { None };
+                PermitStatus::Unavailable { retry_at, rejection }
             }
             Ok(permit) => PermitStatus::Granted {
                 roots: permit.granted().iter().map(|item| (item.key, item.signing_root)).collect(),
@@ -61,8 +61,8 @@ impl PermitStatus {
     /// Whether the validator may sign this signing root.
     pub(crate) fn allows(&self, key: &GroupKey, signing_root: Root) -> Result<(), Reason> {
         match self {
-            PermitStatus::NotAsked => Err(Reason::NotTheDecidedValue),
-            PermitStatus::Asked => Err(Reason::Undecided),
+            PermitStatus::NotRequested => Err(Reason::NotTheDecidedValue),
+            PermitStatus::Requested => Err(Reason::Undecided),
             PermitStatus::Unavailable { .. } => Err(Reason::LedgerUnavailable),
             PermitStatus::Withheld(reason) | PermitStatus::Refused(reason) => Err(*reason),
             PermitStatus::Denied(refused) if refused.contains_key(key) => Err(Reason::LedgerRefused),
@@ -201,10 +201,10 @@ mod tests {
         let again = Time(0).plus_ms(RETRY_MS);
         for (answer_by, expected) in [(Time(again.0 + 1), Some(again)), (again, None)] {
             let status = PermitStatus::from_permit(Err(Rejection::LedgerClosed), Time(0), answer_by);
-            let PermitStatus::Unavailable { ask_at, rejection: Rejection::LedgerClosed } = status else {
+            let PermitStatus::Unavailable { retry_at, rejection: Rejection::LedgerClosed } = status else {
                 panic!("{status:?}")
             };
-            assert_eq!(ask_at, expected);
+            assert_eq!(retry_at, expected);
         }
     }
 }

@@ -134,7 +134,7 @@ impl Presence {
 
     /// The peers to ask for a value, in order: those that have delivered votes for it, those whose statuses arrive, and those whose first
     /// status may be on its way. A vote can overtake that status.
-    pub(crate) fn to_ask(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
+    pub(crate) fn peers_to_query(&self, senders: &[PeerIndex], now: Time) -> Vec<PeerIndex> {
         let rank = |(index, peer): (&PeerIndex, &Peer)| {
             let place = senders.iter().position(|sender| sender == index);
             let is_silent = peer.status(now).is_none();
@@ -333,8 +333,8 @@ mod tests {
 
     #[test]
     fn senders_are_asked_first_even_before_their_first_status() {
-        let asked = |senders: &[PeerIndex], ms| with_statuses(1).to_ask(senders, at(ms));
-        assert_eq!(asked(&[PeerIndex(0), PEER], 0), [3, 1, 2].map(PeerIndex));
-        assert_eq!(asked(&[], 2_500), [PeerIndex(1)], "the others are old");
+        let requested = |senders: &[PeerIndex], ms| with_statuses(1).peers_to_query(senders, at(ms));
+        assert_eq!(requested(&[PeerIndex(0), PEER], 0), [3, 1, 2].map(PeerIndex));
+        assert_eq!(requested(&[], 2_500), [PeerIndex(1)], "the others are old");
     }
 }

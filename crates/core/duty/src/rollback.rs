@@ -61,7 +61,7 @@ pub struct WatermarkQuery {
     /// A copy of the timestamp in the recipient's last reply. It proves that the sender of this query was running at that time.
     pub echo: Option<Time>,
     /// Whether the query asks: "What are my highest signatures that you have seen?" The sender uses the answer to check its own ledger.
-    pub asks: bool,
+    pub wants_watermarks: bool,
 }
 
 /// A peer's reply to a watermark query.
@@ -236,7 +236,7 @@ impl RollbackCheck {
 
     /// Returns the reply to a peer's query.
     pub(crate) fn reply(&self, to: PeerIndex, query: &WatermarkQuery, now: Time) -> WatermarkReply {
-        let asks_for_watermarks = query.asks;
+        let wants_watermarks = query.wants_watermarks;
         // The watermarks are the peer's highest signatures that this node has seen.
         let watermarks = || self.seen.get(&to).cloned().unwrap_or_default();
         // `linked_since` is the start of our uninterrupted contact with the peer. If the peer is silent, use `now`.
@@ -245,7 +245,7 @@ impl RollbackCheck {
         let duplicate = self.duplicates.other_process_of(to, &query.instance, now);
         WatermarkReply {
             at: now,
-            seen: if asks_for_watermarks { Some(watermarks()) } else { None },
+            seen: if wants_watermarks { Some(watermarks()) } else { None },
             // The time at which this node began to record its peers' signatures.
             since: Some(self.recording_since),
             linked_since: Some(linked_since),
@@ -256,13 +256,13 @@ impl RollbackCheck {
     /// Returns the periodic query for a peer.
     ///
     /// The query's `echo` field repeats the timestamp of the peer's last reply. The echo proves that this process was running at that time.
-    /// So the peer can detect if two processes of our node run at once. The `asks` field is true until the peer has reported what it saw us
+    /// So the peer can detect if two processes of our node run at once. The `wants_watermarks` field is true until the peer has reported what it saw us
     /// sign.
     pub(crate) fn query(&self, to: PeerIndex) -> WatermarkQuery {
         WatermarkQuery {
             instance: self.instance,
             echo: self.reply_timestamps.get(&to).copied(),
-            asks: self.trust.awaits_claim_of(to),
+            wants_watermarks: self.trust.awaits_claim_of(to),
         }
     }
 

@@ -34,7 +34,7 @@ pub(crate) struct Schedule {
     epochs: BTreeMap<Epoch, Resolved>,
     /// When each epoch's duties were last requested. They are requested once a slot, unless a request has failed or a new head gives a
     /// reason to expect another response.
-    asked: BTreeMap<Epoch, Time>,
+    requested: BTreeMap<Epoch, Time>,
     retries: Retries,
     /// The epoch for whose duties a validator client has lately waited.
     demanded: Option<Epoch>,
@@ -258,7 +258,7 @@ impl Schedule {
         self.outdate_if_moved(epoch, head.previous_dependent_root);
         self.outdate_if_moved(Epoch(epoch.0 + 1), head.current_dependent_root);
         self.outdate_if_proposers_moved(epoch, &head);
-        self.ask_again_for_payload_committee(window, head.slot);
+        self.refetch_payload_committee(window, head.slot);
         self.head = Some(head);
         self.quiet_until = None;
         self.optimistic.retain(|slot, _| *slot < head.slot);
@@ -271,12 +271,12 @@ impl Schedule {
     /// Repeats the request for an unknown payload committee when a later block becomes the head. The state's upgrade to Gloas computes
     /// the first committees, so a beacon node may refuse them until it has imported a block of Gloas. The next slot's request would
     /// come too late for the votes on that block.
-    fn ask_again_for_payload_committee(&mut self, window: &Window, head_slot: Slot) {
+    fn refetch_payload_committee(&mut self, window: &Window, head_slot: Slot) {
         let epoch = window.spec().epoch_of(head_slot);
         let Some(resolved) = self.epochs.get(&epoch) else { return };
         let is_later = self.head.is_none_or(|previous| previous.slot < head_slot);
         if is_later && resolved.unknown.contains(&DutyKind::PayloadAttestation) {
-            self.asked.remove(&epoch);
+            self.requested.remove(&epoch);
         }
     }
 
@@ -307,7 +307,7 @@ impl Schedule {
             resolved.proposer_dependent_root = Root::ZERO;
             resolved.attester_dependent_root = Root::ZERO;
             resolved.is_outdated = true;
-            self.asked.remove(&epoch);
+            self.requested.remove(&epoch);
         }
     }
 
@@ -319,7 +319,7 @@ impl Schedule {
             resolved.superseded_root = Some(resolved.attester_dependent_root);
             resolved.attester_dependent_root = Root::ZERO;
             resolved.is_outdated = true;
-            self.asked.remove(&epoch);
+            self.requested.remove(&epoch);
         } else if is_known {
             // The head shows that the beacon node had the right duties after all.
             resolved.lagging_since = None;
@@ -456,7 +456,7 @@ impl Schedule {
         let epoch = window.spec().epoch_of(window.slot_at(now));
         let oldest = Epoch(epoch.0.saturating_sub(2));
         self.epochs.retain(|epoch, _| *epoch >= oldest);
-        self.asked.retain(|epoch, _| *epoch >= oldest);
+        self.requested.retain(|epoch, _| *epoch >= oldest);
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Selections(BTreeMap<RequestId, Held>);
 
 #[derive(Debug)]
 struct Held {
-    asked: Asked,
+    selection_request: SelectionRequest,
     answer_by: Time,
     /// The proofs that are not complete yet.
     missing: BTreeSet<(Duty, Assignment)>,
@@ -27,7 +27,7 @@ struct Held {
 
 /// The contents of a request.
 #[derive(Clone, Debug)]
-pub(crate) enum Asked {
+pub(crate) enum SelectionRequest {
     Committee(Vec<BeaconCommitteeSelection>),
     Sync(Vec<SyncCommitteeSelection>),
     Aggregators(Vec<AggregatorQuery>),
@@ -35,20 +35,20 @@ pub(crate) enum Asked {
 
 /// One partial proof of a request.
 #[derive(Clone, Debug)]
-pub(crate) struct AskedItem {
+pub(crate) struct RequestItem {
     pub(crate) duty: Duty,
     pub(crate) validator: ValidatorIndex,
     pub(crate) signed: Signed,
     pub(crate) signature: SignatureBytes,
 }
 
-impl Asked {
+impl SelectionRequest {
     /// The partial proofs of the request, in the request's order.
-    pub(crate) fn items(&self) -> Vec<AskedItem> {
+    pub(crate) fn items(&self) -> Vec<RequestItem> {
         match self {
-            Asked::Committee(items) => items.iter().map(committee_item).collect(),
-            Asked::Sync(items) => items.iter().map(sync_item).collect(),
-            Asked::Aggregators(items) => {
+            SelectionRequest::Committee(items) => items.iter().map(committee_item).collect(),
+            SelectionRequest::Sync(items) => items.iter().map(sync_item).collect(),
+            SelectionRequest::Aggregators(items) => {
                 let selection = |query: &AggregatorQuery| {
                     committee_item(&BeaconCommitteeSelection {
                         validator_index: query.validator_index,
@@ -64,16 +64,16 @@ impl Asked {
     /// The kind of duty that the proofs are for; none for a query of which validators aggregate.
     pub(crate) fn purpose(&self) -> Option<DutyKind> {
         match self {
-            Asked::Committee(_) => Some(DutyKind::Aggregator),
-            Asked::Sync(_) => Some(DutyKind::SyncContribution),
-            Asked::Aggregators(_) => None,
+            SelectionRequest::Committee(_) => Some(DutyKind::Aggregator),
+            SelectionRequest::Sync(_) => Some(DutyKind::SyncContribution),
+            SelectionRequest::Aggregators(_) => None,
         }
     }
 }
 
-fn committee_item(selection: &BeaconCommitteeSelection) -> AskedItem {
+fn committee_item(selection: &BeaconCommitteeSelection) -> RequestItem {
     let BeaconCommitteeSelection { validator_index, slot, selection_proof } = *selection;
-    AskedItem {
+    RequestItem {
         duty: Duty::new(slot, DutyKind::PrepareAggregator),
         validator: validator_index,
         signed: Signed::CommitteeSelection { slot, validator: validator_index },
@@ -81,10 +81,10 @@ fn committee_item(selection: &BeaconCommitteeSelection) -> AskedItem {
     }
 }
 
-fn sync_item(selection: &SyncCommitteeSelection) -> AskedItem {
+fn sync_item(selection: &SyncCommitteeSelection) -> RequestItem {
     let SyncCommitteeSelection { validator_index, slot, subcommittee_index, selection_proof } = *selection;
     let data = SyncAggregatorSelectionData { slot, subcommittee_index };
-    AskedItem {
+    RequestItem {
         duty: Duty::new(slot, DutyKind::PrepareSyncContribution),
         validator: validator_index,
         signed: Signed::SyncSelection { data, validator: validator_index },
@@ -102,15 +102,18 @@ impl Selections {
     pub(crate) fn hold(
         &mut self,
         request: RequestId,
-        asked: Asked,
+        selection_request: SelectionRequest,
         missing: BTreeSet<(Duty, Assignment)>,
         answer_by: Time,
     ) {
-        self.0.insert(request, Held { asked, answer_by, missing });
+        self.0.insert(request, Held { selection_request, answer_by, missing });
     }
 
     /// Notes that these proofs are complete. Removes and returns the requests that lack no proof any more.
-    pub(crate) fn completed(&mut self, complete: &[(Duty, Assignment)]) -> Vec<(RequestId, Asked)> {
+    pub(crate) fn completed(
+        &mut self,
+        complete: &[(Duty, Assignment)],
+    ) -> Vec<(RequestId, SelectionRequest)> {
         for held in self.0.values_mut() {
             for proof in complete {
                 held.missing.remove(proof);
@@ -120,13 +123,13 @@ impl Selections {
     }
 
     /// Removes and returns the requests whose deadline has come.
-    pub(crate) fn expired(&mut self, now: Time) -> Vec<(RequestId, Asked)> {
+    pub(crate) fn expired(&mut self, now: Time) -> Vec<(RequestId, SelectionRequest)> {
         self.release(|held| held.answer_by <= now)
     }
 
-    fn release(&mut self, leaves: impl Fn(&Held) -> bool) -> Vec<(RequestId, Asked)> {
+    fn release(&mut self, leaves: impl Fn(&Held) -> bool) -> Vec<(RequestId, SelectionRequest)> {
         let leaving = self.0.extract_if(.., |_, held| leaves(held));
-        leaving.map(|(request, held)| (request, held.asked)).collect()
+        leaving.map(|(request, held)| (request, held.selection_request)).collect()
     }
 
     /// The earliest deadline of any held request.
@@ -152,7 +155,7 @@ mod tests {
         (Duty::new(Slot(slot), DutyKind::PrepareAggregator), key.into())
     }
 
-    fn left(left: Vec<(RequestId, Asked)>) -> Vec<u64> {
+    fn left(left: Vec<(RequestId, SelectionRequest)>) -> Vec<u64> {
         left.into_iter().map(|(request, _)| request.0).collect()
     }
 
@@ -161,7 +164,7 @@ mod tests {
         let mut selections = Selections::default();
         for id in 0..MAX_HELD as u64 {
             assert!(!selections.is_full());
-            selections.hold(RequestId(id), Asked::Sync(vec![]), BTreeSet::new(), Time(1));
+            selections.hold(RequestId(id), SelectionRequest::Sync(vec![]), BTreeSet::new(), Time(1));
         }
         assert!(selections.is_full());
         selections.expired(Time(1));
@@ -170,9 +173,9 @@ mod tests {
 
     #[test]
     fn proofs_are_for_the_duty_that_aggregates() {
-        assert_eq!(Asked::Committee(vec![]).purpose(), Some(DutyKind::Aggregator));
-        assert_eq!(Asked::Sync(vec![]).purpose(), Some(DutyKind::SyncContribution));
-        assert_eq!(Asked::Aggregators(vec![]).purpose(), None);
+        assert_eq!(SelectionRequest::Committee(vec![]).purpose(), Some(DutyKind::Aggregator));
+        assert_eq!(SelectionRequest::Sync(vec![]).purpose(), Some(DutyKind::SyncContribution));
+        assert_eq!(SelectionRequest::Aggregators(vec![]).purpose(), None);
     }
 
     #[test]
@@ -180,7 +183,7 @@ mod tests {
         let mut selections = Selections::default();
         let mut hold = |id, proofs: &[(Duty, Assignment)], answer_by| {
             let missing = proofs.iter().copied().collect();
-            selections.hold(RequestId(id), Asked::Committee(vec![]), missing, Time(answer_by));
+            selections.hold(RequestId(id), SelectionRequest::Committee(vec![]), missing, Time(answer_by));
         };
         hold(1, &[proof(1, 1), proof(2, 1)], 10);
         hold(2, &[proof(2, 1)], 20);

@@ -51,7 +51,7 @@ pub(crate) struct Times {
     /// The cluster decided.
     pub(crate) decided: Option<Time>,
     /// The permit was requested.
-    pub(crate) permit_asked: Option<Time>,
+    pub(crate) permit_requested: Option<Time>,
     /// The ledger wrote the permit.
     pub(crate) permitted: Option<Time>,
     /// A signature was complete.
@@ -207,13 +207,13 @@ mod tests {
             (Phase::Decided(PermitStatus::Withheld(Reason::RunTwice)), true),
             (
                 Phase::Decided(PermitStatus::Unavailable {
-                    ask_at: None,
+                    retry_at: None,
                     rejection: Rejection::LedgerClosed,
                 }),
                 true,
             ),
             (Phase::Decided(PermitStatus::Refused(Reason::WrongSlot)), false),
-            (Phase::Decided(PermitStatus::NotAsked), false),
+            (Phase::Decided(PermitStatus::NotRequested), false),
             (Phase::Decided(granted), false),
         ] {
             let what = format!("{phase:?}");

@@ -23,7 +23,7 @@ pub(crate) enum Timer {
     /// The inquiry among several beacon nodes stops waiting for one of them.
     FanOut,
     /// The beacon node is asked again for a value or about a block.
-    AskAgain,
+    Retry,
     /// The next peer is asked for a missing value.
     ValueRequest,
     /// The duty's own step that waits for a moment.
@@ -43,7 +43,7 @@ impl Timer {
         Timer::OwnBlock,
         Timer::WeakerRules,
         Timer::FanOut,
-        Timer::AskAgain,
+        Timer::Retry,
     ];
 
     const OTHERS: [Timer; 4] = [Timer::ValueRequest, Timer::Step, Timer::PermitRetry, Timer::Answer];
@@ -69,7 +69,7 @@ impl DutyState {
                 let own = &undecided()?.own;
                 own.fan_out.check_at.or(own.overdue_at)
             }
-            Timer::AskAgain => undecided()?.own.ask_at,
+            Timer::Retry => undecided()?.own.retry_at,
             Timer::ValueRequest => {
                 if !self.is_agreeing() && !self.lacks_decided_value() {
                     return None;
@@ -78,7 +78,7 @@ impl DutyState {
             }
             Timer::Step => self.planned.map(|(_, at)| at),
             Timer::PermitRetry => match self.permit()? {
-                PermitStatus::Unavailable { ask_at, .. } => *ask_at,
+                PermitStatus::Unavailable { retry_at, .. } => *retry_at,
                 _ => None,
             },
             Timer::Answer if self.requests.is_empty() => None,

@@ -90,7 +90,7 @@ impl Content {
     }
 
     /// Whether this content requires the validator to sign `signed`.
-    pub(crate) fn asks_for(&self, validator: &GroupKey, signed: &Signed) -> bool {
+    pub(crate) fn requires(&self, validator: &GroupKey, signed: &Signed) -> bool {
         match (self, signed) {
             (Content::Attester(set), Signed::Attestation { data, .. }) => {
                 set.get(validator).is_some_and(|datum| datum.data == *data)
@@ -178,11 +178,11 @@ mod tests {
     const PROOF: SignatureBytes = SignatureBytes([2; 96]);
 
     /// Checks that the content asks its one validator for the first, and nobody for anything else.
-    fn asks_only_for(content: &Content, right: &Signed, wrong: &Signed) {
-        assert!(content.asks_for(&KEY, right), "{content:?}");
-        assert!(!content.asks_for(&KEY, wrong), "{content:?}");
-        assert!(!content.asks_for(&GroupKey(PublicKeyBytes([9; 48])), right), "{content:?}");
-        assert!(!content.asks_for(&KEY, &Signed::Randao { epoch: eth::Epoch(0) }), "{content:?}");
+    fn requires_only(content: &Content, right: &Signed, wrong: &Signed) {
+        assert!(content.requires(&KEY, right), "{content:?}");
+        assert!(!content.requires(&KEY, wrong), "{content:?}");
+        assert!(!content.requires(&GroupKey(PublicKeyBytes([9; 48])), right), "{content:?}");
+        assert!(!content.requires(&KEY, &Signed::Randao { epoch: eth::Epoch(0) }), "{content:?}");
     }
 
     #[test]
@@ -201,7 +201,7 @@ mod tests {
             Signed::Aggregate(Arc::new(AggregateAndProof::new(ValidatorIndex(1), aggregate(bits), PROOF)))
         };
         let content = Content::Aggregator(Arc::new([(KEY, aggregate(&[true, true]))].into()));
-        asks_only_for(&content, &signed(&[true, true]), &signed(&[true, false]));
+        requires_only(&content, &signed(&[true, true]), &signed(&[true, false]));
         assert_eq!(content.signatures(), 1);
     }
 
@@ -227,7 +227,7 @@ mod tests {
         };
         let content =
             Content::SyncContribution(Arc::new([(KEY, vec![contribution(0), contribution(2)])].into()));
-        asks_only_for(&content, &signed(2), &signed(1));
+        requires_only(&content, &signed(2), &signed(1));
         assert_eq!((content.validators(), content.signatures()), (1, 2));
     }
 
@@ -237,6 +237,6 @@ mod tests {
         let signed =
             |present| Signed::PayloadAttestation { data: vote(present), validator: ValidatorIndex(1) };
         let content = Content::PayloadAttestation(Arc::new([(KEY, vote(true))].into()));
-        asks_only_for(&content, &signed(true), &signed(false));
+        requires_only(&content, &signed(true), &signed(false));
     }
 }

@@ -348,7 +348,7 @@ impl Content {
     }
 
     /// Whether the two changes differ at most in the time at which they were suggested.
-    pub(crate) fn asks_the_same_as(&self, other: &Content) -> bool {
+    pub(crate) fn is_equivalent_to(&self, other: &Content) -> bool {
         match (self, other) {
             (Content::Fees { groups: own, .. }, Content::Fees { groups: others, .. }) => own == others,
             (Content::Exit { validators: own, .. }, Content::Exit { validators: others, .. }) => {

@@ -101,13 +101,13 @@ impl Query {
     /// Suggestions that the asking node already knows come before new ones. Within each group, those with more approvals come first. So if
     /// the answer is too large, a faulty author's unapproved suggestions are the first to be cut.
     fn entries_by_priority<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a Entry> {
-        let is_new_to_asker = |entry: &Entry| !self.has.contains_key(&entry.id);
+        let is_new_to_requester = |entry: &Entry| !self.has.contains_key(&entry.id);
         let authors_at_limit = self.authors_at_their_limit();
         let exceeds_author_limit =
-            |entry: &Entry| is_new_to_asker(entry) && authors_at_limit.contains(&entry.author.0);
+            |entry: &Entry| is_new_to_requester(entry) && authors_at_limit.contains(&entry.author.0);
         let mut entries = pool.entries();
         entries.retain(|entry| self.understands(entry) && !exceeds_author_limit(entry));
-        entries.sort_by_key(|entry| (is_new_to_asker(entry), std::cmp::Reverse(entry.approved().len())));
+        entries.sort_by_key(|entry| (is_new_to_requester(entry), std::cmp::Reverse(entry.approved().len())));
         entries
     }
 

@@ -74,7 +74,7 @@ struct Turn {
     /// How often the restart has made way for a proposal.
     left_to_blocks: usize,
     /// Whether the node has already asked its peers if they can sign. The node asks once per turn.
-    has_asked: bool,
+    has_requested: bool,
 }
 
 impl Lifecycle {
@@ -377,7 +377,7 @@ impl Lifecycle {
             slot: next_own_slot,
             postponements: 0,
             left_to_blocks: 0,
-            has_asked: false,
+            has_requested: false,
         });
         // The whole epoch is this node's turn.
         let next_try = Slot(self.spec.slot_at_ns(facts.now.0).0 + 1);
@@ -399,7 +399,7 @@ impl Lifecycle {
         let now = self.spec.slot_at_ns(facts.now.0);
         let next_own_slot = switch::own_slot(self.me, nodes, now);
         let mut first_turn =
-            Turn { slot: next_own_slot, postponements: 0, left_to_blocks: 0, has_asked: false };
+            Turn { slot: next_own_slot, postponements: 0, left_to_blocks: 0, has_requested: false };
         let needs_every_node = nodes as u64 <= self.present.threshold;
         if needs_every_node {
             // The cluster cannot reach the threshold without this node, even if all peers are up. Postponing cannot help, so mark all
@@ -434,24 +434,32 @@ impl Lifecycle {
             return false;
         }
         // Whether to postpone the restart depends on which peers can sign right now. So ask the peers, once per turn.
-        if !turn.has_asked {
-            turn.has_asked = true;
-            step.actions.push(Action::AskPeers);
+        if !turn.has_requested {
+            turn.has_requested = true;
+            step.actions.push(Action::QueryPeers);
         }
         let are_duties_done = poll_deadline(self.spec.quiet_moment_ns(turn.slot), facts, step);
         if !are_duties_done {
             return false;
         }
         if self.is_needed_for_threshold(facts) && turn.postponements < MAX_POSTPONEMENTS {
-            *turn =
-                Turn { slot: later_slot, postponements: turn.postponements + 1, has_asked: false, ..*turn };
+            *turn = Turn {
+                slot: later_slot,
+                postponements: turn.postponements + 1,
+                has_requested: false,
+                ..*turn
+            };
             return false;
         }
         if switch::restart_meets_proposal(self.spec.slot_at_ns(facts.now.0), facts.proposals)
             && turn.left_to_blocks < switch::MAX_TURNS_LEFT_TO_BLOCKS
         {
-            *turn =
-                Turn { slot: next_try, left_to_blocks: turn.left_to_blocks + 1, has_asked: false, ..*turn };
+            *turn = Turn {
+                slot: next_try,
+                left_to_blocks: turn.left_to_blocks + 1,
+                has_requested: false,
+                ..*turn
+            };
             return false;
         }
         true

@@ -141,7 +141,7 @@ impl SuggestionPool {
     pub fn repeated_by(&self, content: &Content, now: u64) -> Option<&Entry> {
         let is_repeated = |entry: &&Entry| {
             let is_backed = entry.author == self.me || entry.approved().contains(&self.me);
-            is_backed && entry.content().asks_the_same_as(content) && self.still_stands(entry, now)
+            is_backed && entry.content().is_equivalent_to(content) && self.still_stands(entry, now)
         };
         self.entries().into_iter().rfind(is_repeated)
     }
@@ -164,13 +164,13 @@ impl SuggestionPool {
     /// Whether this node's operator still has to answer the suggestion.
     pub fn waits_for_me(&self, entry: &Entry, now: u64) -> bool {
         let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
-        let is_asked = entry.needed.operators.contains(&self.me);
+        let is_requested = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
         // An approval counts only if the operator gave it on this machine. The signed approval does not prove that, because a restored node
         // can get it back from a peer. So also require `has_consent`, the record on the local disk.
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
         let has_answered = has_refused || has_approved_here;
-        accepts_answers && is_asked && !has_answered
+        accepts_answers && is_requested && !has_answered
     }
 
     /// Adds a statement from a peer or from the disk to the board, after verifying it. Returns whether the statement is new.
@@ -224,7 +224,7 @@ impl SuggestionPool {
     pub fn check_approval(&self, id: Id, now: u64) -> Result<(), Rejection> {
         let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
         if !entry.needed.operators.contains(&self.me) {
-            return Err(Rejection::NotAsked);
+            return Err(Rejection::NotRequired);
         }
         if !matches!(entry.state(now), State::Open | State::Agreed) || entry.against().contains(&self.me) {
             return Err(Rejection::Closed);
@@ -305,7 +305,7 @@ impl SuggestionPool {
     /// - [`Rejection::TooLate`]: the change is done, or this node has already sent its partial signatures or reported the new lock.
     /// - [`Rejection::Closed`]: the suggestion has ended in another way.
     /// - [`Rejection::Unknown`]: the board lacks the suggestion.
-    /// - [`Rejection::NotAsked`]: this operator has no say in the change.
+    /// - [`Rejection::NotRequired`]: this operator has no say in the change.
     pub fn decline(&mut self, id: Id, now: u64) -> Result<SignedMessage, Rejection> {
         let entry = self.entries.get(&id).ok_or(Rejection::Unknown)?;
         let has_acted = entry.has(Kind::Signatures, self.me) || entry.has(Kind::Changed, self.me);
@@ -554,7 +554,7 @@ fn check_message_allowed(entry: &Entry, operator: PeerIndex, body: &Body) -> Res
         operator == entry.author && matches!(body, Body::Suggestion(_) | Body::Decline(_));
     let may_speak = is_author_suggesting_or_withdrawing || entry.needed.operators.contains(&operator);
     if !may_speak {
-        return Err(Rejection::NotAsked);
+        return Err(Rejection::NotRequired);
     }
     let content = entry.content();
     let is_expected = match body {

@@ -19,7 +19,7 @@ pub enum Rejection {
     /// The statement is about a suggestion that this node does not have.
     Unknown,
     /// The change does not need this operator's approval.
-    NotAsked,
+    NotRequired,
     /// The statement does not match the suggestion that it refers to, or the suggestion does not have enough approvals yet.
     Misplaced,
     /// The suggestion is closed, or this operator has declined it.
@@ -44,7 +44,7 @@ impl Explain for Rejection {
             ))
             .help("Ask another operator to suggest it"),
             Rejection::Unknown => Explanation::new("suggestion not found on this node"),
-            Rejection::NotAsked => Explanation::new(
+            Rejection::NotRequired => Explanation::new(
                 "this operator is not involved in that change, so their approval is not needed",
             ),
             Rejection::Misplaced => Explanation::new("it does not match the suggestion"),

@@ -17,7 +17,7 @@ use crate::message::{Body, Id, SignedMessage};
 use crate::rejection::Rejection;
 
 /// The most locks that a node asks about at once.
-const MAX_ASKED_LOCKS: usize = 32;
+const MAX_LOCKS_PER_QUERY: usize = 32;
 
 /// The upper limit for the `last` epoch in a report. Reports above it are ignored, because the slashing ledger refuses to store huge
 /// epochs. No real chain gets this far.
@@ -441,29 +441,30 @@ impl ReplacementProofs {
     /// As [`ReplacementProofs::take`].
     pub fn take_evidence(&mut self, evidence: &Evidence) -> Result<bool, Rejection> {
         let mut is_new = self.take(&evidence.reports)?;
-        // A request lists at most `MAX_ASKED_LOCKS` locks. An honest answer has at most one removal per lock, so ignore any further
+        // A request lists at most `MAX_LOCKS_PER_QUERY` locks. An honest answer has at most one removal per lock, so ignore any further
         // removals.
-        let removals = evidence.removals.iter().take(MAX_ASKED_LOCKS);
+        let removals = evidence.removals.iter().take(MAX_LOCKS_PER_QUERY);
         for suggestion in removals {
             is_new |= self.add_removal(suggestion);
         }
         Ok(is_new)
     }
 
-    /// Returns the signed reports about the locks in `asked`. Each report says that a lock was replaced. If a reported change removed
+    /// Returns the signed reports about the locks in `requested`. Each report says that a lock was replaced. If a reported change removed
     /// operators, the result also holds the `Suggestion` for that change.
-    pub fn evidence(&self, asked: &[Root]) -> Evidence {
-        let reports = self.reports(asked);
+    pub fn evidence(&self, requested: &[Root]) -> Evidence {
+        let reports = self.reports(requested);
         let reported: BTreeSet<Id> = reports.iter().map(SignedMessage::id).collect();
         let removals = reported.iter().filter_map(|id| self.removals.get(id)).cloned().collect();
         Evidence { reports, removals }
     }
 
-    /// Returns proofs for the cluster locks in `asked`. Each proof shows that a lock's key shares were replaced. Returns `None` if the node
+    /// Returns proofs for the cluster locks in `requested`. Each proof shows that a lock's key shares were replaced. Returns `None` if the node
     /// has no such proof.
-    pub fn proofs_for(&self, asked: &[Root]) -> Option<Evidence> {
+    pub fn proofs_for(&self, requested: &[Root]) -> Option<Evidence> {
         let is_proven = |hash: &Root| self.locks_with_replaced_shares().any(|lock| lock.hash == *hash);
-        let proven: Vec<Root> = asked.iter().take(MAX_ASKED_LOCKS).copied().filter(is_proven).collect();
+        let proven: Vec<Root> =
+            requested.iter().take(MAX_LOCKS_PER_QUERY).copied().filter(is_proven).collect();
         if proven.is_empty() {
             return None;
         }
@@ -497,11 +498,11 @@ impl ReplacementProofs {
 
     /// Returns the locks whose key shares have no proven replacement yet. The node asks its peers about these locks.
     ///
-    /// The latest lock comes first. The list has at most `MAX_ASKED_LOCKS` entries, so that it fits in one request for proofs.
+    /// The latest lock comes first. The list has at most `MAX_LOCKS_PER_QUERY` entries, so that it fits in one request for proofs.
     pub fn unsettled(&self) -> Vec<Root> {
         let unproven =
             self.locks.iter().filter(|(lock, reports)| reports.proven(lock) != Proven::SharesReplaced);
-        unproven.map(|(lock, _)| lock.hash).take(MAX_ASKED_LOCKS).collect()
+        unproven.map(|(lock, _)| lock.hash).take(MAX_LOCKS_PER_QUERY).collect()
     }
 
     /// Returns the hashes of the locks for which this node requests proofs from its peers.
@@ -536,10 +537,10 @@ impl ReplacementProofs {
         !knows_who_was_removed
     }
 
-    /// Returns the operators' signed reports that the `asked` locks were replaced, as many as fit in one message.
-    pub fn reports(&self, asked: &[Root]) -> Vec<SignedMessage> {
+    /// Returns the operators' signed reports that the `requested` locks were replaced, as many as fit in one message.
+    pub fn reports(&self, requested: &[Root]) -> Vec<SignedMessage> {
         let find_lock = |hash: &Root| self.locks.iter().find(|(lock, _)| lock.hash == *hash);
-        let known_locks = asked.iter().take(MAX_ASKED_LOCKS).filter_map(find_lock);
+        let known_locks = requested.iter().take(MAX_LOCKS_PER_QUERY).filter_map(find_lock);
         known_locks
             .flat_map(|(_, held_reports)| held_reports.messages())
             .take(MAX_REPORTS_PER_MESSAGE)

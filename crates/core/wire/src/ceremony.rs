@@ -113,7 +113,7 @@ impl Codec {
     /// The message that an output sends to a peer, if any.
     pub fn outgoing(&self, output: &Output) -> Option<OutgoingMessage> {
         let (to, channel, subject, bytes) = match output {
-            Output::AskEndorsement { of, announcement } => {
+            Output::RequestEndorsement { of, announcement } => {
                 let topic = announcement.content.topic();
                 let request = broadcast::request(topic, &announcement.wire);
                 (*of, Channel::Endorse, Subject::Topic(topic), request.into())

@@ -70,7 +70,7 @@ pub fn ceremony(channel: Channel, bytes: &[u8]) {
         |bytes: Vec<u8>| here.input(&IncomingMessage { from: THERE, channel, bytes, request_id: None });
     let Ok(input) = read(bytes.to_vec()) else { return };
     let again = match input.clone() {
-        Input::Endorse { announcement, .. } => Output::AskEndorsement { of: HERE, announcement },
+        Input::Endorse { announcement, .. } => Output::RequestEndorsement { of: HERE, announcement },
         Input::Announced { announcement, .. } => {
             Output::Announce { to: HERE, announcement: announcement.into() }
         }
@@ -100,10 +100,10 @@ pub fn ceremony_samples() -> Vec<(Channel, Vec<u8>)> {
     let mut samples = vec![(Channel::Endorsement, response(Topic::FrostKeys, &[7; 65]))];
     for content in &contents {
         let announcement = codec.encode(content);
-        let ask = Output::AskEndorsement { of: HERE, announcement: announcement.clone() };
+        let send = Output::RequestEndorsement { of: HERE, announcement: announcement.clone() };
         let endorsed = EndorsedAnnouncement { announcement, signatures: vec![vec![8; 65]; 4] };
         let announce = Output::Announce { to: HERE, announcement: endorsed.into() };
-        samples.push((Channel::Endorse, encoded(&codec, &ask)));
+        samples.push((Channel::Endorse, encoded(&codec, &send)));
         samples.push((Channel::Announcement, encoded(&codec, &announce)));
     }
     let shares = vec![Share { validator: 1, secret: [9; 32].into() }];

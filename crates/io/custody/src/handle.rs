@@ -16,22 +16,22 @@ use crate::permit::SigningPermit;
 use crate::request::{Answer, Denial, Point, ReducedMessage, Request, Signatures};
 use crate::signer_error::SignerError;
 
-type Ask = dyn Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync;
+type Transport = dyn Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync;
 
 /// A handle that sends requests to a node's [`Custody`](crate::Custody), which checks every request. Clones share the connection.
 #[derive(Clone)]
 pub struct CustodyHandle {
-    pub(crate) ask: Arc<Ask>,
+    pub(crate) transport: Arc<Transport>,
     pub(crate) spec: Arc<OnceLock<Arc<Spec>>>,
 }
 
 impl CustodyHandle {
-    /// Creates a handle. `spec` describes the chain. `ask` must deliver each request to [`Custody::answer`](crate::Custody::answer).
+    /// Creates a handle. `spec` describes the chain. `transport` must deliver each request to [`Custody::answer`](crate::Custody::answer).
     pub fn new(
-        ask: impl Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync + 'static,
+        transport: impl Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync + 'static,
         spec: Arc<Spec>,
     ) -> CustodyHandle {
-        CustodyHandle { ask: Arc::new(ask), spec: Arc::new(spec.into()) }
+        CustodyHandle { transport: Arc::new(transport), spec: Arc::new(spec.into()) }
     }
 
     /// Signs messages for validator duties, and returns one result per message.
@@ -63,7 +63,9 @@ impl CustodyHandle {
             }
         }
 
-        let Some(Answer::Signed(answers)) = (self.ask)(Request::Sign(to_sign)).await else { return results };
+        let Some(Answer::Signed(answers)) = (self.transport)(Request::Sign(to_sign)).await else {
+            return results;
+        };
         for ((signing_root, positions), answer) in destinations.into_iter().zip(answers) {
             let Signatures { hashed: root_on_curve, each: outcomes } = answer;
             // The signatures of a group share one copy of the hashed root. `hashed_root` is `None` if nothing was signed.
@@ -87,7 +89,7 @@ impl CustodyHandle {
     /// Returns what the ledger would answer now for each item of the request, without recording anything.
     pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Rejection>> {
         let item_count = request.items.len();
-        match (self.ask)(Request::Check(request)).await {
+        match (self.transport)(Request::Check(request)).await {
             Some(Answer::Checked(verdicts)) => verdicts,
             _ => vec![Err(Rejection::LedgerClosed); item_count],
         }
@@ -99,7 +101,7 @@ impl CustodyHandle {
     /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed, and nothing is permitted. A refused item is not an error,
     /// but is listed in [`Permit::refused`].
     pub async fn permit(&self, request: slashing::Request) -> Result<Permit, Rejection> {
-        match (self.ask)(Request::Permit(request)).await {
+        match (self.transport)(Request::Permit(request)).await {
             Some(Answer::Permit(permit)) => permit,
             _ => Err(Rejection::LedgerClosed),
         }
@@ -111,7 +113,7 @@ impl CustodyHandle {
     /// # Errors
     /// [`Rejection::LedgerClosed`]: the disk has failed.
     pub async fn permit_to_sign(&self, request: slashing::Request) -> Result<SigningPermit, Rejection> {
-        match (self.ask)(Request::PermitToSign(request)).await {
+        match (self.transport)(Request::PermitToSign(request)).await {
             Some(Answer::PermitToSign(permit)) => {
                 permit.map(|(granted, refused)| SigningPermit { granted, refused })
             }
@@ -122,13 +124,13 @@ impl CustodyHandle {
     /// Replaces the set of slashed validators. The ledger permits nothing for these validators. The old set is discarded, so a beacon
     /// node's mistake lasts only until the next report.
     pub async fn set_slashed(&self, validators: BTreeSet<GroupKey>) {
-        (self.ask)(Request::SetSlashed(validators)).await;
+        (self.transport)(Request::SetSlashed(validators)).await;
     }
 
     /// Sets the last epoch in which the key shares may sign. This limit is permanent: neither a key ceremony nor a disk failure can undo
     /// it.
     pub async fn expire(&self, last: Epoch) {
-        (self.ask)(Request::Expire(last)).await;
+        (self.transport)(Request::Expire(last)).await;
     }
 
     /// Updates the ledger with the signatures that peers have seen from this node. Returns the validators for which the ledger was behind.
@@ -139,7 +141,7 @@ impl CustodyHandle {
     /// # Errors
     /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed.
     pub async fn fast_forward(&self, seen: Vec<(GroupKey, Watermark)>) -> Result<Vec<Behind>, Rejection> {
-        match (self.ask)(Request::FastForward(seen)).await {
+        match (self.transport)(Request::FastForward(seen)).await {
             Some(Answer::Behind(behind)) => behind,
             _ => Err(Rejection::LedgerClosed),
         }
@@ -150,7 +152,7 @@ impl CustodyHandle {
     /// # Errors
     /// The ledger cannot be opened.
     pub async fn promised_handover(&self) -> Result<Option<Handover>, Rejection> {
-        match (self.ask)(Request::PromisedHandover).await {
+        match (self.transport)(Request::PromisedHandover).await {
             Some(Answer::Handover(handover)) => Ok(handover),
             _ => Err(Rejection::LedgerClosed),
         }
@@ -159,7 +161,7 @@ impl CustodyHandle {
     /// Deletes the ledger's records that are no longer needed. Requests for signing permits have to wait during this call, so call it when
     /// the node is idle.
     pub async fn compact(&self) {
-        (self.ask)(Request::Compact).await;
+        (self.transport)(Request::Compact).await;
     }
 }
 

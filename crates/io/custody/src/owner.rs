@@ -58,8 +58,8 @@ impl Custody {
         let state_for_handle = state.clone();
         // The handle calls this closure for each request. The returned future owns a clone of the state, so the future can outlive the
         // call.
-        let ask = move |request| state_for_handle.clone().answer(request).boxed();
-        let handle = CustodyHandle { ask: Arc::new(ask), spec: Arc::clone(&state.spec) };
+        let send = move |request| state_for_handle.clone().answer(request).boxed();
+        let handle = CustodyHandle { transport: Arc::new(send), spec: Arc::clone(&state.spec) };
         Custody { state, handle }
     }
 
@@ -87,7 +87,7 @@ impl Custody {
 
     /// Executes a command of a ceremony.
     pub async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
-        let reply = self.state.ask(|answer| Message::Command(command, clock, answer)).await;
+        let reply = self.state.request(|answer| Message::Command(command, clock, answer)).await;
         reply.unwrap_or_else(|| Reply::Refused(Rejection::LedgerClosed.to_string()))
     }
 
@@ -96,7 +96,7 @@ impl Custody {
     /// # Errors
     /// The ledger cannot be opened.
     pub async fn page(&self, request: PageRequest) -> Result<Page, Rejection> {
-        self.state.ask(|answer| Message::Page(request, answer)).await.ok_or(Rejection::LedgerClosed)
+        self.state.request(|answer| Message::Page(request, answer)).await.ok_or(Rejection::LedgerClosed)
     }
 
     /// Waits until the ledger's thread has ended.
@@ -106,7 +106,7 @@ impl Custody {
 
     /// Closes the ledger. Unless the disk fails, this leaves a single ledger file and no write-ahead log.
     pub async fn close(&self) {
-        self.state.ask(Message::Close).await;
+        self.state.request(Message::Close).await;
     }
 }
 
@@ -126,24 +126,24 @@ impl SharedState {
         };
         match request {
             Request::Check(items) => {
-                self.ask(|reply| Message::Check(items, reply)).await.map(Answer::Checked)
+                self.request(|reply| Message::Check(items, reply)).await.map(Answer::Checked)
             }
             // Records the items in the ledger.
             Request::Permit(items) => {
-                self.ask(|reply| Message::Permit(items, reply)).await.map(Answer::Permit)
+                self.request(|reply| Message::Permit(items, reply)).await.map(Answer::Permit)
             }
             // Checks that the items are recorded, and writes nothing.
             Request::PermitToSign(items) => {
-                let result = self.ask(|reply| Message::PermitToSign(items, reply)).await?;
+                let result = self.request(|reply| Message::PermitToSign(items, reply)).await?;
                 Some(Answer::PermitToSign(result.map(|permit| (permit.granted, permit.refused))))
             }
             Request::Sign(messages) => self.sign(messages).await.map(Answer::Signed),
             Request::SetSlashed(validators) => notify(Message::Slashed(validators)).await,
             Request::Expire(last) => notify(Message::Expire(last)).await,
             Request::FastForward(watermarks) => {
-                self.ask(|reply| Message::FastForward(watermarks, reply)).await.map(Answer::Behind)
+                self.request(|reply| Message::FastForward(watermarks, reply)).await.map(Answer::Behind)
             }
-            Request::PromisedHandover => self.ask(Message::PromisedHandover).await.map(Answer::Handover),
+            Request::PromisedHandover => self.request(Message::PromisedHandover).await.map(Answer::Handover),
             Request::Compact => notify(Message::Compact).await,
         }
     }
@@ -182,7 +182,7 @@ impl SharedState {
             let request = slashing::Request { duty, items };
             // `PermitToSign` records nothing. Its answer lists the items that the ledger has already recorded and still permits. If the
             // request fails, none of the duty's items is added to `granted`, so none is signed.
-            if let Some(Ok(permit)) = self.ask(|answer| Message::PermitToSign(request, answer)).await {
+            if let Some(Ok(permit)) = self.request(|answer| Message::PermitToSign(request, answer)).await {
                 granted.extend(permit.granted.iter().map(|item| (item.key, item.what, item.signing_root)));
             }
         }
@@ -190,7 +190,7 @@ impl SharedState {
     }
 
     /// Sends the ledger's thread a message, and waits for its answer.
-    async fn ask<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Option<T> {
+    async fn request<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Option<T> {
         let (answer, answered) = oneshot::channel();
         self.requests.send(message(answer)).await.ok()?;
         answered.await.ok()

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     /// Asks a server that gives this answer, whatever is asked.
-    async fn ask(answer: &'static str) -> Result<Response, reqwest::Error> {
+    async fn send_request(answer: &'static str) -> Result<Response, reqwest::Error> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://user:secret@{}/key", listener.local_addr().expect("it listens"));
         let server = std::thread::spawn(move || {
@@ -112,9 +112,9 @@ mod tests {
             "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nbody",
             "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nbo\r\n2\r\ndy\r\n0\r\n\r\n",
         ] {
-            let whole = read_body(ask(answer).await.expect("an answer"), 4).await;
+            let whole = read_body(send_request(answer).await.expect("an answer"), 4).await;
             assert_eq!(whole.expect("as long as allowed"), b"body");
-            let longer = read_body(ask(answer).await.expect("an answer"), 3).await;
+            let longer = read_body(send_request(answer).await.expect("an answer"), 3).await;
             assert!(matches!(longer, Err(BodyError::TooLarge)), "{longer:?}");
         }
     }
@@ -122,8 +122,8 @@ mod tests {
     #[tokio::test]
     async fn redirects_are_not_followed_and_errors_tell_no_address() {
         let redirect = "HTTP/1.1 307 Moved\r\nlocation: http://192.0.2.1/\r\ncontent-length: 0\r\n\r\n";
-        assert_eq!(ask(redirect).await.expect("the redirect itself").status().as_u16(), 307);
-        let error = ask("nonsense\r\n\r\n").await.expect_err("no HTTP");
+        assert_eq!(send_request(redirect).await.expect("the redirect itself").status().as_u16(), 307);
+        let error = send_request("nonsense\r\n\r\n").await.expect_err("no HTTP");
         let text = innermost(&error);
         assert!(!text.is_empty() && !text.contains("secret") && !text.contains("127.0.0.1"), "{text}");
     }

@@ -139,7 +139,7 @@ mod tests {
         for url in ["http://beacon.invalid/a".to_owned(), format!("http://{address}/b")] {
             client.get(url).send().await.expect("an answer");
         }
-        let asked = server.join().expect("it has answered");
-        assert_eq!(asked, ["GET http://beacon.invalid/a HTTP/1.1", "GET /b HTTP/1.1"]);
+        let requested = server.join().expect("it has answered");
+        assert_eq!(requested, ["GET http://beacon.invalid/a HTTP/1.1", "GET /b HTTP/1.1"]);
     }
 }

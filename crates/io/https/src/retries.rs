@@ -41,7 +41,7 @@ impl RetriedRequest<'_> {
     /// # Errors
     /// Only the main try's. Open companions are still awaited if that error `may_concern_duplicate`, because one of them may have
     /// reached the party first.
-    pub async fn ask<T, E, F>(
+    pub async fn send<T, E, F>(
         &self,
         main: impl Future<Output = Result<T, E>>,
         hedge: impl Fn() -> F,
@@ -85,7 +85,7 @@ impl RetriedRequest<'_> {
         }
     }
 
-    /// Notes the success of a try that did not go through [`RetriedRequest::ask`].
+    /// Notes the success of a try that did not go through [`RetriedRequest::send`].
     pub fn note_answer(&self) {
         self.retrier.rule.lock().note_answer(self.id, Try::Main, self.now());
     }
@@ -139,7 +139,7 @@ mod tests {
         let results = Mutex::new(vec![Ok(7), Err(503)]);
         let hedge = || async { results.lock().pop().expect("none follows the answer") };
         assert_eq!(
-            Retrier::default().start(POLICY).ask(std::future::pending(), hedge, |_| false).await,
+            Retrier::default().start(POLICY).send(std::future::pending(), hedge, |_| false).await,
             Ok(7)
         );
     }
@@ -157,7 +157,7 @@ mod tests {
             Err(412)
         };
         assert_eq!(
-            Retrier::default().start(POLICY).ask(std::future::pending(), hedge, |_| true).await,
+            Retrier::default().start(POLICY).send(std::future::pending(), hedge, |_| true).await,
             Ok(7)
         );
     }
@@ -186,7 +186,7 @@ mod tests {
                     }
                     of_hedge
                 };
-                assert_eq!(Retrier::default().start(POLICY).ask(main, hedge, |_| true).await, expected);
+                assert_eq!(Retrier::default().start(POLICY).send(main, hedge, |_| true).await, expected);
             }
         }
     }
@@ -206,6 +206,6 @@ mod tests {
             Ok::<_, ()>(7)
         };
 
-        assert_eq!(retrier.start(policy).ask(std::future::pending(), hedge, |_| false).await, Ok(7));
+        assert_eq!(retrier.start(policy).send(std::future::pending(), hedge, |_| false).await, Ok(7));
     }
 }

@@ -24,7 +24,7 @@ type Cause = fn(&reqwest::Error) -> String;
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
 pub async fn get(url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
-    ask(client(url, outward_client)?.get(url.clone()), max_bytes, connection_failure).await
+    send_request(client(url, outward_client)?.get(url.clone()), max_bytes, connection_failure).await
 }
 
 /// Fetches a page of a server that listens on this address, which may stand for all of this machine's.
@@ -48,7 +48,7 @@ pub async fn get_at(mut address: SocketAddr, path: &str, max_bytes: usize) -> Re
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
 pub async fn get_as(token: Option<&str>, url: &Url, max_bytes: usize) -> Result<Vec<u8>, String> {
-    ask(with_token(client(url, crate::client)?.get(url.clone()), token), max_bytes, innermost).await
+    send_request(with_token(client(url, crate::client)?.get(url.clone()), token), max_bytes, innermost).await
 }
 
 /// Sends JSON with a bearer token and returns the answer, which may take minutes. It never goes through a proxy.
@@ -62,7 +62,7 @@ pub async fn post_as(
     max_bytes: usize,
 ) -> Result<Vec<u8>, String> {
     let request = client(url, crate::client)?.post(url.clone()).timeout(LONG_TIMEOUT).json(request);
-    ask(with_token(request, token), max_bytes, innermost).await
+    send_request(with_token(request, token), max_bytes, innermost).await
 }
 
 fn with_token(request: RequestBuilder, token: Option<&str>) -> RequestBuilder {
@@ -74,7 +74,8 @@ fn with_token(request: RequestBuilder, token: Option<&str>) -> RequestBuilder {
 /// # Errors
 /// The request fails or the response is too long. The text names the cause and never contains the address.
 pub async fn post(url: &Url, request: &serde_json::Value, max_bytes: usize) -> Result<Vec<u8>, String> {
-    ask(client(url, outward_client)?.post(url.clone()).json(request), max_bytes, connection_failure).await
+    send_request(client(url, outward_client)?.post(url.clone()).json(request), max_bytes, connection_failure)
+        .await
 }
 
 /// Sends a POST request that `complete` has given its headers and its body. Returns the answer with any status, still unread.
@@ -135,7 +136,7 @@ fn client(url: &Url, builder: fn(Option<ClientConfig>) -> ClientBuilder) -> Resu
     builder(tls).timeout(TIMEOUT).build().map_err(|error| innermost(&error))
 }
 
-async fn ask(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Result<Vec<u8>, String> {
+async fn send_request(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Result<Vec<u8>, String> {
     exchange(request, max_bytes, cause).await.map_err(|failure| failure.to_string())
 }
 

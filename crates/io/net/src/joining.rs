@@ -200,8 +200,8 @@ impl Host {
     ///
     /// # Errors
     /// It did not answer. The caller may ask again after a pause.
-    pub async fn ask(&self, peer: PeerIndex, query: &[u8]) -> Result<Bytes, Unanswered> {
-        let answer = timeout(TIMEOUT, self.try_ask(peer, query)).await;
+    pub async fn query(&self, peer: PeerIndex, query: &[u8]) -> Result<Bytes, Unanswered> {
+        let answer = timeout(TIMEOUT, self.try_query(peer, query)).await;
         match answer {
             Ok(Some(answer)) => Ok(answer),
             _ if self.was_connected.load(Ordering::Relaxed) => Err(Unanswered::Refused),
@@ -209,7 +209,7 @@ impl Host {
         }
     }
 
-    async fn try_ask(&self, peer: PeerIndex, query: &[u8]) -> Option<Bytes> {
+    async fn try_query(&self, peer: PeerIndex, query: &[u8]) -> Option<Bytes> {
         let id = self.peer_map.id(peer)?;
         let (_, mut stream) = self.control.open(id, vec![PROTOCOL]).await.ok()?;
         Frame::new(query).write(&mut stream).await.ok()?;

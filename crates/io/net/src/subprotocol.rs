@@ -95,7 +95,7 @@ impl Carrier {
     /// Where a peer of the cluster may be dialled: its configured addresses, then those that it announced. None after the
     /// host has stopped.
     pub async fn addresses_of(&self, peer: PeerIndex) -> Vec<String> {
-        let addresses = self.ask(|reply| Request::Addresses(peer, reply)).await;
+        let addresses = self.request(|reply| Request::Addresses(peer, reply)).await;
         addresses.iter().flatten().map(Multiaddr::to_string).collect()
     }
 
@@ -113,20 +113,20 @@ impl Carrier {
 
     /// What the host knows of addresses and ways now. `None` after it has stopped.
     pub async fn address_snapshot(&self) -> Option<AddressSnapshot> {
-        self.ask(Request::Snapshot).await
+        self.request(Request::Snapshot).await
     }
 
     /// Opens a subprotocol. The receiver gets the streams that peers open in it.
     pub(crate) async fn open(&self, subprotocol: Opening) -> Result<mpsc::Receiver<Inbound>, Error> {
         // If the caller gives up, nobody else could close the subprotocol.
         let guard = subprotocol.shutdown.clone().drop_guard();
-        let opened = self.ask(|reply| Request::Open(subprotocol, reply)).await;
+        let opened = self.request(|reply| Request::Open(subprotocol, reply)).await;
         let inbound = opened.unwrap_or(Err(Error::Subprotocol("P2P networking has stopped")))?;
         guard.disarm();
         Ok(inbound)
     }
 
-    async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
+    async fn request<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
         let (reply, answer) = oneshot::channel();
         self.requests.send(request(reply)).await.ok()?;
         answer.await.ok()

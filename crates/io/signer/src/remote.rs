@@ -188,13 +188,13 @@ impl RemoteSigner {
             return Err(SignerError::WholeKey { signer: signer(), key });
         }
         let path = format!("sign/{share}");
-        let ask =
+        let send =
             |request: &Request<'_>| self.connection.post(&path, request.to_json(), SIGNATURE_MAX, reuse);
         let request = Request::new(message, self.spec.get())
             .ok_or_else(|| SignerError::NoRequest { signer: signer() })?;
-        let mut answer = ask(&request).await?;
+        let mut answer = send(&request).await?;
         if let (400 | 422, Some(older)) = (answer.status.as_u16(), request.older_form()) {
-            answer = ask(&older).await?;
+            answer = send(&older).await?;
         }
         if let Some(kind) = request.gloas_kind() {
             self.gloas.lock().note(kind, answer.status.as_u16());

@@ -163,11 +163,11 @@ async fn find(
     let mut problems = Vec::new();
     let keyrings = sources.directory().map(|directory| directory.keyrings(lock, &wanted, &mut problems));
     let mut keyrings = keyrings.transpose()?.unwrap_or_default();
-    let asked = sources.remote_signers.iter().map(|config| RemoteSigner::for_command(config, &[]));
-    let asked = asked.collect::<Result<Vec<_>, _>>()?;
+    let requested = sources.remote_signers.iter().map(|config| RemoteSigner::for_command(config, &[]));
+    let requested = requested.collect::<Result<Vec<_>, _>>()?;
     let mut listings = Vec::new();
     for (config, keys) in
-        sources.remote_signers.iter().zip(join_all(asked.iter().map(RemoteSigner::list)).await)
+        sources.remote_signers.iter().zip(join_all(requested.iter().map(RemoteSigner::list)).await)
     {
         match keys {
             Ok(keys) => listings.push((config, keys)),
@@ -212,7 +212,7 @@ async fn find(
             least_missing = missing;
         }
     }
-    let places = sources.names(&asked);
+    let places = sources.names(&requested);
     match least_missing.split_first() {
         _ if !complete.is_empty() => Ok((complete, places)),
         Some((key, others)) => {

@@ -229,7 +229,7 @@ pub(crate) fn restore(arguments: &Restore) -> anyhow::Result<ExitCode> {
             }
             opened
         }
-        None => passphrase::ask_until("the backup", PASSWORD_FLAG, |typed| match sealed.open(typed) {
+        None => passphrase::prompt_until("the backup", PASSWORD_FLAG, |typed| match sealed.open(typed) {
             Err(backup::Error::WrongPassphrase) => None,
             opened => Some(opened),
         })?

@@ -136,7 +136,7 @@ fn new_passphrase(
     }
     if let Some(current) = current {
         let (with_password_file, _) = found.own_passwords();
-        if with_password_file > 0 || !passphrase::can_ask() {
+        if with_password_file > 0 || !passphrase::can_prompt() {
             return passphrase::accept_new(current.clone());
         }
     }

@@ -235,7 +235,10 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
             format!("job {}: combine signatures for {} validators", job.0, items.len())
         }
         Output::WatermarkQuery { to, query } => {
-            format!("start the rollback check with peer {}; request watermarks: {}", to.0, query.asks)
+            format!(
+                "start the rollback check with peer {}; request watermarks: {}",
+                to.0, query.wants_watermarks
+            )
         }
         Output::WatermarkReply { reply, .. } => {
             let marks = reply.seen.as_ref().map_or(0, duty::Watermarks::len);
@@ -308,7 +311,7 @@ fn describe(event: &EngineEvent, is_fast: bool) -> Option<String> {
                 led(duty, round, leader, is_fast)
             )
         }
-        EngineEvent::SkipAsked { duty, round, leader, cause } => {
+        EngineEvent::SkipRequested { duty, round, leader, cause } => {
             format!(
                 "{duty}: asked peers to skip round {round} {}: {}",
                 led(duty, round, leader, true),
@@ -458,7 +461,7 @@ mod tests {
         let outputs = [
             send(PeerMessage::Status(status)),
             Output::Event(EngineEvent::Protocol(duty::ClusterProtocol::default())),
-            Output::Event(EngineEvent::SkipAsked {
+            Output::Event(EngineEvent::SkipRequested {
                 duty,
                 round,
                 leader,

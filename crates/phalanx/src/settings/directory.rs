@@ -110,8 +110,8 @@ impl Settings {
         if !own.is_file() || self.files.iter().any(|read| is_same(read, &own)) {
             return Ok(());
         }
-        let is_asked_for = is_same(directory, Path::new(".")) && self.get("config-file").is_none();
-        self.read_file(if is_asked_for { Origin::File(own) } else { Origin::NodeFile(own) })
+        let is_requested_for = is_same(directory, Path::new(".")) && self.get("config-file").is_none();
+        self.read_file(if is_requested_for { Origin::File(own) } else { Origin::NodeFile(own) })
     }
 
     /// `phalanx run` leaves the keystores to a validator client, unless the operator has chosen the directory of a node that `phalanx up`

@@ -89,9 +89,9 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
         running.wait_for("Node started");
         running
     };
-    let ask = |command| finish(&mut in_directory(&directory(0), &[command]));
+    let send = |command| finish(&mut in_directory(&directory(0), &[command]));
     let [first, _second, third, fourth] = [0, 1, 2, 3].map(start);
-    wait_until(|| ask("status").stdout.contains("4 of 4 nodes online") && !heartbeats.bodies().is_empty());
+    wait_until(|| send("status").stdout.contains("4 of 4 nodes online") && !heartbeats.bodies().is_empty());
     let all_have = |count: usize| {
         let began = Instant::now();
         wait_until(|| inboxes.iter().all(|inbox| inbox.messages().len() >= count));
@@ -100,7 +100,7 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
 
     third.end("KILL");
     all_have(1);
-    assert!(ask("status").well().stdout.starts_with("Degraded: 3 of 4 nodes online."));
+    assert!(send("status").well().stdout.starts_with("Degraded: 3 of 4 nodes online."));
     wait_until(|| {
         fs::read_to_string(directory(0).join("alerts.json")).is_ok_and(|reported| reported.contains("node/2"))
     });
@@ -134,9 +134,9 @@ fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
     assert!(
         Command::new("kill").args(["-STOP", &fourth.id().to_string()]).status().expect("it runs").success()
     );
-    wait_until(|| ask("status").code == Some(1));
-    assert!(ask("status").stdout.starts_with("Cluster down: 2 of 4 nodes online, 3 needed\n"));
-    let checked = ask("check");
+    wait_until(|| send("status").code == Some(1));
+    assert!(send("status").stdout.starts_with("Cluster down: 2 of 4 nodes online, 3 needed\n"));
+    let checked = send("check");
     assert!(checked.code == Some(1) && checked.stdout.contains("FAIL  Cluster       Cluster down"));
 }
 

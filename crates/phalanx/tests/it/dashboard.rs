@@ -26,7 +26,7 @@ fn node() -> ((Running, TempDir), String) {
 }
 
 /// The lines of the answer.
-fn ask(address: &str, request: &str, headers: &str) -> impl Iterator<Item = String> + use<> {
+fn send_request(address: &str, request: &str, headers: &str) -> impl Iterator<Item = String> + use<> {
     let mut stream = TcpStream::connect(address).expect("the node listens");
     stream.set_read_timeout(Some(step_limit())).expect("a timeout");
     write!(stream, "{request} HTTP/1.1\r\n{headers}\r\n\r\n").expect("sent");
@@ -37,7 +37,7 @@ fn ask(address: &str, request: &str, headers: &str) -> impl Iterator<Item = Stri
 fn every_page_has_the_strict_policy_and_only_reads() {
     let (_node, address) = node();
     let head = |request: &str, headers| {
-        ask(&address, request, headers).take_while(|line| !line.is_empty()).collect::<Vec<_>>()
+        send_request(&address, request, headers).take_while(|line| !line.is_empty()).collect::<Vec<_>>()
     };
     let policy = "content-security-policy: default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
                   img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
@@ -87,7 +87,8 @@ fn the_page_gets_the_validators_a_page_at_a_time_and_other_readers_get_all() {
 #[ignore = "takes over five seconds"]
 fn a_node_without_duties_keeps_sending_events() {
     let ((_node, address), until) = (node(), Instant::now() + step_limit());
-    let lines = ask(&address, "GET /status/events", "Host: localhost").take_while(|_| Instant::now() < until);
+    let lines = send_request(&address, "GET /status/events", "Host: localhost")
+        .take_while(|_| Instant::now() < until);
     assert_eq!(lines.filter(|line| line == "event: change").take(2).count(), 2);
 }
 

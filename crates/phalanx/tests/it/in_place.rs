@@ -126,7 +126,7 @@ impl Cluster {
     }
 
     fn verdict(&self) -> Value {
-        serde_json::from_str(&self.chain.ask(&["verdict", "--json"]).stdout).expect("a verdict")
+        serde_json::from_str(&self.chain.request(&["verdict", "--json"]).stdout).expect("a verdict")
     }
 }
 

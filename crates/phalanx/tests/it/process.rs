@@ -17,11 +17,11 @@ use crate::run_ends::{free_address, get};
 #[track_caller]
 pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) {
     let until = Instant::now() + step_limit();
-    let mut asked = Instant::now();
+    let mut requested_at = Instant::now();
     while !condition() {
         assert!(Instant::now() < until, "it never happened");
-        sleep_after(asked.elapsed());
-        asked = Instant::now();
+        sleep_after(requested_at.elapsed());
+        requested_at = Instant::now();
     }
 }
 

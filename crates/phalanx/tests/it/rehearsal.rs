@@ -34,7 +34,7 @@ impl Chain {
         Chain(child, address.expect("an address").to_owned())
     }
 
-    pub(crate) fn ask(&self, words: &[&str]) -> Said {
+    pub(crate) fn request(&self, words: &[&str]) -> Said {
         run(["rehearsal"].iter().chain(words).chain(&["--address", &self.1]))
     }
 
@@ -49,7 +49,7 @@ impl Chain {
     }
 
     pub(crate) fn pay(&self, file: &Path) -> Said {
-        self.ask(&["deposit", &file.display().to_string()])
+        self.request(&["deposit", &file.display().to_string()])
     }
 }
 
@@ -109,9 +109,9 @@ fn the_chain_takes_only_intact_deposits_of_its_own_network_and_tells_of_them() {
     assert!(chain.pay(&file).well().stdout.contains("2 deposits went to an already funded key"));
 
     let text = "Current epoch 0, finalized epoch 0.\nyour validators: 2 queued\nCLEAN: 0 of 0 duties done, 0 slashable messages.\n";
-    assert_eq!(chain.ask(&["verdict"]).well().stdout, text);
+    assert_eq!(chain.request(&["verdict"]).well().stdout, text);
     let address = chain.1.clone();
-    chain.ask(&["chain", "--slot-ms=4000"]).refused(&["Choose a different --address"]);
+    chain.request(&["chain", "--slot-ms=4000"]).refused(&["Choose a different --address"]);
     drop(chain);
     run(["rehearsal", "verdict", "--address", &address]).refused(&["start `phalanx rehearsal chain`"]);
 }

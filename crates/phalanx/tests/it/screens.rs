@@ -28,7 +28,7 @@ fn status(name: &str) -> Value {
 }
 
 /// Runs a command against a node with this status. The output shows the default address, in place of the random one.
-fn asking(status: Value, words: &[&str]) -> Said {
+fn with_status(status: Value, words: &[&str]) -> Said {
     let node = serve(move |_| Answer::good(status.to_string())).replace("http://", "");
     let mut said = run([words, &["--monitoring-address", &node]].concat());
     said.stdout = said.stdout.replace(&node, "127.0.0.1:3620");
@@ -50,19 +50,22 @@ fn status_has_a_headline_each_problem_once_the_key_figures_and_the_operators() {
         ("cluster-down", 1),
         ("awaiting-deposit", 0),
     ] {
-        let said = asking(status(name), &["status"]);
+        let said = with_status(status(name), &["status"]);
         assert_screen(name, &said.stdout);
         assert_eq!(said.code, Some(code), "{name}");
     }
 
-    let healthy = asking(status("healthy"), &["status"]).stdout;
+    let healthy = with_status(status("healthy"), &["status"]).stdout;
     assert!(healthy.lines().count() <= 16 && healthy.lines().all(|line| line.len() <= 100), "{healthy}");
     crate::dialogues::assert_dialogue("monitor.md", "phalanx status", &healthy);
 }
 
 #[test]
 fn verbose_status_adds_the_other_sections() {
-    assert_screen("cluster-down-verbose", &asking(status("cluster-down"), &["status", "--verbose"]).stdout);
+    assert_screen(
+        "cluster-down-verbose",
+        &with_status(status("cluster-down"), &["status", "--verbose"]).stdout,
+    );
 }
 
 #[test]
@@ -75,7 +78,7 @@ fn status_reads_the_nodes_of_earlier_releases() {
         ("0.5.0-findings", 0),
         ("0.7.0-peer-offline", 0),
     ] {
-        let said = asking(status(name), &["status"]);
+        let said = with_status(status(name), &["status"]);
         assert_screen(name, &said.stdout);
         assert_eq!(said.code, Some(code), "{name}");
     }
@@ -89,7 +92,7 @@ fn no_payment_is_advised_while_the_nodes_restart_in_turns() {
         (json!(4_102_444_800_u64), json!(12_000), json!(5));
     [1, 2].into_iter().for_each(|peer| reported["peers"][peer]["is_switching"] = json!(true));
     let directory = format!("--data-dir={}", place.path().display());
-    let said = asking(reported, &["deposit", "check", &directory, "--beacon-node", &nowhere()]);
+    let said = with_status(reported, &["deposit", "check", &directory, "--beacon-node", &nowhere()]);
     assert_screen("deposit-in-turns", &said.stdout);
     assert_eq!(said.code, Some(1));
 }

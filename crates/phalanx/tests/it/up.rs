@@ -286,7 +286,10 @@ fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earl
     let first = Terminal::start(&mistaken);
     let earlier = first.invitations();
     let screen = first.shows(INSTRUCTION);
-    assert!(["█", "--seat", "--accept-terms"].iter().all(|unasked| !screen.contains(unasked)), "{screen}");
+    assert!(
+        ["█", "--seat", "--accept-terms"].iter().all(|unqueried| !screen.contains(unqueried)),
+        "{screen}"
+    );
     first.stop();
 
     let first = Terminal::start(&machines.first(&[]));

@@ -22,7 +22,7 @@ const MAX_BYTES: usize = 16 << 20;
 /// [`Error::Rehearsal`]: no such chain answers, or it refuses a deposit.
 pub async fn deposit(chain: SocketAddr, deposits: &[DepositData]) -> Result<u64, Error> {
     let request = |client: Client| client.post(format!("http://{chain}/rehearsal/deposits")).json(deposits);
-    let answer: Value = ask(chain, request).await?;
+    let answer: Value = send_request(chain, request).await?;
     Ok(answer["top_ups"].as_u64().unwrap_or_default())
 }
 
@@ -31,7 +31,10 @@ pub async fn deposit(chain: SocketAddr, deposits: &[DepositData]) -> Result<u64,
 /// # Errors
 /// [`Error::Rehearsal`]: no such chain answers, or it refuses the transaction.
 pub async fn send(chain: SocketAddr, transaction: &Transaction) -> Result<(), Error> {
-    ask(chain, |client| client.post(format!("http://{chain}/rehearsal/transaction")).json(transaction)).await
+    send_request(chain, |client| {
+        client.post(format!("http://{chain}/rehearsal/transaction")).json(transaction)
+    })
+    .await
 }
 
 /// Has the chain's next block slash the validator with this index.
@@ -40,7 +43,8 @@ pub async fn send(chain: SocketAddr, transaction: &Transaction) -> Result<(), Er
 /// [`Error::Rehearsal`]: no such chain answers, or it has no such active validator.
 pub async fn slash(chain: SocketAddr, validator: u64) -> Result<(), Error> {
     let validator = eth::ValidatorIndex(validator);
-    ask(chain, |client| client.post(format!("http://{chain}/rehearsal/slashing")).json(&validator)).await
+    send_request(chain, |client| client.post(format!("http://{chain}/rehearsal/slashing")).json(&validator))
+        .await
 }
 
 /// What the chain has seen so far.
@@ -48,10 +52,10 @@ pub async fn slash(chain: SocketAddr, validator: u64) -> Result<(), Error> {
 /// # Errors
 /// [`Error::Rehearsal`]: no such chain answers.
 pub async fn verdict(chain: SocketAddr) -> Result<Verdict, Error> {
-    ask(chain, |client| client.get(format!("http://{chain}/rehearsal/verdict"))).await
+    send_request(chain, |client| client.get(format!("http://{chain}/rehearsal/verdict"))).await
 }
 
-async fn ask<T: DeserializeOwned>(
+async fn send_request<T: DeserializeOwned>(
     chain: SocketAddr,
     request: impl FnOnce(Client) -> RequestBuilder,
 ) -> Result<T, Error> {

@@ -136,6 +136,6 @@ fn counted_bid(entry: &BuilderEntry, slot: Slot) -> Option<(Builder, u64)> {
 }
 
 /// Whether a configuration names the builder that never answers.
-pub(crate) fn asks_hanging_builder(config: &BuilderConfig) -> bool {
+pub(crate) fn names_hanging_builder(config: &BuilderConfig) -> bool {
     config.builders.iter().any(|entry| *entry.auth.message.data == *HANGING.as_bytes())
 }

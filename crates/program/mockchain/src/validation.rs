@@ -80,8 +80,8 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
     if request.node.behaviour.build_fault == Some(BuildFault::Silent) {
         shared.ended.cancelled().await;
     }
-    let asked_ns = shared.now_ns();
-    let (proposer, claim) = shared.state().randao_claim(asked_ns, &request)?;
+    let requested_ns = shared.now_ns();
+    let (proposer, claim) = shared.state().randao_claim(requested_ns, &request)?;
     if verify(shared, vec![Some(claim)]).await.iter().any(Option::is_none) {
         let rejection = Rejection::WrongRandao(proposer);
         shared
@@ -92,7 +92,7 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
     }
     let (plan, preset) = {
         let state = shared.state();
-        (state.plan(asked_ns, &request)?, state.spec().preset)
+        (state.plan(requested_ns, &request)?, state.spec().preset)
     };
     let proposal = contents::assemble(preset, &plan);
     let root = proposal.block_root();
@@ -104,7 +104,7 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
         }
         _ => (proposal, None),
     };
-    let (now_ns, due_ns) = (shared.now_ns(), asked_ns + request.node.build_ns());
+    let (now_ns, due_ns) = (shared.now_ns(), requested_ns + request.node.build_ns());
     shared.state().note_built(&request, root, now_ns.max(due_ns), kept);
     if now_ns < due_ns {
         shared.clock.until(due_ns).await;

@@ -215,7 +215,7 @@ impl<'a> Node<'a> {
             message: ConsensusMessage { duty: DUTY, message, values: vec![scene.value.clone()] },
         });
         let query = ClientQuery::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
-        node.step(Input::Ask { request: RequestId(1), query });
+        node.step(Input::Query { request: RequestId(1), query });
         node
     }
 

@@ -76,12 +76,12 @@ impl EngineBackend {
         EngineBackend { chain: Some(chain), ..self }
     }
 
-    async fn ask(
+    async fn query(
         &self,
-        ask: impl FnOnce(oneshot::Sender<Answer>) -> EngineRequest,
+        send: impl FnOnce(oneshot::Sender<Answer>) -> EngineRequest,
     ) -> Result<Answer, ApiError> {
         let (answer, answered) = oneshot::channel();
-        self.requests.send(ask(answer)).await.map_err(|_| validator_client::node_stopping())?;
+        self.requests.send(send(answer)).await.map_err(|_| validator_client::node_stopping())?;
         answered.await.map_err(|_| validator_client::node_stopping())
     }
 
@@ -91,16 +91,16 @@ impl EngineBackend {
         query: ClientQuery,
         wanted: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<T, ApiError> {
-        self.ask_keeping_reason(query, wanted).await?.map_err(api_error)
+        self.query_keeping_reason(query, wanted).await?.map_err(api_error)
     }
 
     /// Like `query_engine`, but a refusal is returned as the engine's reason.
-    async fn ask_keeping_reason<T>(
+    async fn query_keeping_reason<T>(
         &self,
         query: ClientQuery,
         wanted: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<Result<T, Reason>, ApiError> {
-        match self.ask(|answer| EngineRequest::Query(query, answer)).await? {
+        match self.query(|answer| EngineRequest::Query(query, answer)).await? {
             Answer::Refused(reason) => Ok(Err(reason)),
             answer => wanted(answer).map(Ok).ok_or_else(wrong_answer_error),
         }
@@ -108,7 +108,7 @@ impl EngineBackend {
 
     /// Submits `count` items. Returns one result for each.
     async fn submit(&self, count: usize, submission: Submission) -> Vec<Result<(), ApiError>> {
-        match self.ask(|answer| EngineRequest::Submission(submission, answer)).await {
+        match self.query(|answer| EngineRequest::Submission(submission, answer)).await {
             Ok(Answer::Received(items)) => items.into_iter().map(|item| item.map_err(api_error)).collect(),
             Ok(_) => vec![Err(wrong_answer_error()); count],
             Err(error) => vec![Err(error); count],
@@ -252,7 +252,7 @@ impl Backend for EngineBackend {
             _ => None,
         };
         let answer =
-            self.ask_keeping_reason(ClientQuery::Aggregate { slot, data_root, committee }, wanted).await?;
+            self.query_keeping_reason(ClientQuery::Aggregate { slot, data_root, committee }, wanted).await?;
         answer.map_err(|reason| {
             not_found_error("attestation is available for the requested attestation_data_root", reason)
         })
@@ -300,8 +300,9 @@ impl Backend for EngineBackend {
             Answer::Contribution(contribution) => Some(*contribution),
             _ => None,
         };
-        let answer =
-            self.ask_keeping_reason(ClientQuery::Contribution { slot, subcommittee, block }, wanted).await?;
+        let answer = self
+            .query_keeping_reason(ClientQuery::Contribution { slot, subcommittee, block }, wanted)
+            .await?;
         answer.map_err(|reason| {
             not_found_error(
                 "sync committee contribution is available for the requested beacon_block_root",
@@ -327,7 +328,7 @@ impl Backend for EngineBackend {
             Answer::Payload(payload) => Some(payload),
             _ => None,
         };
-        let answer = self.ask_keeping_reason(ClientQuery::Payload { slot, block }, wanted).await?;
+        let answer = self.query_keeping_reason(ClientQuery::Payload { slot, block }, wanted).await?;
         answer.map_err(|reason| {
             not_found_error("payload is available for the requested beacon_block_root", reason)
         })
@@ -342,7 +343,7 @@ impl Backend for EngineBackend {
             Answer::PayloadAttestationData(data) => Some(data),
             _ => None,
         };
-        match self.ask_keeping_reason(ClientQuery::PayloadAttestationData { slot }, wanted).await? {
+        match self.query_keeping_reason(ClientQuery::PayloadAttestationData { slot }, wanted).await? {
             Err(Reason::NoBlock) => Ok(None),
             answer => answer.map(Some).map_err(api_error),
         }
@@ -493,11 +494,12 @@ mod tests {
         let key = cluster::GroupKey(eth::PublicKeyBytes(secret.public_key().to_bytes()));
         let signers = Signers::new(vec![Arc::new(Arc::new(custody::Keyring::of_whole_keys([secret])))]);
         signers.set_validators([(ValidatorIndex(1), key)].into());
-        let (asks, mut asked) = mpsc::channel(1);
-        let backend = backend(asks).for_clients(Some(Arc::new(signers)));
+        let (to_engine, mut requests) = mpsc::channel(1);
+        let backend = backend(to_engine).for_clients(Some(Arc::new(signers)));
         backend.progress.set_slashed([ValidatorIndex(2)]);
         let engine = async {
-            let Some(EngineRequest::Submission(Submission::SyncMessages(items), answer)) = asked.recv().await
+            let Some(EngineRequest::Submission(Submission::SyncMessages(items), answer)) =
+                requests.recv().await
             else {
                 panic!("the engine gets sync committee messages")
             };
@@ -521,14 +523,14 @@ mod tests {
     async fn a_client_gets_the_engines_head_or_else_the_local_one() {
         let (local, chosen) = (Root([1; 32]), Root([2; 32]));
         let chain = crate::chain::tests::chain_of(eth::Fork::Fulu, axum::Router::new()).await;
-        let (asks, mut asked) = mpsc::channel(1);
-        let backend = backend(asks).on_chain(chain.clone());
+        let (to_engine, mut requests) = mpsc::channel(1);
+        let backend = backend(to_engine).on_chain(chain.clone());
         for (answer, expected) in
             [(Answer::SyncHead(chosen), chosen), (Answer::Refused(Reason::TooManyRequests), local)]
         {
             let before = chain.current_slot();
             let engine = async {
-                let request = asked.recv().await.expect("the engine is asked");
+                let request = requests.recv().await.expect("the engine is asked");
                 assert!(!request.is_for_duty(), "it does not show that a client signs");
                 let EngineRequest::Query(ClientQuery::SyncHead { slot, local: named }, client) = request
                 else {
@@ -542,15 +544,16 @@ mod tests {
     }
 
     /// The answer to a client that asks for an aggregate, if the engine refuses with this reason.
-    async fn asked(reason: Reason) -> ApiError {
-        let (asks, mut asked) = mpsc::channel(1);
+    async fn requested(reason: Reason) -> ApiError {
+        let (to_engine, mut requests) = mpsc::channel(1);
         let engine = tokio::spawn(async move {
-            let Some(EngineRequest::Query(ClientQuery::Aggregate { .. }, answer)) = asked.recv().await else {
+            let Some(EngineRequest::Query(ClientQuery::Aggregate { .. }, answer)) = requests.recv().await
+            else {
                 panic!("the engine is asked for an aggregate")
             };
             answer.send(Answer::Refused(reason)).expect("the client waits");
         });
-        let backend = backend(asks);
+        let backend = backend(to_engine);
         let answer = backend.aggregate(Slot(5), Root([1; 32]), CommitteeIndex(0)).await;
         engine.await.expect("it answered");
         answer.expect_err("there is none")
@@ -559,12 +562,12 @@ mod tests {
     #[tokio::test]
     async fn a_missing_aggregate_is_not_found() {
         for reason in [Reason::NotTheDecidedValue, Reason::NotAnAggregator, Reason::Undecided] {
-            let error = asked(reason).await;
+            let error = requested(reason).await;
             assert_eq!((error.status, error.reason), (404, reason.code()));
             let message = "no attestation is available for the requested attestation_data_root: ";
             assert!(error.message.starts_with(message), "{}", error.message);
         }
-        assert_eq!(asked(Reason::TooManyRequests).await.status, 429);
-        assert_eq!(asked(Reason::DutiesUnknown).await.status, 503, "there may be one");
+        assert_eq!(requested(Reason::TooManyRequests).await.status, 429);
+        assert_eq!(requested(Reason::DutiesUnknown).await.status, 503, "there may be one");
     }
 }

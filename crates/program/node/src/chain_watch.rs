@@ -130,9 +130,9 @@ impl BeaconNodes {
         }
         let is_admitted =
             |position: &usize| reported[*position].as_ref().is_ok_and(|spec| chain.admit(spec).is_ok());
-        let asked =
+        let requested =
             (0..self.main).filter(is_admitted).map(|position| self.client.finalized_epoch_at(position));
-        let answers = join_all(asked).await;
+        let answers = join_all(requested).await;
         if let Some(finalized) = answers.iter().copied().min().flatten() {
             chain.settle(finalized, present(&chain.spec));
         }

@@ -162,7 +162,7 @@ async fn run(
                 block_in_place(|| exchange.handle(event, &mut changes.stored))?;
             }
         }
-        exchange.ask_if_due(&changes.stored.pool, builders::own_report(context));
+        exchange.query_if_due(&changes.stored.pool, builders::own_report(context));
     }
 }
 

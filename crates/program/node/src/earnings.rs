@@ -224,7 +224,7 @@ impl Collector {
         let mut sources = self.chain.config.client.reward_sources();
         sources.sort_by_key(|source| self.proven.is_none_or(|(_, position)| position != source.position()));
         let source = sources.get(tries.checked_rem(sources.len())?)?.clone();
-        let head = self.pace.ask(Effort::Lookup, source.block("head")).await.ok()?.ok()??;
+        let head = self.pace.request(Effort::Lookup, source.block("head")).await.ok()?.ok()??;
         Some((source, head.slot))
     }
 
@@ -301,7 +301,7 @@ impl Collector {
         if !open.is_empty()
             && self.pace.allows(now, now).is_ok()
             && let Some((source, head)) = self.source(0).await
-            && let Ok(Ok(finalized)) = self.pace.ask(Effort::Lookup, source.finalized_epoch()).await
+            && let Ok(Ok(finalized)) = self.pace.request(Effort::Lookup, source.finalized_epoch()).await
         {
             let mut confirmed = finalized;
             for (&epoch, anchor) in open.range(settled..) {

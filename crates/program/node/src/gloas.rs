@@ -130,8 +130,8 @@ where
     S: PartialEq,
     F: Future<Output: IntoIterator<Item = Gap>>,
 {
-    let asks_beacon_node = matches!(test, GloasTest::BeaconNode(_) | GloasTest::BuilderKeys);
-    let epochs = if asks_beacon_node { BEACON_NODE_EPOCHS } else { OTHER_EPOCHS };
+    let requests_beacon_node = matches!(test, GloasTest::BeaconNode(_) | GloasTest::BuilderKeys);
+    let epochs = if requests_beacon_node { BEACON_NODE_EPOCHS } else { OTHER_EPOCHS };
     let mut schedule = Schedule::new(epochs * chain.config.spec.slots_per_epoch);
     chain.config.status.update(|state| state.gloas.expect(test));
 

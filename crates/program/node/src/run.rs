@@ -97,7 +97,7 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
         let keeper = Link::over(socket.map_err(Error::Confinement)?);
         let stop = CancellationToken::new();
         telemetry::usage::note_keeper(Duration::ZERO);
-        let stop_request = keeper.ask(Request::AwaitStop);
+        let stop_request = keeper.request(Request::AwaitStop);
         let stop_node = stop.clone();
         let _helpers = [
             tokio::spawn(async move {
@@ -119,7 +119,7 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
 }
 
 async fn report_keeper_usage(keeper: Link, counters: telemetry::logging::Counters) {
-    while let Ok(Answer::Usage { processor, logged }) = keeper.ask(Request::Usage).await {
+    while let Ok(Answer::Usage { processor, logged }) = keeper.request(Request::Usage).await {
         telemetry::usage::note_keeper(processor);
         counters.add(logged);
         log_refused_calls();

@@ -62,7 +62,7 @@ pub(super) fn size_of_copy(input: &Input) -> usize {
         Input::WatermarkReply { reply, .. } => {
             reply.seen.as_ref().map_or(0, |seen| seen.len() * size_of::<(GroupKey, Watermark)>())
         }
-        Input::Ask { query, .. } => match query {
+        Input::Query { query, .. } => match query {
             ClientQuery::CommitteeSelections(list) => items(list.len()),
             ClientQuery::SyncSelections(list) => items(list.len()),
             ClientQuery::Aggregators(list) => items(list.len()),
@@ -105,7 +105,7 @@ pub(crate) enum InputCopy {
         value: Value,
         info: FetchInfo,
     },
-    Ask {
+    Query {
         request: RequestId,
         query: ClientQuery,
     },
@@ -131,7 +131,7 @@ impl InputCopy {
             Input::Fetched { duty, value, info } => {
                 InputCopy::Fetched { duty: *duty, value: value.clone(), info: info.clone() }
             }
-            Input::Ask { request, query } => InputCopy::Ask { request: *request, query: query.clone() },
+            Input::Query { request, query } => InputCopy::Query { request: *request, query: query.clone() },
             Input::Submit { request, submission } => {
                 InputCopy::Submit { request: *request, submission: submission.clone() }
             }
@@ -195,7 +195,7 @@ impl InputCopy {
                 }
                 .of_beacon_node(source)
             }
-            InputCopy::Ask { request, query } => Line::Ask { request: request.0, query },
+            InputCopy::Query { request, query } => Line::Query { request: request.0, query },
             InputCopy::Submit { request, mut submission } => {
                 mark_own(&mut submission);
                 Line::Submit { request: request.0, submission: Box::new(submission.into()) }

@@ -159,7 +159,7 @@ impl Line {
             | Input::Priorities { .. }
             | Input::Partials { .. }
             | Input::Fetched { .. }
-            | Input::Ask { .. }
+            | Input::Query { .. }
             | Input::Submit { .. } => Line::Tick,
         }
     }
@@ -317,8 +317,8 @@ impl Line {
             Line::PeerReported { peer, plural } => {
                 Input::PeerInfo { peer: PeerIndex(peer), reads_plural_contributions: plural }
             }
-            Line::Ask { request, query: client_query } => {
-                Input::Ask { request: RequestId(request), query: client_query }
+            Line::Query { request, query: client_query } => {
+                Input::Query { request: RequestId(request), query: client_query }
             }
             Line::Submit { request, submission } => {
                 let submission = submission.submission(preset).map_err(text)?;

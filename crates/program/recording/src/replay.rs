@@ -402,7 +402,7 @@ fn shown(input: &Input) -> String {
             format!("the clock of peer {} is {} ms ahead", peer.0, sample.ahead_ns / 1_000_000)
         }
         Input::PeerInfo { peer, .. } => format!("peer info received from peer {}", peer.0),
-        Input::Ask { request, query: client_query } => {
+        Input::Query { request, query: client_query } => {
             let client_query = format!("{client_query:?}");
             format!(
                 "validator client request ({}): {}",
@@ -436,7 +436,10 @@ fn shown(input: &Input) -> String {
             format!("job {}: {good_ones} of {} signatures are valid", job.0, good.len())
         }
         Input::WatermarkQuery { from, query, .. } => {
-            format!("peer {} started its rollback check; watermarks requested: {}", from.0, query.asks)
+            format!(
+                "peer {} started its rollback check; watermarks requested: {}",
+                from.0, query.wants_watermarks
+            )
         }
         Input::WatermarkReply { from, reply } => {
             let marks = reply.seen.as_ref().map_or(0, duty::Watermarks::len);

@@ -281,7 +281,8 @@ pub(crate) enum Line {
         #[serde(default, skip_serializing_if = "is_zero")]
         wall_ahead_ns: i64,
     },
-    Ask {
+    #[serde(rename = "ask")]
+    Query {
         request: u64,
         #[serde(with = "QueryNames")]
         #[serde(rename = "question")]

@@ -104,7 +104,7 @@ async fn probe_without_cluster(config: &Config, cluster: Cluster) -> Probes {
 async fn probe_member(config: &Config, membership: &Membership) -> Probes {
     let Membership { lock, me, .. } = membership;
     let data = &config.files.data;
-    let running_node = ask_running_node(config, membership).await;
+    let running_node = query_running_node(config, membership).await;
     let machine = machine::probe(data.ledger());
     let port = network::port(config, running_node.is_some());
 
@@ -162,7 +162,7 @@ async fn probe_member(config: &Config, membership: &Membership) -> Probes {
 }
 
 /// `None` if nothing answers at the monitoring address, or another node.
-async fn ask_running_node(config: &Config, membership: &Membership) -> Option<RunningNode> {
+async fn query_running_node(config: &Config, membership: &Membership) -> Option<RunningNode> {
     let address = config.monitoring_address;
     let names = peers::names(&membership.lock.operators().ok()?, &config.peer_names);
     let metrics = metrics::fetch(address, names.get(usize::from(membership.me.0))?).await?;

@@ -144,7 +144,7 @@ impl BuilderKeys {
 ///
 /// # Errors
 /// The builder does not answer with a success. The text names the cause, and never contains the address.
-pub async fn ask_builder(address: &Url) -> Result<(), String> {
+pub async fn query_builder(address: &Url) -> Result<(), String> {
     let mut url = address.clone();
     url.set_path(&format!("{}/eth/v1/builder/status", address.path().trim_end_matches('/')));
     web::get(&url, STATUS_BYTES).await.map(drop)

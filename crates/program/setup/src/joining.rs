@@ -114,7 +114,7 @@ pub trait Operator: Send {
 
     /// Shows the definition that everybody would agree on. The receiver gets the decision; if it gets none, the node stops
     /// without one.
-    fn ask(&mut self, definition: &Definition) -> oneshot::Receiver<bool>;
+    fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool>;
 }
 
 /// Operators in a sentence. Those without a nickname share the word.

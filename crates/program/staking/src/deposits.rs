@@ -96,10 +96,10 @@ impl ClusterView {
 
     /// Asks each beacon node by itself, so that a head is never taken from one and the deposits from another.
     pub async fn observe_chain(&self, endpoints: &Endpoints, lock: &Lock) -> ChainReport {
-        let ask =
+        let send =
             |url: &url::Url| self.observe(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock);
         let mut report = ChainReport::default();
-        for answer in join_all(endpoints.urls.iter().map(ask)).await {
+        for answer in join_all(endpoints.urls.iter().map(send)).await {
             let (observation, problem) = answer.unwrap_or_else(|error| (None, Some(error.to_string())));
             report.observations.extend(observation);
             report.problems.extend(problem);

@@ -6,12 +6,12 @@
 //!                         └─► Request::check ──► Transaction for the owner's wallet
 //! ```
 //!
-//! Only `facts` and `asking` ask beacon nodes. The rest is pure, and follows the consensus specifications from Electra on.
+//! Only `facts` and `queries` ask beacon nodes. The rest is pure, and follows the consensus specifications from Electra on.
 //! No duty depends on any of it.
 
-mod asking;
 mod exits;
 mod facts;
+mod queries;
 mod requests;
 mod rules;
 mod stages;

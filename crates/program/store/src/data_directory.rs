@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn a_node_whose_ledger_lies_apart_finds_each_file_in_its_part() {
         let data = DataDirectory::new("/secrets/lock.json", "/volume/ledger");
-        let asked = [names::LOCK, names::LEDGER, names::KEYS_SPLIT, names::CHAIN, names::RECOVERY_SECRET];
+        let requested = [names::LOCK, names::LEDGER, names::KEYS_SPLIT, names::CHAIN, names::RECOVERY_SECRET];
         let expected = [
             "/secrets/lock.json",
             "/volume/ledger",
@@ -76,7 +76,7 @@ mod tests {
             "/volume/chain.json",
             "/volume/recovery/secret",
         ];
-        assert_eq!(asked.map(|name| data.path(name)), expected.map(PathBuf::from));
+        assert_eq!(requested.map(|name| data.path(name)), expected.map(PathBuf::from));
     }
 
     /// The node goes on without these files if it cannot write them.

@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn only_this_machines_names_and_the_page_itself_are_allowed() {
-        let asked = |host: &str, origin: Option<&str>| {
+        let requested = |host: &str, origin: Option<&str>| {
             let mut headers = HeaderMap::new();
             headers.insert(header::HOST, host.parse().expect("a header"));
             if let Some(origin) = origin {
@@ -222,11 +222,11 @@ mod tests {
             allow(&headers).is_ok()
         };
         for host in ["127.0.0.1:3620", "192.0.2.7", "[::1]:3620", "localhost:3620", "LOCALHOST"] {
-            assert!(asked(host, None), "{host}");
+            assert!(requested(host, None), "{host}");
         }
-        assert!(asked("127.0.0.1:3620", Some("http://127.0.0.1:3620")));
-        assert!(!asked("127.0.0.1:3620", Some("http://example.org")));
-        assert!(!asked("127.0.0.1:3620", Some("null")));
-        assert!(!asked("rebound.example.org:3620", None));
+        assert!(requested("127.0.0.1:3620", Some("http://127.0.0.1:3620")));
+        assert!(!requested("127.0.0.1:3620", Some("http://example.org")));
+        assert!(!requested("127.0.0.1:3620", Some("null")));
+        assert!(!requested("rebound.example.org:3620", None));
     }
 }

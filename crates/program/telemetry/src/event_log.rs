@@ -97,7 +97,7 @@ pub fn log(
                 tracing::debug!(target: LOG_TARGET, topic = "qbft", %duty, %round, leader, ?missing, "Consensus round timed out");
             }
         }
-        EngineEvent::SkipAsked { duty, round, leader, cause } => {
+        EngineEvent::SkipRequested { duty, round, leader, cause } => {
             // A dead peer or a late block causes these in slot after slot, and they cost a round trip at most.
             let is_routine = matches!(cause, SkipCause::LeaderAbsent | SkipCause::ViewsDiffer);
             let leader = leader_of(*duty, *round, *leader, true);
@@ -418,7 +418,7 @@ mod tests {
         let [block, vote] =
             [DutyKind::Proposer, DutyKind::Attester].map(|kind| Duty::new(eth::Slot(5), kind));
         let (round, leader) = (Round::FIRST, PeerIndex(2));
-        let skip = |duty, cause| EngineEvent::SkipAsked { duty, round, leader, cause };
+        let skip = |duty, cause| EngineEvent::SkipRequested { duty, round, leader, cause };
         let timeout =
             EngineEvent::RoundTimeout { duty: vote, round, leader, missing: qbft::Missing::Prepares };
         let events = [

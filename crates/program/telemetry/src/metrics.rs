@@ -347,7 +347,7 @@ impl Metrics {
     pub fn count(&self, event: &EngineEvent, now: Time, spec: &Spec) {
         match event {
             EngineEvent::RoundTimeout { .. }
-            | EngineEvent::SkipAsked { .. }
+            | EngineEvent::SkipRequested { .. }
             | EngineEvent::Undecided(_)
             | EngineEvent::Decided { .. }
             | EngineEvent::ValueRefused { .. }

@@ -45,12 +45,12 @@ impl<N: Node> Client<N> {
         tokio::select! {
             biased;
             Ok(block) = announced => Ok(block),
-            asked = self.ask_until_verified(slot, end_ns) => asked,
+            requested = self.poll_until_verified(slot, end_ns) => requested,
             () = self.parts.clock.until(end_ns) => Err(Failure::NoHead),
         }
     }
 
-    async fn ask_until_verified(&self, slot: Slot, end_ns: i64) -> Result<Root, Failure> {
+    async fn poll_until_verified(&self, slot: Slot, end_ns: i64) -> Result<Root, Failure> {
         let spec = &self.parts.spec;
         let clock = &self.parts.clock;
         // The last moment at which a message still reaches the aggregators before their contributions are due.

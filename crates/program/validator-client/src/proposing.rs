@@ -136,7 +136,10 @@ impl<N: Node> Client<N> {
     }
 
     /// Signs and submits the proposers' authorizations of requests to builders, like [`Client::prefer`].
-    pub async fn ask_builders(&self, mut requests: Vec<(PublicKeyBytes, BuilderRequestAuth)>) -> bool {
+    pub async fn authorize_builder_requests(
+        &self,
+        mut requests: Vec<(PublicKeyBytes, BuilderRequestAuth)>,
+    ) -> bool {
         let own = self.parts.signer.validators();
         requests.retain(|(pubkey, _)| self.has_share(&own, pubkey));
         let messages =

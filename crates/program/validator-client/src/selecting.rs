@@ -48,8 +48,8 @@ impl Contributors {
 
     /// None if the signer has the key shares of other members by now.
     pub(crate) fn take(&self, slot: Slot, members: &[SyncDuty]) -> Option<BySubcommittee> {
-        let (asked, selected) = self.0.lock().remove(&slot)?;
-        if asked == members { Some(selected) } else { None }
+        let (requested, selected) = self.0.lock().remove(&slot)?;
+        if requested == members { Some(selected) } else { None }
     }
 }
 

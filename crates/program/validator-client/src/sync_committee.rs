@@ -161,9 +161,9 @@ async fn contribute_for<N: Node>(
     let contribution = client.parts.node.contribution(slot, subcommittee, head).await?;
     // A block that came after the vote may have made the head optimistic.
     client.verified_head(slot).await?;
-    let asked = (slot, subcommittee, head);
+    let requested = (slot, subcommittee, head);
     let found = (contribution.slot(), contribution.subcommittee_index(), contribution.beacon_block_root());
-    if found != asked {
+    if found != requested {
         return Err(Failure::OtherDuty(
             "a contribution for a different slot, subcommittee or head".to_owned(),
         ));

@@ -162,11 +162,11 @@ fn lie_to(lie: CeremonyLie, output: Output, random: &mut Random) -> Vec<Output> 
                 .for_each(|(_, signature)| *signature = key.sign(b"something else").to_bytes());
             Output::Signatures { to, set: Arc::new(set) }
         }
-        (CeremonyLie::Equivocation, Output::AskEndorsement { of, announcement }) => {
+        (CeremonyLie::Equivocation, Output::RequestEndorsement { of, announcement }) => {
             let EncodedAnnouncement { mut content, .. } = announcement.clone();
             change_announcement(&mut content, CeremonyLie::BadProof, random);
-            let other = Output::AskEndorsement { of, announcement: encode(content) };
-            return vec![other, Output::AskEndorsement { of, announcement }];
+            let other = Output::RequestEndorsement { of, announcement: encode(content) };
+            return vec![other, Output::RequestEndorsement { of, announcement }];
         }
         (lie, Output::Encode(mut content)) => {
             change_announcement(&mut content, lie, random);
@@ -179,7 +179,7 @@ fn lie_to(lie: CeremonyLie, output: Output, random: &mut Random) -> Vec<Output> 
 fn is_for_a_peer(output: &Output) -> bool {
     matches!(
         output,
-        Output::AskEndorsement { .. }
+        Output::RequestEndorsement { .. }
             | Output::Endorse { .. }
             | Output::Announce { .. }
             | Output::Shares { .. }

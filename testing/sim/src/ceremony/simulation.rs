@@ -335,7 +335,7 @@ impl Simulation {
                 self.in_flight.extend(met.into_iter().map(|to| (to, Input::Reached { peer: from, step })));
             }
             Output::Encode(content) => self.in_flight.push_front((from, Input::Encoded(encode(content)))),
-            Output::AskEndorsement { of, announcement } => {
+            Output::RequestEndorsement { of, announcement } => {
                 let request_id = RequestId(self.requests.len() as u64);
                 self.requests.insert(request_id, (from, announcement.content.topic()));
                 self.in_flight.push_back((of, Input::Endorse { from, announcement, request_id }));
@@ -353,7 +353,7 @@ impl Simulation {
             Output::Pedersen { to, message } => {
                 self.in_flight.push_back((to, Input::Pedersen { from, message: (*message).clone() }));
             }
-            Output::AskSignedUpTo => match self.node(from).old.signed_up_to() {
+            Output::RequestSignedUpTo => match self.node(from).old.signed_up_to() {
                 Some(epoch) => self.in_flight.push_back((from, Input::SignedUpTo(epoch))),
                 None => self.node(from).interruption = Some(Interruption::Refused),
             },

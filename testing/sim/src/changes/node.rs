@@ -163,10 +163,10 @@ impl Node {
             self.pool.note_overtaken(id);
         }
 
-        let asked_at = if self.flaw == Some(Flaw::ActsLate) { self.now - 86_400 } else { self.now };
-        let actions = self.pool.actions(asked_at);
+        let requested_at = if self.flaw == Some(Flaw::ActsLate) { self.now - 86_400 } else { self.now };
+        let actions = self.pool.actions(requested_at);
         for action in &actions {
-            self.start(*action, asked_at, checker);
+            self.start(*action, requested_at, checker);
         }
         if self.flaw == Some(Flaw::ActsAlone) {
             let open = self.pool.entries().into_iter().filter(|entry| entry.state(self.now) == State::Open);
@@ -188,12 +188,12 @@ impl Node {
         self.disk.overtaken.retain(is_kept);
     }
 
-    fn start(&mut self, action: Action, asked_at: u64, checker: &mut Checker) {
+    fn start(&mut self, action: Action, requested_at: u64, checker: &mut Checker) {
         let (me, entry) = (self.me(), |id| self.pool.entry(id).expect("the board names it"));
         match action {
             Action::Release(id) => {
                 checker.uses_shares(me, entry(id), self.now);
-                let said = self.pool.release(id, contents::signatures(id, me), asked_at);
+                let said = self.pool.release(id, contents::signatures(id, me), requested_at);
                 self.store(said, checker).expect("the board has asked for it");
             }
             Action::Combine(id) => {

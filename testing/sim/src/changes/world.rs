@@ -126,8 +126,8 @@ impl World<'_> {
         }
         match self.random.below(100) {
             0..35 => {
-                let asked = self.any_honest();
-                self.ask(peer, asked);
+                let requested = self.any_honest();
+                self.query(peer, requested);
                 self.deliver_any();
             }
             35..45 => self.deliver_any(),
@@ -157,11 +157,11 @@ impl World<'_> {
         }
     }
 
-    fn ask(&mut self, asking: PeerIndex, asked: PeerIndex) {
-        let answer = Query::of(&self.nodes[&asking].pool).answer(&self.nodes[&asked].pool);
-        if self.nodes[&asked].is_up && !answer.is_empty() {
+    fn query(&mut self, requester: PeerIndex, requested: PeerIndex) {
+        let answer = Query::of(&self.nodes[&requester].pool).answer(&self.nodes[&requested].pool);
+        if self.nodes[&requested].is_up && !answer.is_empty() {
             self.overheard.extend(answer.iter().copied().cloned());
-            self.in_flight.push((asking, answer.into_iter().cloned().collect()));
+            self.in_flight.push((requester, answer.into_iter().cloned().collect()));
         }
     }
 
@@ -269,12 +269,12 @@ impl World<'_> {
     fn round(&mut self) {
         self.pass(1);
         self.lie();
-        for asking in self.honest() {
-            for asked in self.honest().into_iter().filter(|asked| *asked != asking) {
-                self.ask(asking, asked);
+        for requester in self.honest() {
+            for requested in self.honest().into_iter().filter(|requested| *requested != requester) {
+                self.query(requester, requested);
                 std::mem::take(&mut self.in_flight).into_iter().for_each(|answer| self.deliver(answer));
             }
-            self.act(asking);
+            self.act(requester);
         }
     }
 

@@ -9,7 +9,7 @@ use qbft::{Draft, Hash, Kind, Round};
 use slashing::Request;
 
 use super::invariant::{Invariant, Verdict, ensure};
-use crate::world::client::Asked;
+use crate::world::client::ClientAction;
 
 /// Votes are kept for so many slots. A consensus instance lasts an epoch.
 const REMEMBERED_SLOTS: u64 = 24;
@@ -23,7 +23,7 @@ pub(crate) struct Agreement {
     /// The checkpoints that honest nodes' beacon nodes reported: source and target, by slot.
     reported: BTreeSet<(Slot, Checkpoint, Checkpoint)>,
     /// The aggregates and contributions that clients were given.
-    given: BTreeMap<(Asked, Root), Root>,
+    given: BTreeMap<(ClientAction, Root), Root>,
     /// The value of each node's message, by kind and round.
     votes: BTreeMap<(Duty, usize, Kind, Round), Option<Hash>>,
     /// The duties that a node began since its last restart.
@@ -67,7 +67,7 @@ impl Agreement {
     }
 
     /// Duties without a permit have one decision, too: all clients get the same answer to one request.
-    pub(crate) fn given(&mut self, query: (Asked, Root), answer: Root) -> Verdict {
+    pub(crate) fn given(&mut self, query: (ClientAction, Root), answer: Root) -> Verdict {
         let known = self.given.entry(query).or_insert(answer);
         ensure(*known == answer, Invariant::OneDecision, || format!("{query:?} has two different answers"))
     }

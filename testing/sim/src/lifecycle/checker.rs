@@ -167,8 +167,8 @@ impl World {
             || self.honest().filter_map(|machine| Some((machine, &machine.process.as_ref()?.proofs)));
         for (own, proofs) in running().filter(|(machine, _)| machine.disk.lock != self.latest()) {
             let (operator, lock) = (own.disk.operator, own.disk.lock);
-            let can_ask = |peer: &&Machine| self.can_dial(own, peer) || self.are_linked(own, peer);
-            let peers = running().map(|(peer, _)| peer).filter(can_ask).map(|peer| &peer.disk);
+            let can_reach = |peer: &&Machine| self.can_dial(own, peer) || self.are_linked(own, peer);
+            let peers = running().map(|(peer, _)| peer).filter(can_reach).map(|peer| &peer.disk);
             for peer in peers.filter(|peer| {
                 peer.operator != operator && self.locks[lock].operators.contains(&peer.operator)
             }) {

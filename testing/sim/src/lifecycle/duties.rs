@@ -114,8 +114,8 @@ impl World {
             .filter(|peer| operators[peer].is_connected);
         let (do_peers_sign, mut is_quiet) =
             (peers.any(|peer| check.note_verified_peer(peer, epoch, lock.threshold())), false);
-        while !is_quiet && let Some(asked) = check.take_due(now, &self.window) {
-            let live = self.live.get(&asked).filter(|is_live| **is_live || !process.doubts_shares);
+        while !is_quiet && let Some(requested) = check.take_due(now, &self.window) {
+            let live = self.live.get(&requested).filter(|is_live| **is_live || !process.doubts_shares);
             is_quiet = check.take_liveness(
                 live.map(|is_live| BTreeSet::from_iter(is_live.then(|| fake::key(0)))).as_ref(),
             );

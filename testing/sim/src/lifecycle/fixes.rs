@@ -38,11 +38,11 @@ impl World {
         match fix {
             Fix::SettleCeremony => self.settle_ceremony(at),
             Fix::CopyLock if can_take_lock => self.settle_ceremony(at),
-            Fix::CopyLock | Fix::RunNewNode | Fix::Restore | Fix::AskPeers if has_changed => {
+            Fix::CopyLock | Fix::RunNewNode | Fix::Restore | Fix::ContactOperators if has_changed => {
                 self.restore_or_stop(at);
             }
             Fix::CopyLock | Fix::RunNewNode | Fix::Restore => self.void_replacements(at),
-            Fix::AskPeers => self.machines[at].process = None,
+            Fix::ContactOperators => self.machines[at].process = None,
         }
     }
 

@@ -10,19 +10,22 @@ use super::world::{Flaw, KEYS, Machine, World};
 impl World {
     pub(super) fn talk_all(&mut self) {
         let running = self.running();
-        for &asking in &running {
+        for &requester in &running {
             let first = self.random.below(running.len());
-            running[first..].iter().chain(&running[..first]).for_each(|asked| self.talk(asking, *asked));
+            running[first..]
+                .iter()
+                .chain(&running[..first])
+                .for_each(|requested| self.talk(requester, *requested));
             // Anybody can keep the reports of a change that was given up, and send them at any time.
             if !self.is_helped && !self.given_up.is_empty() && self.random.one_in(8) {
                 let reports = self.given_up[self.random.below(self.given_up.len())].reports.clone();
-                self.learn(asking, &Evidence { reports, removals: Vec::new() });
+                self.learn(requester, &Evidence { reports, removals: Vec::new() });
             }
         }
     }
 
     /// Whether one node can ask the other: on their connection, or as a visitor.
-    fn can_ask(&self, own: &Machine, other: &Machine) -> bool {
+    fn can_reach(&self, own: &Machine, other: &Machine) -> bool {
         let (Some(own_process), Some(other_process)) = (&own.process, &other.process) else { return false };
         let has_same_shares = self.shares(own.disk.lock) == self.shares(other.disk.lock);
         if own.disk.operator == other.disk.operator
@@ -47,18 +50,18 @@ impl World {
             && other_process.proofs.nodes().contains(&KEYS[own.disk.operator].1)
     }
 
-    fn talk(&mut self, asking: usize, asked: usize) {
-        if !self.can_ask(&self.machines[asking], &self.machines[asked]) {
+    fn talk(&mut self, requester: usize, requested: usize) {
+        if !self.can_reach(&self.machines[requester], &self.machines[requested]) {
             return;
         }
-        self.give_proofs(asking, asked);
-        let (own, other) = (&self.machines[asking], &self.machines[asked]);
+        self.give_proofs(requester, requested);
+        let (own, other) = (&self.machines[requester], &self.machines[requested]);
         let (Some(own_process), Some(other_process)) = (&own.process, &other.process) else { return };
         let (operator, lock, peer) = (own.disk.operator, own.disk.lock, other.disk.operator);
         let mut evidence = other_process.proofs.evidence(&own_process.proofs.locks_to_query());
         // A removed operator gets no parcel, and gives none.
         if !self.locks[lock].operators.contains(&peer) {
-            return self.learn(asking, &evidence);
+            return self.learn(requester, &evidence);
         }
         let mut offered: Vec<ShareBundle> = other
             .disk
@@ -78,27 +81,27 @@ impl World {
         if Some(peer) == self.liar {
             evidence = Evidence { reports: self.lie(peer, lock, &mut offered), removals: Vec::new() };
         }
-        self.machines[asked].disk.share_bundles.extend(given);
-        self.learn(asking, &evidence);
+        self.machines[requested].disk.share_bundles.extend(given);
+        self.learn(requester, &evidence);
         let (generation, labels) =
             (self.generation(lock), offered.iter().map(ShareBundle::label).collect::<Vec<Label>>());
-        let Some(process) = &mut self.machines[asking].process else { return };
+        let Some(process) = &mut self.machines[requester].process else { return };
         process.has_bundle_at_peer |= !offered.is_empty();
         let chosen = generation.choose(&labels, &process.proofs).ok().flatten();
         offered
             .iter()
             .filter(|bundle| Some(bundle.label().generation) == chosen)
-            .for_each(|bundle| self.adopt(asking, bundle));
+            .for_each(|bundle| self.adopt(requester, bundle));
     }
 
-    fn give_proofs(&mut self, asking: usize, asked: usize) {
-        let (own, other) = (&self.machines[asking], &self.machines[asked]);
+    fn give_proofs(&mut self, requester: usize, requested: usize) {
+        let (own, other) = (&self.machines[requester], &self.machines[requested]);
         let (Some(own_process), Some(other_process)) = (&own.process, &other.process) else { return };
         if Some(own.disk.operator) == self.liar || self.flaw == Some(Flaw::OnlyFetches) {
             return;
         }
         if let Some(proofs) = own_process.proofs.proofs_for(&other_process.proofs.locks_to_query()) {
-            self.learn(asked, &proofs);
+            self.learn(requested, &proofs);
         }
     }
 

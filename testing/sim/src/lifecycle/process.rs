@@ -179,7 +179,7 @@ impl World {
         let machine = &mut self.machines[at];
         let (disk, Some(process)) = (&mut machine.disk, machine.process.as_mut()) else { return };
         match action {
-            Action::AskPeers | Action::Restart => {}
+            Action::QueryPeers | Action::Restart => {}
             Action::SetEngineStopped(is_contradicted) => {
                 let is_obeyed = !matches!(
                     self.flaw,

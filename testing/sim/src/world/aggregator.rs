@@ -12,7 +12,7 @@ use eth::{
 };
 
 use super::chain::block_root;
-use super::client::{Asked, Client};
+use super::client::{Client, ClientAction};
 use super::fake::key;
 use super::{Event, World};
 
@@ -47,16 +47,16 @@ impl World {
     ) {
         let plan = |world: &mut World, from: Time, within: (i64, i64), what| {
             let at = from.plus_ms(world.random.between(within.0, within.1)).max(begin);
-            world.schedule(at, Event::Ask { node, what });
+            world.schedule(at, Event::Query { node, what });
         };
         let epoch = self.spec.epoch_of(slot);
         if slot == self.spec.first_slot(epoch) {
             for epoch in [epoch, Epoch(epoch.0 + 1)] {
-                plan(self, slot_start, (50, 300), Asked::CommitteeSelections(epoch));
+                plan(self, slot_start, (50, 300), ClientAction::CommitteeSelections(epoch));
             }
         }
         if !self.chain.signing_members(slot).is_empty() {
-            plan(self, slot_start, (5, 100), Asked::SyncSelections(slot));
+            plan(self, slot_start, (5, 100), ClientAction::SyncSelections(slot));
             // A client signs when the block has come, or else when the messages are due.
             let due_ms = self.spec.sync_message_due_ns(slot) / 1_000_000;
             let signs_ms = self.nodes[node].beacon.block_ms.map(|block_ms| block_ms.min(due_ms));
@@ -64,23 +64,28 @@ impl World {
                 self,
                 slot_start,
                 signs_ms.map_or((2_000, 4_000), |ms| (ms + 1, ms + 10)),
-                Asked::SyncMessages(slot),
+                ClientAction::SyncMessages(slot),
             );
         }
         let next = Slot(slot.0 + 1);
         if self.nodes[node].client == Client::SignsAhead && !self.chain.signing_members(next).is_empty() {
-            plan(self, slot_start, (8_000, 11_000), Asked::SyncSelections(next));
+            plan(self, slot_start, (8_000, 11_000), ClientAction::SyncSelections(next));
         }
         let committees: BTreeSet<_> =
             self.chain.attesters(slot).iter().map(|duty| duty.committee_index).collect();
         for committee in committees {
-            plan(self, slot_start, (AGGREGATES_MS, AGGREGATES_MS + 100), Asked::Aggregate(slot, committee));
+            plan(
+                self,
+                slot_start,
+                (AGGREGATES_MS, AGGREGATES_MS + 100),
+                ClientAction::Aggregate(slot, committee),
+            );
         }
         let members = self.chain.signing_members(slot);
         let subcommittees: BTreeSet<_> =
             members.into_iter().flat_map(|member| member.subcommittees).collect();
         for subcommittee in subcommittees {
-            let what = Asked::Contribution(slot, subcommittee);
+            let what = ClientAction::Contribution(slot, subcommittee);
             plan(self, slot_start, (AGGREGATES_MS, AGGREGATES_MS + 100), what);
         }
     }
@@ -117,16 +122,16 @@ impl World {
         slots.flat_map(|slot| self.chain.attesters(slot)).map(query).collect()
     }
 
-    pub(super) fn ask_committee_selections(&mut self, node: usize, epoch: Epoch) {
+    pub(super) fn request_committee_selections(&mut self, node: usize, epoch: Epoch) {
         let selections = self.selections(node, epoch);
         let size = if self.settings.one_selection_per_request { 1 } else { selections.len().max(1) };
         for batch in selections.chunks(size) {
             let query = ClientQuery::CommitteeSelections(batch.to_vec());
-            self.put(node, Asked::CommitteeSelections(epoch), query);
+            self.put(node, ClientAction::CommitteeSelections(epoch), query);
         }
-        if self.settings.asks_who_aggregates {
+        if self.settings.queries_aggregators {
             let queries = self.aggregator_queries(node, epoch);
-            self.put(node, Asked::CommitteeSelections(epoch), ClientQuery::Aggregators(queries));
+            self.put(node, ClientAction::CommitteeSelections(epoch), ClientQuery::Aggregators(queries));
         }
     }
 
@@ -151,11 +156,11 @@ impl World {
         selections
     }
 
-    pub(super) fn ask_sync_selections(&mut self, node: usize, slot: Slot) {
+    pub(super) fn request_sync_selections(&mut self, node: usize, slot: Slot) {
         let selections = self.sync_selections(node, slot);
         let size = if self.settings.one_selection_per_request { 1 } else { selections.len().max(1) };
         for batch in selections.chunks(size) {
-            self.put(node, Asked::SyncSelections(slot), ClientQuery::SyncSelections(batch.to_vec()));
+            self.put(node, ClientAction::SyncSelections(slot), ClientQuery::SyncSelections(batch.to_vec()));
         }
     }
 
@@ -194,13 +199,13 @@ impl World {
     }
 
     /// The client gets the head, if the beacon node answers. A node of the fast protocol chooses it, unless the client follows events.
-    pub(super) fn client_asks_for_the_head(&mut self, node: usize, slot: Slot) {
+    pub(super) fn client_requests_head(&mut self, node: usize, slot: Slot) {
         if !self.nodes[node].has_beacon() {
             return;
         }
         let local = self.chain.head_root(slot, self.nodes[node].best_beacon());
         match self.speaks_fast(node) && !self.settings.event_driven_nodes.contains(&self.nodes[node].peer) {
-            true => self.put(node, Asked::SyncMessages(slot), ClientQuery::SyncHead { slot, local }),
+            true => self.put(node, ClientAction::SyncMessages(slot), ClientQuery::SyncHead { slot, local }),
             false => {
                 let announced = self.nodes[node].memory.peers_head.filter(|(of, _)| *of == slot);
                 self.client_signs_the_head(node, slot, announced.map_or(local, |(_, root)| root));
@@ -213,7 +218,7 @@ impl World {
             if self.nodes[node].client == Client::SignsSomethingElse { block_root(slot, 77) } else { head };
         self.nodes[node].memory.heads.insert(slot, block);
         let messages = self.sync_messages(node, slot, block);
-        self.hand_in_later(node, Asked::SyncMessages(slot), Submission::SyncMessages(messages));
+        self.hand_in_later(node, ClientAction::SyncMessages(slot), Submission::SyncMessages(messages));
     }
 
     /// The client's sync committee messages.
@@ -229,7 +234,7 @@ impl World {
     }
 
     /// The client's selected validators of the committee sign the aggregate, each with its proof.
-    pub(super) fn client_aggregates(&mut self, node: usize, what: Asked, aggregate: &Attestation) {
+    pub(super) fn client_aggregates(&mut self, node: usize, what: ClientAction, aggregate: &Attestation) {
         self.checks.given(node, (what, eth::Container::root(aggregate.data())), aggregate.root());
         let slot = aggregate.data().slot;
         let mut aggregate = aggregate.clone();
@@ -264,12 +269,12 @@ impl World {
     }
 
     /// Whether the client sends the request: it asks for aggregates only if it knows a selected validator.
-    pub(super) fn client_asks_to_aggregate(&self, node: usize, what: Asked) -> bool {
+    pub(super) fn client_requests_aggregate(&self, node: usize, what: ClientAction) -> bool {
         match what {
-            Asked::Aggregate(slot, committee) => {
+            ClientAction::Aggregate(slot, committee) => {
                 self.client_is_selected(node, slot).iter().any(|duty| duty.committee_index == committee)
             }
-            Asked::Contribution(slot, subcommittee) => {
+            ClientAction::Contribution(slot, subcommittee) => {
                 let preset = self.spec.preset;
                 let proofs = self.nodes[node].memory.sync_selections.iter();
                 let mut proofs =
@@ -283,7 +288,7 @@ impl World {
     pub(super) fn client_contributes(
         &mut self,
         node: usize,
-        what: Asked,
+        what: ClientAction,
         contribution: &SyncCommitteeContribution,
     ) {
         self.checks.given(node, (what, contribution.beacon_block_root()), contribution.root());

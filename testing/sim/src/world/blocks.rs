@@ -65,7 +65,7 @@ impl Blocks {
 impl World {
     /// The value that a node makes of its beacon node's, and the whole block if it blinds one. Each node that blinds has built another
     /// block, so that no other node has its payload by chance. So has each beacon node of one node.
-    pub(super) fn blind_if_asked(
+    pub(super) fn blind_if_requested(
         &mut self,
         (node, source): (usize, BeaconNodeId),
         duty: Duty,

@@ -51,7 +51,7 @@ impl Client {
 
 /// What a client requests and submits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Asked {
+pub enum ClientAction {
     /// Attestation data.
     Attestation(Slot),
     /// A block.
@@ -97,94 +97,98 @@ impl World {
         for _ in 0..times {
             if slot.0 > 0 && self.chain.proposer(slot).is_some() {
                 let at = begin.plus_ms(self.random.between(5, 100));
-                self.schedule(at, Event::Ask { node, what: Asked::Block(slot) });
+                self.schedule(at, Event::Query { node, what: ClientAction::Block(slot) });
             }
             let next = Slot(slot.0 + 1);
             if client == Client::SignsAhead && self.chain.proposer(next).is_some() {
-                self.schedule(begin, Event::Ask { node, what: Asked::Block(next) });
+                self.schedule(begin, Event::Query { node, what: ClientAction::Block(next) });
             }
             if !self.chain.attesters(slot).is_empty() {
                 let at = begin.plus_ms(self.random.between(2_000, 4_000));
-                self.schedule(at, Event::Ask { node, what: Asked::Attestation(slot) });
+                self.schedule(at, Event::Query { node, what: ClientAction::Attestation(slot) });
             }
             self.client_plans_to_aggregate(node, slot, slot_start, begin);
             self.client_plans_for_payloads(node, slot, slot_start);
         }
     }
 
-    pub(super) fn ask(&mut self, node: usize, what: Asked) {
+    pub(super) fn query(&mut self, node: usize, what: ClientAction) {
         let query = match what {
-            Asked::Attestation(slot) => ClientQuery::AttestationData { slot, committee: Default::default() },
-            Asked::Block(slot) => {
+            ClientAction::Attestation(slot) => {
+                ClientQuery::AttestationData { slot, committee: Default::default() }
+            }
+            ClientAction::Block(slot) => {
                 let Some(proposer) = self.chain.proposer(slot) else { return };
                 let epoch = self.spec.epoch_of(slot);
                 let root = Signed::Randao { epoch }.signing_root(&self.spec);
                 ClientQuery::Block { slot, randao_reveal: self.client_signs(node, &proposer.key, root) }
             }
-            Asked::CommitteeSelections(epoch) => return self.ask_committee_selections(node, epoch),
-            Asked::SyncSelections(slot) => return self.ask_sync_selections(node, slot),
-            Asked::Aggregate(slot, committee) => {
+            ClientAction::CommitteeSelections(epoch) => {
+                return self.request_committee_selections(node, epoch);
+            }
+            ClientAction::SyncSelections(slot) => return self.request_sync_selections(node, slot),
+            ClientAction::Aggregate(slot, committee) => {
                 let Some(data) = self.nodes[node].memory.attested.get(&slot) else {
-                    return self.ask_after_the_attestation(node, slot, what);
+                    return self.request_after_the_attestation(node, slot, what);
                 };
                 ClientQuery::Aggregate { slot, data_root: eth::Container::root(data), committee }
             }
-            Asked::Contribution(slot, subcommittee) => {
+            ClientAction::Contribution(slot, subcommittee) => {
                 let Some(block) = self.nodes[node].memory.heads.get(&slot).copied() else { return };
                 ClientQuery::Contribution { slot, subcommittee, block }
             }
-            Asked::SyncMessages(slot) => return self.client_asks_for_the_head(node, slot),
-            Asked::Exit(epoch) => return self.client_exits(node, 0, epoch),
-            Asked::Payload(slot) => {
+            ClientAction::SyncMessages(slot) => return self.client_requests_head(node, slot),
+            ClientAction::Exit(epoch) => return self.client_exits(node, 0, epoch),
+            ClientAction::Payload(slot) => {
                 let Some(query) = self.payload_query(node, slot) else { return };
                 query
             }
-            Asked::PayloadVote(slot) => ClientQuery::PayloadAttestationData { slot },
-            Asked::Preferences(slot) => return self.client_prefers(node, slot),
-            Asked::BuilderRequests(slot) => return self.client_asks_builders(node, slot),
+            ClientAction::PayloadVote(slot) => ClientQuery::PayloadAttestationData { slot },
+            ClientAction::Preferences(slot) => return self.client_prefers(node, slot),
+            ClientAction::BuilderRequests(slot) => return self.client_signs_builder_requests(node, slot),
         };
         self.put(node, what, query);
     }
 
     /// A client that still waits for the attestation data when aggregates are due asks for the aggregate once it has the data.
-    fn ask_after_the_attestation(&mut self, node: usize, slot: Slot, what: Asked) {
-        if self.nodes[node].asked.values().any(|(_, open)| *open == Asked::Attestation(slot)) {
-            self.schedule(self.now.plus_ms(100), Event::Ask { node, what });
+    fn request_after_the_attestation(&mut self, node: usize, slot: Slot, what: ClientAction) {
+        if self.nodes[node].actions.values().any(|(_, open)| *open == ClientAction::Attestation(slot)) {
+            self.schedule(self.now.plus_ms(100), Event::Query { node, what });
         }
     }
 
-    pub(super) fn submit(&mut self, node: usize, what: Asked, submission: Submission) {
+    pub(super) fn submit(&mut self, node: usize, what: ClientAction, submission: Submission) {
         if let Some(request) = self.request(node, what) {
             self.step(node, Input::Submit { request, submission });
         }
     }
 
     /// Sends any request.
-    pub fn put(&mut self, node: usize, what: Asked, query: ClientQuery) {
+    pub fn put(&mut self, node: usize, what: ClientAction, query: ClientQuery) {
         if let Some(request) = self.request(node, what) {
-            self.step(node, Input::Ask { request, query });
+            self.step(node, Input::Query { request, query });
         }
     }
 
     /// Sends any submission.
-    pub fn hand_in(&mut self, node: usize, what: Asked, submission: Submission) {
+    pub fn hand_in(&mut self, node: usize, what: ClientAction, submission: Submission) {
         self.submit(node, what, submission);
     }
 
-    fn request(&mut self, node: usize, what: Asked) -> Option<RequestId> {
+    fn request(&mut self, node: usize, what: ClientAction) -> Option<RequestId> {
         self.nodes[node].engine.as_ref()?;
         self.requests += 1;
         let request = RequestId(self.requests);
-        self.nodes[node].asked.insert(request, (self.now, what));
+        self.nodes[node].actions.insert(request, (self.now, what));
         Some(request)
     }
 
     pub(super) fn answered(&mut self, node: usize, request: RequestId, answer: Answer) {
-        let asked = self.nodes[node].asked.remove(&request);
-        self.checks.ensure(asked.is_some(), Invariant::RequestsAreAnsweredOnce, || {
+        let requested = self.nodes[node].actions.remove(&request);
+        self.checks.ensure(requested.is_some(), Invariant::RequestsAreAnsweredOnce, || {
             format!("node {node} answers {request:?} twice")
         });
-        let Some((_, what)) = asked else { return };
+        let Some((_, what)) = requested else { return };
         let is_observed = self.settings.is_observed;
         match answer {
             Answer::Refused(_) | Answer::Received(_) | Answer::Aggregators(_) if !is_observed => {}
@@ -199,7 +203,7 @@ impl World {
             Answer::Aggregators(verdicts) => self.nodes[node].verdicts.push((what, verdicts)),
             Answer::Payload(payload) => self.client_signs_payload(node, &payload),
             Answer::SyncHead(head) => {
-                if let Asked::SyncMessages(slot) = what {
+                if let ClientAction::SyncMessages(slot) = what {
                     self.client_signs_the_head(node, slot, head);
                 }
             }
@@ -213,7 +217,11 @@ impl World {
             data.beacon_block_root = block_root(data.slot, 77);
         }
         let attestations = self.attestations(node, data);
-        self.hand_in_later(node, Asked::Attestation(data.slot), Submission::Attestations(attestations));
+        self.hand_in_later(
+            node,
+            ClientAction::Attestation(data.slot),
+            Submission::Attestations(attestations),
+        );
     }
 
     /// The client's attestation for each validator on duty.
@@ -255,12 +263,12 @@ impl World {
         if proposal.is_self_built() {
             self.nodes[node].memory.blocks.insert(proposer.slot, proposal.block_root());
             let after_ms = self.random.between(40, 80);
-            let what = Asked::Payload(proposer.slot);
-            self.schedule(self.now.plus_ms(after_ms), Event::Ask { node, what });
+            let what = ClientAction::Payload(proposer.slot);
+            self.schedule(self.now.plus_ms(after_ms), Event::Query { node, what });
         }
         let root = Signed::Block(proposal.clone().into()).signing_root(&self.spec);
         let block = proposal.sign(self.client_signs(node, &proposer.key, root));
-        self.hand_in_later(node, Asked::Block(proposer.slot), Submission::Block(Box::new(block)));
+        self.hand_in_later(node, ClientAction::Block(proposer.slot), Submission::Block(Box::new(block)));
     }
 
     /// The operator signs an exit with its client.
@@ -269,10 +277,10 @@ impl World {
         let root = Signed::Exit(message).signing_root(&self.spec);
         let signature = self.client_signs(node, &key(validator), root);
         let exit = Submission::Exit(SignedVoluntaryExit { message, signature });
-        self.hand_in(node, Asked::Exit(epoch), exit);
+        self.hand_in(node, ClientAction::Exit(epoch), exit);
     }
 
-    pub(super) fn hand_in_later(&mut self, node: usize, what: Asked, submission: Submission) {
+    pub(super) fn hand_in_later(&mut self, node: usize, what: ClientAction, submission: Submission) {
         let late_ms = if let Client::Late(ms) = self.nodes[node].client { ms } else { 0 };
         let at = self.now.plus_ms(late_ms + self.random.between(2, 30));
         if self.nodes[node].client == Client::Twice {

@@ -32,7 +32,7 @@ pub struct Endpoints {
     /// The heads that it has followed.
     pub followed: Vec<(Time, BeaconNodeId, Head)>,
     /// Its requests for attestation data.
-    pub asked: Vec<(BeaconNodeId, Slot)>,
+    pub requested: Vec<(BeaconNodeId, Slot)>,
     /// The blocks that they have built.
     pub built: Vec<(BeaconNodeId, Root)>,
     /// The signing roots for which it has asked its ledger for a permit.
@@ -70,7 +70,7 @@ impl Endpoints {
             known: 1,
             ranking: Ranking::default(),
             followed: Vec::new(),
-            asked: Vec::new(),
+            requested: Vec::new(),
             built: Vec::new(),
             permits: Vec::new(),
         }
@@ -145,8 +145,9 @@ impl Node {
     /// How long a request takes that names no beacon node.
     pub(super) fn response_ms(&self) -> i64 {
         let preferred = self.endpoints.ranking.preferred.iter().map(|id| self.beacon_at(id.0.into()));
-        let asked = (0..).zip(preferred.filter(|beacon| beacon.is_up)).filter(|(_, beacon)| !beacon.is_hung);
-        let quickest = asked.map(|(place, beacon)| place * HEDGE_MS + beacon.delay_ms).min();
+        let requested =
+            (0..).zip(preferred.filter(|beacon| beacon.is_up)).filter(|(_, beacon)| !beacon.is_hung);
+        let quickest = requested.map(|(place, beacon)| place * HEDGE_MS + beacon.delay_ms).min();
         quickest.unwrap_or(self.best_beacon().delay_ms)
     }
 }

@@ -12,7 +12,7 @@ use eth::{
 
 use super::beacon::{Beacon, Builds, SeenBlock};
 use super::chain::{Chain, TRANSACTION, block_root};
-use super::client::{Asked, Client};
+use super::client::{Client, ClientAction};
 use super::{Event, World};
 
 /// Slots before a proposal from which on clients send its preferences.
@@ -175,14 +175,14 @@ impl World {
         for proposal in later.filter(|slot| self.chain.is_gloas(*slot)).collect::<Vec<_>>() {
             if self.chain.proposer(proposal).is_some() {
                 let at = slot_start.plus_ms(self.random.between(1_000, 2_000)).max(self.now);
-                self.schedule(at, Event::Ask { node, what: Asked::Preferences(proposal) });
-                self.schedule(at, Event::Ask { node, what: Asked::BuilderRequests(proposal) });
+                self.schedule(at, Event::Query { node, what: ClientAction::Preferences(proposal) });
+                self.schedule(at, Event::Query { node, what: ClientAction::BuilderRequests(proposal) });
             }
         }
         if !self.chain.payload_members(slot).is_empty() {
             let due_ms = self.spec.payload_due_ns() / 1_000_000;
             let at = slot_start.plus_ms(due_ms + self.random.between(0, 100)).max(self.now);
-            self.schedule(at, Event::Ask { node, what: Asked::PayloadVote(slot) });
+            self.schedule(at, Event::Query { node, what: ClientAction::PayloadVote(slot) });
         }
     }
 
@@ -203,12 +203,12 @@ impl World {
         let signing_root = Signed::Payload { slot, root }.signing_root(&self.spec);
         let signature = self.client_signs(node, &proposer.key, signing_root);
         let signed = Submission::Payload(PayloadSignature { slot, root, signature });
-        self.hand_in_later(node, Asked::Payload(slot), signed);
+        self.hand_in_later(node, ClientAction::Payload(slot), signed);
     }
 
     pub(super) fn client_votes_on_payload(&mut self, node: usize, mut data: PayloadAttestationData) {
         let slot = data.slot;
-        self.checks.given(node, (Asked::PayloadVote(slot), Root::ZERO), data.root());
+        self.checks.given(node, (ClientAction::PayloadVote(slot), Root::ZERO), data.root());
         if self.nodes[node].client == Client::SignsSomethingElse {
             data.payload_present = !data.payload_present;
         }
@@ -220,7 +220,7 @@ impl World {
             PayloadAttestationMessage { validator_index: member.validator, data, signature }
         };
         let votes = members.map(vote).collect();
-        self.hand_in_later(node, Asked::PayloadVote(slot), Submission::PayloadAttestations(votes));
+        self.hand_in_later(node, ClientAction::PayloadVote(slot), Submission::PayloadAttestations(votes));
     }
 
     /// The client signs what the proposer of a later slot asks of builders.
@@ -240,10 +240,14 @@ impl World {
         let root = Signed::ProposerPreferences(message).signing_root(&self.spec);
         let signature = self.client_signs(node, &proposer.key, root);
         let preferences = vec![SignedProposerPreferences { message, signature }];
-        self.hand_in_later(node, Asked::Preferences(slot), Submission::ProposerPreferences(preferences));
+        self.hand_in_later(
+            node,
+            ClientAction::Preferences(slot),
+            Submission::ProposerPreferences(preferences),
+        );
     }
     /// The client signs what the proposer of a later slot shows to builders.
-    pub(super) fn client_asks_builders(&mut self, node: usize, slot: Slot) {
+    pub(super) fn client_signs_builder_requests(&mut self, node: usize, slot: Slot) {
         let Some(proposer) = self.chain_of(node).proposer(slot) else { return };
         if !self.client_has_key(node, slot, proposer.validator) {
             return;
@@ -255,6 +259,6 @@ impl World {
             SignedBuilderRequestAuth { message, signature: self.client_signs(node, &proposer.key, root) }
         };
         let requests = BUILDERS.map(request).into();
-        self.hand_in_later(node, Asked::BuilderRequests(slot), Submission::BuilderRequests(requests));
+        self.hand_in_later(node, ClientAction::BuilderRequests(slot), Submission::BuilderRequests(requests));
     }
 }

@@ -38,7 +38,7 @@ pub enum Packet {
     /// A query of the rollback check.
     WatermarkQuery {
         /// The node that asks.
-        asker: usize,
+        requester: usize,
         /// The number of the query.
         id: WatermarkQueryId,
         /// The query.
@@ -218,8 +218,8 @@ impl World {
             Packet::Consensus(message) => Input::Consensus { from: self.peer(from), message },
             Packet::Partials(set) => Input::Partials { from: self.peer(from), set },
             Packet::Message(message) => Input::Message { from: self.peer(from), message },
-            Packet::WatermarkQuery { asker, id, query } => {
-                self.askers.insert(id, asker);
+            Packet::WatermarkQuery { requester, id, query } => {
+                self.requesters.insert(id, requester);
                 Input::WatermarkQuery { from: self.peer(from), id, query }
             }
             Packet::WatermarkReply(reply) => Input::WatermarkReply { from: self.peer(from), reply },

@@ -263,8 +263,8 @@ impl World {
 
     pub(crate) fn check_nobody_waits(&self) -> Verdict {
         let long_ago = Time(self.now.0 - 3 * self.spec.slot_duration_ns());
-        let asked = self.nodes.iter().flat_map(|node| node.asked.values());
-        for (since, what) in asked {
+        let requested = self.nodes.iter().flat_map(|node| node.actions.values());
+        for (since, what) in requested {
             ensure(*since > long_ago, Invariant::EveryRequestIsAnswered, || {
                 format!("{what:?} waits since {since:?}")
             })?;

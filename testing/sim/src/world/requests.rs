@@ -57,7 +57,7 @@ impl World {
     }
 
     pub(super) fn poll_checkpoints(&mut self, node: usize, source: BeaconNodeId, slot: Slot) {
-        self.nodes[node].endpoints.asked.extend(self.settings.is_observed.then_some((source, slot)));
+        self.nodes[node].endpoints.requested.extend(self.settings.is_observed.then_some((source, slot)));
         let beacon = self.nodes[node].beacon_at(source.0.into());
         let data = self.chain.served_data(slot, beacon).filter(|_| responds_in_time(beacon));
         self.input_from_named(node, slot, waited_ms(beacon), Input::CheckpointsPolled { source, slot, data });
@@ -77,21 +77,22 @@ impl World {
         if self.settings.is_observed {
             it.fetches.push((self.now, duty));
             let source = named.or(it.endpoints.ranking.preferred.first().copied()).unwrap_or_default();
-            it.endpoints.asked.extend((duty.kind == DutyKind::Attester).then_some((source, duty.slot)));
+            it.endpoints.requested.extend((duty.kind == DutyKind::Attester).then_some((source, duty.slot)));
         }
-        let (busy_ms, asked): (i64, Vec<(BeaconNodeId, &Beacon)>) = match named {
+        let (busy_ms, requested): (i64, Vec<(BeaconNodeId, &Beacon)>) = match named {
             Some(id) => {
                 let beacon = it.beacon_at(id.0.into());
                 (waited_ms(beacon), responds_in_time(beacon).then_some((id, beacon)).into_iter().collect())
             }
             None => (it.response_ms(), it.ranked().collect()),
         };
-        let answer =
-            asked.iter().find_map(|(id, beacon)| Some((*id, *beacon, self.chain.value(duty, what, beacon)?)));
+        let answer = requested
+            .iter()
+            .find_map(|(id, beacon)| Some((*id, *beacon, self.chain.value(duty, what, beacon)?)));
         let (busy_ms, input) = match answer {
             None => (busy_ms, Input::FetchFailed { duty, source: named }),
             Some((source, beacon, value)) => {
-                let beacons: Vec<&Beacon> = asked.iter().map(|(_, beacon)| *beacon).collect();
+                let beacons: Vec<&Beacon> = requested.iter().map(|(_, beacon)| *beacon).collect();
                 let header = block_to_verify(&value.content, head)
                     .and_then(|block| self.chain.header(HeaderQuery::Root(block), duty.slot, &beacons));
                 let is_optimistic = header.is_some_and(|(_, header)| header.is_optimistic);
@@ -101,7 +102,7 @@ impl World {
                 if let Some(payload) = head_payload(&value.content, beacon) {
                     self.input_in(node, busy_ms, Input::HeadPayload { duty, payload });
                 }
-                let (value, whole_block) = self.blind_if_asked((node, source), duty, what, value);
+                let (value, whole_block) = self.blind_if_requested((node, source), duty, what, value);
                 self.note_served(node, source, &value.content);
                 let is_gloas_block = duty.kind == DutyKind::Proposer && self.chain.is_gloas(duty.slot);
                 let committed_by_parent =

@@ -51,7 +51,7 @@ impl World {
             if self.nodes[other].rollback_check.is_supported {
                 self.queries += 1;
                 let id = WatermarkQueryId(self.queries);
-                self.deliver(node, other, Packet::WatermarkQuery { asker: node, id, query });
+                self.deliver(node, other, Packet::WatermarkQuery { requester: node, id, query });
             } else if self.nodes[other].engine.is_some() {
                 self.input_in(node, 100, Input::WatermarksUnsupported(to));
             }
@@ -60,8 +60,8 @@ impl World {
 
     /// Sends the reply to the node that asked.
     pub(super) fn reply_watermarks(&mut self, node: usize, id: WatermarkQueryId, reply: WatermarkReply) {
-        if let Some(asker) = self.askers.remove(&id) {
-            self.deliver(node, asker, Packet::WatermarkReply(reply));
+        if let Some(requester) = self.requesters.remove(&id) {
+            self.deliver(node, requester, Packet::WatermarkReply(reply));
         }
     }
 

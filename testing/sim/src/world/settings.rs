@@ -46,7 +46,7 @@ pub struct Settings {
     /// Whether clients request one complete selection proof at a time.
     pub one_selection_per_request: bool,
     /// Whether clients also ask which of their validators aggregate.
-    pub asks_who_aggregates: bool,
+    pub queries_aggregators: bool,
     /// Least and greatest delay of a message.
     pub delay_ms: (i64, i64),
     /// A node that is far from the others, and how much longer each message to it or from it takes.
@@ -131,7 +131,7 @@ impl Default for Settings {
             takes_builders: false,
             min_bid_gwei: 0,
             one_selection_per_request: false,
-            asks_who_aggregates: false,
+            queries_aggregators: false,
             delay_ms: (5, 60),
             far_node: None,
             uplink_mbit: None,

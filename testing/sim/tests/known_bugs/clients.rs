@@ -2,7 +2,7 @@
 
 use duty::{ClientQuery, Reason};
 use eth::{CommitteeIndex, Slot};
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::{Settings, World, leader, proposing};
 
 #[test]
@@ -37,8 +37,8 @@ pub(crate) fn a_request_without_a_duty_is_refused_at_once() {
     world.run_until(world.at(slot.0, 4_000));
     assert!(world.chain.attesters(slot).is_empty());
     let committee = CommitteeIndex(0);
-    world.put(0, Asked::Attestation(slot), ClientQuery::AttestationData { slot, committee });
-    let reported = (world.now, Asked::Attestation(slot), Reason::NotOurDuty);
+    world.put(0, ClientAction::Attestation(slot), ClientQuery::AttestationData { slot, committee });
+    let reported = (world.now, ClientAction::Attestation(slot), Reason::NotOurDuty);
     assert_eq!(world.nodes[0].rejections.last(), Some(&reported), "the client does not wait");
 }
 

@@ -4,7 +4,7 @@ use cluster::GroupKey;
 use duty::Reason;
 use duty::beacon_nodes::Role;
 use eth::{Epoch, Root, Slot};
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::fake::key;
 use sim::world::{BeaconSetup, Settings, World};
 use slashing::{DutyId, Item, Kind, Ledger, MemoryStore, Request, Signable};
@@ -74,8 +74,8 @@ pub(crate) fn a_client_that_signs_another_value_is_refused() {
     world.run_until_slot(SLOT);
     world.nodes[1].client = Client::SignsSomethingElse;
     world.run_until_slot(SLOT + 2);
-    let is_refused = |(what, items): &(Asked, Vec<Result<(), Reason>>)| {
-        *what == Asked::Attestation(Slot(SLOT)) && *items == [Err(Reason::NotTheDecidedValue)]
+    let is_refused = |(what, items): &(ClientAction, Vec<Result<(), Reason>>)| {
+        *what == ClientAction::Attestation(Slot(SLOT)) && *items == [Err(Reason::NotTheDecidedValue)]
     };
     assert!(world.nodes[1].received.iter().any(is_refused));
     world.assert_no_vote_missed(SLOT..SLOT + 1);

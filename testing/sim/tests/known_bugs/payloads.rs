@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use duty::{Duty, DutyKind, EngineEvent, Signed, Submission};
 use eth::{Epoch, PayloadSignature, Root, Slot};
 use sim::world::beacon::SeenBlock;
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::{Settings, World, of_kind};
 
 /// The first slot of Gloas.
@@ -94,7 +94,7 @@ pub(crate) fn only_the_decided_payload_is_signed() {
     let signing_root = Signed::Payload { slot, root }.signing_root(&world.spec);
     let signature = world.client_signs(0, &proposer.key, signing_root);
     let other = Submission::Payload(PayloadSignature { slot, root, signature });
-    world.hand_in(0, Asked::Payload(slot), other);
+    world.hand_in(0, ClientAction::Payload(slot), other);
     world.run_until_slot(13);
     let signing = of_kind(slot.0, DutyKind::Payload);
     assert!(!world.has_signed(0, signing), "the cluster has decided another payload");

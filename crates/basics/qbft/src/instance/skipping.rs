@@ -19,7 +19,7 @@ impl Instance {
         }
         if from == self.me {
             if self.started && !self.decided && self.config.role == Role::Voter {
-                self.ask_for(round, out);
+                self.request_skip(round, out);
             }
         } else if !self.decided {
             self.note_wish(from, round);
@@ -37,7 +37,7 @@ impl Instance {
     ///
     /// So if one honest node sees a quorum of wishes, all honest nodes see one a round trip later.
     pub(super) fn upon_wishes_of_others(&mut self, out: &mut Vec<Output>) -> bool {
-        self.wished_by(self.config.faults() + 1).is_some_and(|round| self.ask_for(round, out))
+        self.wished_by(self.config.faults() + 1).is_some_and(|round| self.request_skip(round, out))
     }
 
     /// Upon a quorum of wishes for a later round: r ← that round; set the timer; broadcast ROUND_CHANGE.
@@ -60,7 +60,7 @@ impl Instance {
     }
 
     /// Sends a SKIP, unless this node has entered or asked for that round or a later one. True if it was sent.
-    fn ask_for(&mut self, round: Round, out: &mut Vec<Output>) -> bool {
+    fn request_skip(&mut self, round: Round, out: &mut Vec<Output>) -> bool {
         let is_new = round > self.wish().unwrap_or(self.round);
         if is_new {
             self.note_wish(self.me, round);

@@ -96,11 +96,11 @@ fn an_operators_own_builder_changes_only_the_address_of_a_listed_one() {
     let listed = builder("a", &[1], 100);
     let sidecar = Builder { url: "http://127.0.0.1:18550".to_owned(), ..builder("a", &[], 0) };
     let other = builder("b", &[], 0);
-    let asked = list([listed.clone()]).with_own(&[other.clone(), sidecar.clone()]);
-    assert_eq!(asked, [Builder { url: sidecar.url, ..listed.clone() }, other.clone()]);
+    let requested = list([listed.clone()]).with_own(&[other.clone(), sidecar.clone()]);
+    assert_eq!(requested, [Builder { url: sidecar.url, ..listed.clone() }, other.clone()]);
 
-    let asked = list([listed.clone()]).with_own(&vec![other; BUILDERS_MAX]);
-    assert_eq!((asked.len(), &asked[0]), (BUILDERS_MAX, &listed));
+    let requested = list([listed.clone()]).with_own(&vec![other; BUILDERS_MAX]);
+    assert_eq!((requested.len(), &requested[0]), (BUILDERS_MAX, &listed));
 }
 
 #[test]

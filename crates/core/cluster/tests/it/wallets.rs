@@ -28,8 +28,8 @@ fn signed(version: FormatVersion) -> Definition {
     }
     let mut definition = definition.with_hashes().expect("it hashes");
     for number in [1, 2, 3, 4, 9] {
-        let is_asked = number != 9 || version >= FormatVersion::V1_4;
-        assert_eq!(!definition.sign(&network(), &wallet(number)).is_empty(), is_asked);
+        let is_requested = number != 9 || version >= FormatVersion::V1_4;
+        assert_eq!(!definition.sign(&network(), &wallet(number)).is_empty(), is_requested);
     }
     definition.with_hashes().expect("it hashes")
 }

@@ -14,7 +14,7 @@ pub struct BuilderStatus {
     /// The nodes without `builder-api`, if they keep the others from signing builders' blocks.
     pub blocking: BTreeSet<PeerIndex>,
     /// The names of the builders that this node asks.
-    pub asked: Vec<String>,
+    pub configured: Vec<String>,
     /// Whether this node's operator has set `builder-api`, to either value.
     pub has_own_setting: bool,
     /// Whether this node asks only for local blocks.

@@ -36,7 +36,7 @@ pub(super) fn split(facts: &Facts) -> Option<Finding> {
     {
         (name.clone(), Step::CatchUpInSplit)
     } else if let Some(operators) = facts.operators(|node| node.beacon_node == Some(Condition::Behind)) {
-        (format!("the beacon node of {operators}"), Step::AskForStatusInSplit(operators))
+        (format!("the beacon node of {operators}"), Step::CheckPeerStatusInSplit(operators))
     } else {
         return Some(with_step(Step::SettleSplit));
     };

@@ -155,7 +155,7 @@ fn unsigned(failure: &Failure, kind: DutyKind, facts: &Facts) -> Option<Finding>
         Component::ValidatorClient => (facts.me, "the validator client".to_owned(), Step::ReadSignerLog),
         Component::Peer(_) => {
             let operator = facts.operator(failure.position?);
-            (failure.position?, operator.clone(), Step::AskToSign(operator))
+            (failure.position?, operator.clone(), Step::FixPeerSigning(operator))
         }
         _ => return None,
     };

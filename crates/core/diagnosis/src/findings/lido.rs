@@ -112,14 +112,14 @@ mod tests {
         let (_, vaults) = hoodi();
         let of_lido = (Stage::Unpaid, vaults.withdrawal, vaults.rewards);
         let other = (Stage::Unpaid, OTHER, OTHER);
-        for (validators, names_lido, asks_to_pay) in
+        for (validators, names_lido, needs_payment) in
             [(&[of_lido][..], true, false), (&[of_lido, other], true, true), (&[other], false, true)]
         {
             let tasks = diagnosed(validators).1.tasks.unwrap_or_default();
             let [task] = &tasks[..] else { panic!("{tasks:?}") };
             assert_eq!(
                 (task.step.contains("Lido"), task.step.contains("to deposit")),
-                (names_lido, asks_to_pay)
+                (names_lido, needs_payment)
             );
         }
     }

@@ -77,7 +77,7 @@ pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
                      running."
                 ))
             }
-            NodeState::Disconnected | NodeState::Silent => Step::AskToStart(operator.clone()),
+            NodeState::Disconnected | NodeState::Silent => Step::StartPeer(operator.clone()),
             NodeState::OtherLock => Step::Suggest(
                 ChangeKind::ReplaceOperator,
                 format!(
@@ -85,8 +85,8 @@ pub(super) fn failed(facts: &Facts, nodes: &Nodes) -> Vec<Finding> {
                      or be replaced with `phalanx suggest replace-operator`."
                 ),
             ),
-            NodeState::Unable | NodeState::BeaconNodeFailing => Step::AskForStatus(operator.clone()),
-            NodeState::NotSigning => Step::AskToSign(operator.clone()),
+            NodeState::Unable | NodeState::BeaconNodeFailing => Step::CheckPeerStatus(operator.clone()),
+            NodeState::NotSigning => Step::FixPeerSigning(operator.clone()),
         };
         let key = if node.state == NodeState::NotSigning {
             Subject::PeerSigning(position)

@@ -20,10 +20,11 @@ impl Observations {
         let own =
             self.beacon_overview.as_ref().and_then(|overview| overview.local.get(usize::from(source.0)));
         let is_unhealthy = own.is_some_and(|own| next_step(own.report.condition).is_some());
-        self.history.step(duty, now, spec, |steps, asked| {
-            let is_late = steps.decided.is_some() || asked > spec.attestation_due_ns(duty.slot) / 2_000_000;
+        self.history.step(duty, now, spec, |steps, requested| {
+            let is_late =
+                steps.decided.is_some() || requested > spec.attestation_due_ns(duty.slot) / 2_000_000;
             steps.builds.entry(source).or_insert(Build {
-                asked,
+                requested_at: requested,
                 is_excused: is_unhealthy || is_late,
                 ..Build::default()
             });
@@ -66,7 +67,7 @@ impl Observations {
 
     /// Notes how a request for a block has ended. If one of the node's beacon nodes has asked all builders, the slot has lost no bid.
     pub fn note_bids(&mut self, slot: Slot, lost: Option<LostBids>) {
-        let component = Component::Builders(self.builders.asked.clone());
+        let component = Component::Builders(self.builders.configured.clone());
         let latest = self.attempts.latest(&component, &Work::Bids);
         if latest.is_none_or(|latest| latest.slot != slot || latest.fault.is_some()) {
             self.attempts.note(component, Work::Bids, slot, lost.map(Fault::Bids));
@@ -76,7 +77,7 @@ impl Observations {
     /// Notes what a block has paid. A block that pays speaks only for its own builder and for the node that has chosen it.
     pub fn note_fees(&mut self, slot: Slot, builder: Option<&String>, loss: Option<FeeLoss>) {
         let builder =
-            builder.filter(|name| self.builders.asked.contains(name)).cloned().map(Component::Builder);
+            builder.filter(|name| self.builders.configured.contains(name)).cloned().map(Component::Builder);
         let author =
             self.history.duties.get(&Duty::new(slot, DutyKind::Proposer)).and_then(|steps| steps.author);
         let author =

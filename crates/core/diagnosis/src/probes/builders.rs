@@ -25,13 +25,13 @@ pub struct Builders {
     /// The names of this operator's builders that the node does not ask.
     pub unused: Vec<String>,
     /// The builders that it asks.
-    pub asked: Vec<AskedBuilder>,
+    pub probed: Vec<ProbedBuilder>,
     /// Whether the chain is too far from Gloas to know builders' keys.
     pub is_before_keys: bool,
 }
 
 /// A builder that was asked for its status.
-pub struct AskedBuilder {
+pub struct ProbedBuilder {
     /// Its entry.
     pub builder: Builder,
     /// Its address without secrets.
@@ -58,15 +58,15 @@ impl Builders {
             );
             findings.push(Finding::probed("--builder-urls", Level::Poor, seen));
         }
-        findings.extend(self.asked.iter().map(|asked| self.finding(asked, node)));
+        findings.extend(self.probed.iter().map(|builder| self.finding(builder, node)));
         findings
     }
 
     /// A builder that does not answer has not been tested for Gloas.
     pub(super) fn gloas_grades(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Grade> {
         let mut grades: Vec<Grade> =
-            self.asked.iter().flat_map(|asked| &asked.gloas_gap).map(Gap::grade).collect();
-        if self.asked.iter().any(|asked| asked.answer.is_err()) {
+            self.probed.iter().flat_map(|builder| &builder.gloas_gap).map(Gap::grade).collect();
+        if self.probed.iter().any(|builder| builder.answer.is_err()) {
             grades.push(Grade::Unknown);
         }
         if self.are_unlisted(spec) && node.is_none() {
@@ -106,16 +106,16 @@ impl Builders {
     }
 
     /// A builder that fails is never wrong, because the beacon node then builds the block.
-    fn finding(&self, asked: &AskedBuilder, node: Option<&RunningNode>) -> Finding {
-        let AskedBuilder { builder, address, .. } = asked;
+    fn finding(&self, probed: &ProbedBuilder, node: Option<&RunningNode>) -> Finding {
+        let ProbedBuilder { builder, address, .. } = probed;
         let mut title = format!("builder {address}");
-        if !asked.is_named_by_host {
+        if !probed.is_named_by_host {
             title.push_str(&format!(" for {}", builder.name()));
         }
 
         let has_broken_promise =
             node.is_some_and(|node| node.status.promise_broken_by == Some(builder.name()));
-        let finding = match &asked.answer {
+        let finding = match &probed.answer {
             Err(why) => Finding::probed(title, Level::Poor, why)
                 .with_step("correct --builder-urls or the cluster's builder list, or remove this builder"),
             Ok(took) if *took >= SLOW => Finding::probed(
@@ -138,7 +138,7 @@ impl Builders {
                 Finding::probed(title, Level::Good, seen)
             }
         };
-        finding.with_gap(asked.gloas_gap.as_ref())
+        finding.with_gap(probed.gloas_gap.as_ref())
     }
 }
 

@@ -12,7 +12,7 @@ use eth::{Epoch, Fork, PublicKeyBytes};
 use qbft::PeerIndex;
 
 use super::beacon_nodes::{Answers, Endpoint, Health};
-use super::builders::AskedBuilder;
+use super::builders::ProbedBuilder;
 use super::machine::{Disk, WriteTimes};
 use super::member::{Confinement, Ledger};
 use super::network::{Peer, Reach};
@@ -80,10 +80,10 @@ fn healthy() -> Probes {
     }
 }
 
-fn asked_builder() -> AskedBuilder {
+fn probed_builder() -> ProbedBuilder {
     let builder =
         Builder { url: "https://b".to_owned(), data: "b".into(), keys: Vec::new(), trusted_gwei: 0 };
-    AskedBuilder {
+    ProbedBuilder {
         builder,
         address: "b".to_owned(),
         is_named_by_host: true,

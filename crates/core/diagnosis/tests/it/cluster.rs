@@ -105,7 +105,7 @@ impl Observer for Processes {
             Input::Message { from, .. } | Input::Consensus { from, .. } => {
                 *received.entry(*from).or_default() += 1
             }
-            Input::Ask { .. } | Input::Submit { .. } => observed.client_seen_at = now,
+            Input::Query { .. } | Input::Submit { .. } => observed.client_seen_at = now,
             _ => {}
         }
     }

@@ -53,7 +53,7 @@ fn of_beacon_node(step: &Step) -> Repair<fn(&mut Beacon)> {
 fn of_machine(step: &Step) -> Repair<fn(&mut World, usize)> {
     Some(match step {
         Step::CheckOwnNetwork => ("this node's network", start_and_connect),
-        Step::AskToStart(_) => ("their node is running", start_and_connect),
+        Step::StartPeer(_) => ("their node is running", start_and_connect),
         Step::StartSigner | Step::BecomeReady(Readiness::KeysMissing) => {
             ("this node's key shares", repair_client)
         }
@@ -114,8 +114,11 @@ pub(crate) fn follow(cluster: &mut Cluster, node: usize, finding: &Finding) -> S
     let named = (0..cluster.world.settings.nodes).filter(is_named);
 
     match finding.action {
-        Step::AskToStart(_) => named.for_each(|peer| act(cluster, peer, finding)),
-        Step::CallOperators | Step::AskForStatus(_) | Step::AskForStatusInSplit(_) | Step::AskToSign(_) => {
+        Step::StartPeer(_) => named.for_each(|peer| act(cluster, peer, finding)),
+        Step::CallOperators
+        | Step::CheckPeerStatus(_)
+        | Step::CheckPeerStatusInSplit(_)
+        | Step::FixPeerSigning(_) => {
             for peer in named {
                 if cluster.running().contains(&peer) {
                     let own = cluster.verdict(peer).problems.first().cloned().unwrap_or_default();

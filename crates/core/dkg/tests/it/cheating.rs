@@ -137,11 +137,11 @@ fn one_thing_to_one_peer_and_another_to_the_next_is_noticed() {
         encode(Announcement::FrostCommitments(openings))
     };
     simulation.run_with(&mut |from, output| match output {
-        Output::AskEndorsement { of: PeerIndex(0), announcement } if from == LIAR => {
+        Output::RequestEndorsement { of: PeerIndex(0), announcement } if from == LIAR => {
             let other = twist(announcement.clone());
             vec![
-                Output::AskEndorsement { of: PeerIndex(0), announcement: other },
-                Output::AskEndorsement { of: PeerIndex(0), announcement },
+                Output::RequestEndorsement { of: PeerIndex(0), announcement: other },
+                Output::RequestEndorsement { of: PeerIndex(0), announcement },
             ]
         }
         other => vec![other],

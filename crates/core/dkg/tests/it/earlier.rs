@@ -74,11 +74,11 @@ fn the_last_epoch_of_old_shares_is_that_of_this_attempt() {
     let earlier = announced(replace(), Topic::SignedUpTo);
     let mut simulation = restarted(replace());
     simulation.run_with(&mut |from, output| match output {
-        Output::AskEndorsement { of, announcement }
+        Output::RequestEndorsement { of, announcement }
             if (from, of) == (LIAR, VICTIM) && announcement.content.topic() == Topic::SignedUpTo =>
         {
             // The liar needs the victim's endorsement of the new announcement, too, to continue among the others.
-            let old = Output::AskEndorsement { of, announcement: earlier.announcement.clone() };
+            let old = Output::RequestEndorsement { of, announcement: earlier.announcement.clone() };
             vec![old, Output::Announce { to: of, announcement: Arc::clone(&earlier) }]
         }
         other => vec![other],

@@ -92,7 +92,7 @@ fn an_operator_endorses_one_announcement_of_each_topic() {
     let simulation = Simulation::new(4, 1);
     let node = &simulation.nodes[0];
     let mut ceremony = Ceremony::new(node.plan.clone(), node.seed.clone());
-    let mut ask = |signature: u8, request: u64| {
+    let mut send = |signature: u8, request: u64| {
         let announcement = encode(Announcement::NodeSignature(vec![signature; 65]));
         let (digest, request_id) = (announcement.digest, RequestId(request));
         let mut out = Vec::new();
@@ -100,12 +100,12 @@ fn an_operator_endorses_one_announcement_of_each_topic() {
         (digest, out)
     };
     for request in 0..2 {
-        let (digest, out) = ask(1, request);
+        let (digest, out) = send(1, request);
         let [Output::Endorse { request_id, signature }] = &out[..] else { panic!("{out:?}") };
         assert_eq!(*request_id, RequestId(request));
         assert!(node.plan.node(PeerIndex(0)).expect("it takes part").verify(&digest, signature));
     }
-    let (_, out) = ask(2, 2);
+    let (_, out) = send(2, 2);
     let cause = Cause::Equivocation(Topic::NodeSignature);
     assert_eq!(out, vec![Output::Failed(Failure { culprits: vec![LIAR], cause })]);
 }

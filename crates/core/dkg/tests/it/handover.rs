@@ -76,7 +76,7 @@ fn a_promise_is_taken_back_when_nothing_comes_of_it() {
 fn among_others_nobody_speaks_of_it() {
     let mut simulation = Simulation::change(&cluster(4, 1), &[], &Change::Reshare, Compatibility::WithCharon);
     simulation.run_with(&mut |_, output| {
-        assert!(!matches!(output, Output::AskSignedUpTo | Output::PromiseHandover(_)));
+        assert!(!matches!(output, Output::RequestSignedUpTo | Output::PromiseHandover(_)));
         assert!(!matches!(output, Output::Encode(Announcement::SignedUpTo { .. })));
         vec![output]
     });

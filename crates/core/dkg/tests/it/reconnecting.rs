@@ -18,7 +18,7 @@ fn replace(validators: usize) -> Simulation {
 
 fn is_for_peer(output: &Output) -> bool {
     match output {
-        Output::AskEndorsement { of: to, .. }
+        Output::RequestEndorsement { of: to, .. }
         | Output::Announce { to, .. }
         | Output::Shares { to, .. }
         | Output::Pedersen { to, .. }
@@ -68,7 +68,7 @@ fn announcements(sent: &[Output], journal: &[Input]) -> Vec<Output> {
     };
     let is_missing = |output: &&Output| match output {
         Output::Announce { .. } => true,
-        Output::AskEndorsement { announcement, .. } => {
+        Output::RequestEndorsement { announcement, .. } => {
             let topic = announcement.content.topic();
             !is_announced(topic) && !is_endorsed(topic)
         }
@@ -124,7 +124,7 @@ fn resumes_what_is_open(mut simulation: Simulation) {
         simulation.deliver(to, input, &mut |from, output| {
             let is_local = matches!(
                 output,
-                Output::Encode(_) | Output::AskSignedUpTo | Output::PromiseHandover(_) | Output::Store(_)
+                Output::Encode(_) | Output::RequestSignedUpTo | Output::PromiseHandover(_) | Output::Store(_)
             );
             if from == WATCHED && is_local {
                 open.push(output.clone());
@@ -144,7 +144,7 @@ fn resumes_what_is_open(mut simulation: Simulation) {
 fn is_answer(input: &Input, output: &Output) -> bool {
     match (input, output) {
         (Input::Encoded(encoded), Output::Encode(content)) => encoded.content == *content,
-        (Input::SignedUpTo(_), Output::AskSignedUpTo)
+        (Input::SignedUpTo(_), Output::RequestSignedUpTo)
         | (Input::HandoverPromised, Output::PromiseHandover(_))
         | (Input::Stored, Output::Store(_)) => true,
         _ => false,

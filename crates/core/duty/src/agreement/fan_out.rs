@@ -50,7 +50,7 @@ impl FanOut {
         }
     }
 
-    pub(crate) fn ask(&mut self, source: BeaconNodeId, head: Option<Root>, now: Time) {
+    pub(crate) fn note_sent(&mut self, source: BeaconNodeId, head: Option<Root>, now: Time) {
         let tries = self.request(source).map_or(0, |request| request.tries).saturating_add(1);
         let answer = self.requests.remove(&source).and_then(|earlier| earlier.answer);
         self.requests.insert(source, Request { at: now, head, tries, ended_at: None, answer });

@@ -25,9 +25,9 @@ pub(crate) struct ValueRequests {
 #[derive(Debug, Default)]
 struct Wanted {
     /// When to ask the next peer. `None` once all passes are over.
-    ask_at: Option<Time>,
+    retry_at: Option<Time>,
     /// The peers that were asked in the current pass.
-    asked: Vec<PeerIndex>,
+    requested: Vec<PeerIndex>,
     passes: u8,
 }
 
@@ -35,7 +35,7 @@ struct Wanted {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Search {
     /// Request the value from this peer.
-    Ask(PeerIndex),
+    Request(PeerIndex),
     /// These peers were all asked once, and none has sent the value.
     Unanswered(Vec<PeerIndex>),
     /// Nothing is to be done now.
@@ -53,7 +53,7 @@ pub(crate) enum Reply {
 impl ValueRequests {
     /// Plans the first request for the value, unless the value is wanted already.
     pub(crate) fn want(&mut self, hash: Hash, at: Time) {
-        self.wanted.entry(hash).or_insert_with(|| Wanted { ask_at: Some(at), ..Wanted::default() });
+        self.wanted.entry(hash).or_insert_with(|| Wanted { retry_at: Some(at), ..Wanted::default() });
     }
 
     pub(crate) fn is_wanted(&self, hash: &Hash) -> bool {
@@ -74,20 +74,21 @@ impl ValueRequests {
     /// The values that are in their first pass, each with the peers whose time to answer is over.
     pub(crate) fn overdue(&self) -> impl Iterator<Item = (Hash, &[PeerIndex])> {
         let first = self.wanted.iter().filter(|(_, wanted)| wanted.passes == 0);
-        first.filter_map(|(hash, wanted)| Some((*hash, wanted.asked.split_last()?.1)))
+        first.filter_map(|(hash, wanted)| Some((*hash, wanted.requested.split_last()?.1)))
     }
 
     /// Moves the first requests to now, because waiting has not brought the values.
     pub(crate) fn hurry(&mut self, now: Time) {
-        for wanted in self.wanted.values_mut().filter(|wanted| wanted.asked.is_empty() && wanted.passes == 0)
+        for wanted in
+            self.wanted.values_mut().filter(|wanted| wanted.requested.is_empty() && wanted.passes == 0)
         {
-            wanted.ask_at = Some(now);
+            wanted.retry_at = Some(now);
         }
     }
 
     /// The values for which the next peer is to be asked.
     pub(crate) fn due(&self, now: Time) -> Vec<Hash> {
-        let is_due = |wanted: &Wanted| wanted.ask_at.is_some_and(|at| at <= now);
+        let is_due = |wanted: &Wanted| wanted.retry_at.is_some_and(|at| at <= now);
         self.wanted.iter().filter(|(_, wanted)| is_due(wanted)).map(|(hash, _)| *hash).collect()
     }
 
@@ -100,29 +101,29 @@ impl ValueRequests {
         again_at: Time,
     ) -> Search {
         let Some(wanted) = self.wanted.get_mut(hash) else { return Search::Wait };
-        if let Some(peer) = candidates.iter().find(|peer| !wanted.asked.contains(peer)) {
-            wanted.asked.push(*peer);
-            wanted.ask_at = Some(again_at);
-            return Search::Ask(*peer);
+        if let Some(peer) = candidates.iter().find(|peer| !wanted.requested.contains(peer)) {
+            wanted.requested.push(*peer);
+            wanted.retry_at = Some(again_at);
+            return Search::Request(*peer);
         }
         wanted.passes = wanted.passes.saturating_add(1);
-        let asked = if wanted.passes < PASSES {
-            wanted.ask_at = Some(now.plus_ms(BETWEEN_PASSES_MS));
-            std::mem::take(&mut wanted.asked)
+        let requested = if wanted.passes < PASSES {
+            wanted.retry_at = Some(now.plus_ms(BETWEEN_PASSES_MS));
+            std::mem::take(&mut wanted.requested)
         } else {
             // The last pass stays open, so that only a peer which connects again is asked once more.
-            wanted.ask_at = None;
+            wanted.retry_at = None;
             Vec::new()
         };
-        if wanted.passes == 1 { Search::Unanswered(asked) } else { Search::Wait }
+        if wanted.passes == 1 { Search::Unanswered(requested) } else { Search::Wait }
     }
 
     /// Lets requests to and from the peer begin anew, since they or their answers may have been lost with the last connection.
     pub(crate) fn reconnect(&mut self, peer: PeerIndex, now: Time) {
         self.received.retain(|(from, _), _| *from != peer);
         for wanted in self.wanted.values_mut() {
-            wanted.asked.retain(|asked| *asked != peer);
-            wanted.ask_at.get_or_insert(now);
+            wanted.requested.retain(|requested| *requested != peer);
+            wanted.retry_at.get_or_insert(now);
         }
     }
 
@@ -138,7 +139,7 @@ impl ValueRequests {
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.wanted.values().filter_map(|wanted| wanted.ask_at).min()
+        self.wanted.values().filter_map(|wanted| wanted.retry_at).min()
     }
 }
 
@@ -151,14 +152,14 @@ mod tests {
 
     /// Searches whenever that is due. Returns whom this node asks, and after how many milliseconds.
     fn search_to_the_end(requests: &mut ValueRequests) -> Vec<(i64, u8)> {
-        let mut asked = Vec::new();
+        let mut requested = Vec::new();
         while let Some(now) = requests.deadline() {
             assert_eq!((requests.due(Time(now.0 - 1)), requests.due(now)), (vec![], vec![VALUE]));
-            if let Search::Ask(peer) = requests.search(&VALUE, &PEERS, now, now.plus_ms(100)) {
-                asked.push((now.0 / 1_000_000, peer.0));
+            if let Search::Request(peer) = requests.search(&VALUE, &PEERS, now, now.plus_ms(100)) {
+                requested.push((now.0 / 1_000_000, peer.0));
             }
         }
-        asked
+        requested
     }
 
     fn wanting() -> ValueRequests {
@@ -177,10 +178,10 @@ mod tests {
     fn only_the_first_pass_reports_who_has_not_answered() {
         let mut requests = wanting();
         let mut search = || requests.search(&VALUE, &PEERS[..1], Time(0), Time(0));
-        let ask = || Search::Ask(PEERS[0]);
+        let send = || Search::Request(PEERS[0]);
         assert_eq!(
             [(); 4].map(|()| search()),
-            [ask(), Search::Unanswered(vec![PEERS[0]]), ask(), Search::Wait]
+            [send(), Search::Unanswered(vec![PEERS[0]]), send(), Search::Wait]
         );
     }
 

@@ -51,7 +51,7 @@ struct Named {
 pub(crate) enum ValueStatus {
     /// The consensus instance has not requested a verdict on the value.
     #[default]
-    Unasked,
+    NotRequested,
     /// This node cannot judge the value yet.
     Waiting,
     /// The ledger is checking the value.
@@ -231,7 +231,7 @@ impl ValueStore {
 
     /// Makes the value one of those to judge, unless it has been before.
     pub(crate) fn mark_for_validation(&mut self, hash: &Hash) {
-        if self.status(hash) == Some(ValueStatus::Unasked) {
+        if self.status(hash) == Some(ValueStatus::NotRequested) {
             self.set_status(hash, ValueStatus::Waiting);
         }
     }
@@ -262,7 +262,7 @@ impl Entry {
         match self.status {
             ValueStatus::Waiting => true,
             ValueStatus::Refused(reason) => is_temporary(reason),
-            ValueStatus::Unasked | ValueStatus::Consulting | ValueStatus::Accepted => false,
+            ValueStatus::NotRequested | ValueStatus::Consulting | ValueStatus::Accepted => false,
         }
     }
 }

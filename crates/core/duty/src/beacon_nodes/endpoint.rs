@@ -39,7 +39,7 @@ pub(super) struct Endpoint {
     /// Its latest attestation data of the present epoch and of the one before.
     votes: BTreeMap<Epoch, AttestationData>,
     /// The latest request for attestation data: its slot, and the block of that slot that had been announced by then.
-    asked: Option<(Slot, Option<Root>)>,
+    requested: Option<(Slot, Option<Root>)>,
     /// Since when a request for attestation data is without a response.
     waiting_since: Option<Time>,
     /// Since when its requests for attestation data fail.
@@ -87,7 +87,7 @@ impl Endpoint {
             has_no_status: false,
             keeps_lacking_execution: false,
             votes: BTreeMap::new(),
-            asked: None,
+            requested: None,
             waiting_since: None,
             failing_since: None,
             failed_slots: (Slot(0), Slot(0)),
@@ -141,8 +141,8 @@ impl Endpoint {
     }
 
     pub(super) fn note_request(&mut self, slot: Slot, now: Time) {
-        if !self.was_asked_after(slot) {
-            self.asked = Some((slot, self.head().filter(|head| head.slot == slot).map(|head| head.root)));
+        if !self.was_queried_after(slot) {
+            self.requested = Some((slot, self.head().filter(|head| head.slot == slot).map(|head| head.root)));
             self.waiting_since.get_or_insert(now);
         }
     }
@@ -180,7 +180,7 @@ impl Endpoint {
             return;
         }
         let root = data.beacon_block_root;
-        let expected = self.asked.filter(|(asked, _)| *asked == slot).and_then(|(_, root)| root);
+        let expected = self.requested.filter(|(requested, _)| *requested == slot).and_then(|(_, root)| root);
         self.is_unserved = expected.is_some_and(|expected| expected != root)
             && self.head().is_some_and(|head| head.root != root);
         self.failing_since = None;
@@ -250,12 +250,13 @@ impl Endpoint {
     }
 
     /// A response counts too, since a request that names no beacon node may have gone to this one.
-    pub(super) fn was_asked_for(&self, slot: Slot) -> bool {
-        self.asked.map(|(asked, _)| asked).max(self.latest_vote().map(|vote| vote.slot)) >= Some(slot)
+    pub(super) fn was_queried_for(&self, slot: Slot) -> bool {
+        self.requested.map(|(requested, _)| requested).max(self.latest_vote().map(|vote| vote.slot))
+            >= Some(slot)
     }
 
-    fn was_asked_after(&self, slot: Slot) -> bool {
-        self.asked.is_some_and(|(asked, _)| asked > slot)
+    fn was_queried_after(&self, slot: Slot) -> bool {
+        self.requested.is_some_and(|(requested, _)| requested > slot)
     }
 
     /// Whether attestation data can be expected of it. After a slot a slow beacon node is told from a hung one by its signs of life.

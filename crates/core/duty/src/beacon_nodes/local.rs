@@ -236,10 +236,10 @@ impl LocalBeaconNodes {
     }
 
     /// The beacon nodes whose checkpoints are to be requested, because they have not been asked in this slot.
-    pub(crate) fn unasked(&self, slot: Slot, now: Time) -> Vec<BeaconNodeId> {
+    pub(crate) fn unqueried(&self, slot: Slot, now: Time) -> Vec<BeaconNodeId> {
         let has_other = self.ids().any(|id| !self.is_idle(id) && self.answers(id, now));
         let is_due = |(id, endpoint): &(BeaconNodeId, &Endpoint)| {
-            !endpoint.was_asked_for(slot) && (!has_other || !self.is_idle(*id))
+            !endpoint.was_queried_for(slot) && (!has_other || !self.is_idle(*id))
         };
         self.all().filter(is_due).map(|(id, _)| id).collect()
     }

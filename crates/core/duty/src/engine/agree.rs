@@ -168,7 +168,7 @@ impl Engine {
                 agreement.enter_round(round, cause, now);
                 // This node's own view may be the one that is out of date, although it has refused nothing.
                 if cause == qbft::Cause::Skips && duty.kind.is_leaderless_at_first() {
-                    agreement.ask_again(now);
+                    agreement.schedule_retry(now);
                 }
                 self.validate_open_values(duty, out);
             }
@@ -237,7 +237,7 @@ impl Engine {
                 self.agreement(duty).values.set_status(&value, ValueStatus::Waiting);
                 match reason {
                     Reason::ParentUnknown | Reason::HeadUnknown => self.check_block(duty, value, out),
-                    Reason::BlockOptimistic => self.agreement(duty).ask_again(now),
+                    Reason::BlockOptimistic => self.agreement(duty).schedule_retry(now),
                     Reason::OwnViewMissing if duty.kind == DutyKind::Proposer => {
                         let agreement = self.agreement(duty);
                         agreement.own.compare_at = Some(agreement.own_block_by());
@@ -282,7 +282,7 @@ impl Engine {
         let may_be_behind = reason.may_mean_behind();
         if may_be_behind {
             // The local beacon node may be a block behind, so the request is repeated before the round is over.
-            agreement.ask_again(now);
+            agreement.schedule_retry(now);
         }
         // A block that comes after a doubled round is too late for the attestations of its slot, so a refused block adds no time to its
         // round. But if an honest peer has accepted the block, the quorum may be waiting for this node to catch up.
@@ -384,10 +384,10 @@ impl Engine {
 
     /// Checks the decided value for the last time, requests its permit, and continues the duties that build on it.
     fn act_on_decision(&mut self, duty: Duty, round: Round, leader: PeerIndex, out: &mut Vec<Output>) {
-        self.duties.state(duty).phase = Phase::Decided(PermitStatus::NotAsked);
+        self.duties.state(duty).phase = Phase::Decided(PermitStatus::NotRequested);
         let Some(content) = self.decision(duty) else { return };
         match self.check_without_beacon_node(duty, content) {
-            Ok(()) if duty.kind.is_slashable() => self.ask_permit(duty, out),
+            Ok(()) if duty.kind.is_slashable() => self.request_permit(duty, out),
             Ok(()) => self.answer_held_requests(duty, out),
             Err(reason) => {
                 let refused = EngineEvent::ValueRefused { duty, round, leader, reason, rejection: None };

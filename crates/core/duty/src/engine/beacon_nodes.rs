@@ -126,7 +126,7 @@ impl Engine {
             )
         };
         for duty in self.duties.waiting(is_in_doubt) {
-            self.ask_permit(duty, out);
+            self.request_permit(duty, out);
         }
     }
 
@@ -182,7 +182,7 @@ impl Engine {
         if agreement.own.attestation.as_ref().is_some_and(is_outdated) {
             agreement.own.attestation = None;
             agreement.own.value = None;
-            agreement.ask_again(now);
+            agreement.schedule_retry(now);
         }
         let Some(values) = self.duties.agreement(&duty).map(|agreement| &agreement.values) else { return };
         let is_withdrawn = |value: &&Value| {
@@ -259,7 +259,7 @@ impl Engine {
     }
 
     pub(super) fn request_checkpoints(&mut self, slot: Slot, out: &mut Vec<Output>) {
-        for source in self.beacon.local.unasked(slot, self.now) {
+        for source in self.beacon.local.unqueried(slot, self.now) {
             self.beacon.local.note_request(source, slot, self.now);
             out.push(Output::PollCheckpoints { source, slot });
         }

@@ -54,9 +54,9 @@ impl Engine {
         let duty = Duty::new(slot, DutyKind::Proposer);
         let needed = qbft::faults(self.config.peers) + 1;
         let Some(blocks) = self.duties.get_mut(&duty).map(|state| &mut state.whole_blocks) else { return };
-        let is_asked_for =
+        let is_requested_for =
             |own: &&Arc<Proposal>| own.block_root() == root && own.own_payload_root().is_none();
-        let Some(own) = blocks.own.as_ref().filter(is_asked_for) else { return };
+        let Some(own) = blocks.own.as_ref().filter(is_requested_for) else { return };
         let is_new_requester = blocks.requesters.insert(from);
         if is_new_requester && blocks.requesters.len() == needed {
             let message = PeerMessage::WholeBlock(Arc::clone(own));

@@ -60,9 +60,9 @@ impl Engine {
             if has_outdated_target
                 || (agreement.round_timeout.is_on && agreement.own.attestation.is_some_and(is_outdated))
             {
-                agreement.ask_again(now);
+                agreement.schedule_retry(now);
             }
-            agreement.ask_now(now);
+            agreement.retry_now(now);
             self.validate_open_values(duty, out);
         }
         self.choose_sync_head(Duty::new(self.slot_at(self.now), DutyKind::SyncMessage), out);
@@ -167,7 +167,7 @@ impl Engine {
         let is_decided = agreement.decided.is_some();
         if let Some(at) = self.postponed_request(duty) {
             let own = &mut self.agreement(duty).own;
-            own.ask_at = Some(at);
+            own.retry_at = Some(at);
             own.postponed_to = Some(at);
             // By its own clock, this node's round could end before its block is built. So its peers skip it as a leader.
             self.announce_failures(out);
@@ -176,7 +176,7 @@ impl Engine {
 
         let agreement = self.agreement(duty);
         agreement.own.fetching = true;
-        agreement.own.ask_at = None;
+        agreement.own.retry_at = None;
         self.duties.state(duty).planned = None;
         if self.is_inquired(duty) && !is_decided {
             self.agreement(duty).own.fan_out.open(now);
@@ -363,7 +363,7 @@ impl Engine {
         agreement.own.block = None;
         agreement.own.value = None;
         agreement.own.refused = Some(reason);
-        agreement.ask_again(now);
+        agreement.schedule_retry(now);
         let round = agreement.round;
         out.push(Output::Event(EngineEvent::ValueRefused { duty, round, leader, reason, rejection: None }));
     }
@@ -383,7 +383,7 @@ impl Engine {
         }
         if let Some(agreement) = self.duties.agreement_mut(&duty) {
             agreement.note_answer(duty, self.now);
-            agreement.ask_again(self.now);
+            agreement.schedule_retry(self.now);
             self.announce_failures(out);
             self.apply_fast_rules(duty, out);
         }
@@ -411,10 +411,10 @@ impl Engine {
 
     pub(super) fn retry_beacon_requests_if_due(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
-        if agreement.decided.is_some() || agreement.own.ask_at.is_none_or(|at| self.now < at) {
+        if agreement.decided.is_some() || agreement.own.retry_at.is_none_or(|at| self.now < at) {
             return;
         }
-        agreement.own.ask_at = None;
+        agreement.own.retry_at = None;
         for (block, status) in &agreement.own.blocks {
             if matches!(status, Some(BlockStatus::Unknown | BlockStatus::Optimistic)) {
                 out.push(Output::CheckBlock { duty, block: *block });

@@ -14,12 +14,12 @@ const SIGNING_PART: i64 = 12;
 impl Engine {
     /// Notes that the duty's permit is requested now, and why it was withheld if the validator client has given up meanwhile. Clients do
     /// that with the duty's slot at the latest.
-    pub(super) fn note_permit_asked(&mut self, duty: Duty) {
+    pub(super) fn note_permit_requested(&mut self, duty: Duty) {
         let state = self.duties.state(duty);
         if self.window.slot_at(self.now) > duty.slot {
             state.withheld_too_long = state.turned_away();
         }
-        self.note_time(duty, |times| &mut times.permit_asked);
+        self.note_time(duty, |times| &mut times.permit_requested);
     }
 
     /// Whether this node has turned away the validator client before the permit came. Few clients ask again, so it is not their
@@ -42,11 +42,11 @@ impl Engine {
             && self.beacon.cluster.peers_head_slot(self.config.me) == Some(duty.slot)
             && self.schedule.head().is_none_or(|head| head.slot < duty.slot);
         // Validator clients aggregate only what they have attested to.
-        let asked_for = match duty.kind {
+        let awaited = match duty.kind {
             DutyKind::Aggregator => self.duties.get(&Duty::new(duty.slot, DutyKind::Attester)),
             _ => Some(state),
         };
-        let turned_away = asked_for.and_then(|state| state.turned_away()).map(MissCause::from);
+        let turned_away = awaited.and_then(|state| state.turned_away()).map(MissCause::from);
         let is_off_duty = |assignment: &Assignment| {
             let attesters = self.schedule.attesters(&self.window, duty.slot);
             attesters.is_some_and(|attesters| !attesters.contains_key(&assignment.key))
@@ -80,9 +80,9 @@ impl Engine {
         let deadline = self.window.deadline(duty);
         // The block is requested only when the RANDAO reveal is complete.
         let reveal = self.duties.get(&Duty::new(duty.slot, DutyKind::Randao));
-        let asked = reveal.and_then(|state| state.times.complete).map_or(due, |at| at.max(due));
+        let requested_at = reveal.and_then(|state| state.times.complete).map_or(due, |at| at.max(due));
         let has_quorum = self.connected.len() + 1 >= qbft::quorum(self.config.peers);
-        fetched.0 - asked.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
+        fetched.0 - requested_at.0 >= (deadline.0 - due.0) / 2 && (has_quorum || fetched >= deadline)
     }
 
     /// Whether the ledger was slow, and left the signer too little time. Signers give up with the duty's slot.
@@ -90,8 +90,8 @@ impl Engine {
         let signing_ns = self.window.slot_ns() / SIGNING_PART;
         let gives_up =
             self.window.answer_by(duty).min(self.window.slot_start(Slot(duty.slot.0.saturating_add(1))));
-        times.permit_asked.zip(times.permitted).is_some_and(|(asked, permitted)| {
-            permitted.0 - asked.0 >= signing_ns && permitted.0 >= gives_up.0 - signing_ns
+        times.permit_requested.zip(times.permitted).is_some_and(|(requested_at, permitted)| {
+            permitted.0 - requested_at.0 >= signing_ns && permitted.0 >= gives_up.0 - signing_ns
         })
     }
 

@@ -39,7 +39,7 @@ const BUILDING_WITH_BUILDERS_MS: i64 = 1_000;
 /// What an inquiry does next.
 enum Next {
     Choose(BeaconNodeId),
-    Ask(Vec<BeaconNodeId>),
+    Request(Vec<BeaconNodeId>),
     WaitUntil(Time),
     Fail,
 }
@@ -90,7 +90,7 @@ impl Engine {
             match next {
                 Next::Choose(source) => return self.choose_response(duty, source, out),
                 _ if !is_open => return,
-                Next::Ask(sources) => self.fetch_from_each(duty, sources, out),
+                Next::Request(sources) => self.fetch_from_each(duty, sources, out),
                 Next::WaitUntil(at) => return self.wake_fan_out_at(duty, at, out),
                 Next::Fail => {
                     self.agreement(duty).own.fan_out.close();
@@ -106,7 +106,7 @@ impl Engine {
         for source in sources {
             let head = self.beacon.local.head(source).copied();
             let fan_out = &mut self.agreement(duty).own.fan_out;
-            fan_out.ask(source, head.map(|head| head.root), now);
+            fan_out.note_sent(source, head.map(|head| head.root), now);
             let Some(what) = what.clone() else {
                 fan_out.end(source, None, now);
                 continue;
@@ -191,10 +191,11 @@ impl Engine {
         {
             return Next::Choose(best.source.0);
         }
-        let to_ask = |id: &BeaconNodeId| self.should_fetch_attestation(duty, *id, fan_out, data_of(*id));
-        let sources: Vec<BeaconNodeId> = local.ids().filter(to_ask).collect();
+        let peers_to_query =
+            |id: &BeaconNodeId| self.should_fetch_attestation(duty, *id, fan_out, data_of(*id));
+        let sources: Vec<BeaconNodeId> = local.ids().filter(peers_to_query).collect();
         if !sources.is_empty() && fan_out.since.is_some() {
-            return Next::Ask(sources);
+            return Next::Request(sources);
         }
         if now < due {
             return Next::WaitUntil(due.min(now.plus_ms(RETRY_DELAY_MS)));
@@ -204,15 +205,15 @@ impl Engine {
                 return Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS));
             }
             let spares: Vec<BeaconNodeId> = local.ids().filter(|id| fan_out.request(*id).is_none()).collect();
-            return if spares.is_empty() { Next::Fail } else { Next::Ask(spares) };
+            return if spares.is_empty() { Next::Fail } else { Next::Request(spares) };
         };
-        let awaited_until = |(other, asked_at): (BeaconNodeId, Time)| {
+        let awaited_until = |(other, requested_at): (BeaconNodeId, Time)| {
             let newer_by = head_slot(other).0.saturating_sub(slot.0);
             let timeout_ms = if newer_by > 1 || !is_believed { LAST_RESORT_MS } else { NEWER_HEAD_MS };
             let is_better = local.is_believed(other)
                 && local.answers(other, now)
                 && (newer_by > 0 || !is_believed || other == id);
-            if is_better { Some(asked_at.plus_ms(timeout_ms)) } else { None }
+            if is_better { Some(requested_at.plus_ms(timeout_ms)) } else { None }
         };
         match fan_out.running().filter_map(awaited_until).filter(|until| now < *until).min() {
             Some(until) => Next::WaitUntil(until),
@@ -252,7 +253,7 @@ impl Engine {
         let now = self.now;
         let local = &self.beacon.local;
         let ranking = local.ranking();
-        let unasked = |ids: &[BeaconNodeId]| -> Vec<BeaconNodeId> {
+        let unqueried = |ids: &[BeaconNodeId]| -> Vec<BeaconNodeId> {
             ids.iter().copied().filter(|id| fan_out.request(*id).is_none()).collect()
         };
         let ranked = || ranking.preferred.iter().chain(&ranking.reserve).copied();
@@ -267,8 +268,8 @@ impl Engine {
             Some(Next::Choose(blocks[place].0))
         };
         let Some(since) = fan_out.since else { return choose(&fit).unwrap_or(Next::Fail) };
-        if fit.is_empty() && !unasked(&ranking.preferred).is_empty() {
-            return Next::Ask(unasked(&ranking.preferred));
+        if fit.is_empty() && !unqueried(&ranking.preferred).is_empty() {
+            return Next::Request(unqueried(&ranking.preferred));
         }
         let creator_at = fit.iter().filter_map(|(id, _)| fan_out.request(*id)?.ended_at).min();
         let budget_ends = self.window.due(duty).plus_ms(self.building_ms(duty.slot));
@@ -282,12 +283,12 @@ impl Engine {
             return chosen;
         }
         // The reserve beacon nodes are asked one at a time, so that a worse beacon node does not win by being quick.
-        let mut reserve = unasked(&ranking.reserve);
+        let mut reserve = unqueried(&ranking.reserve);
         reserve.retain(|id| !ranking.contradicted.contains(id));
-        let latest = fan_out.running().map(|(_, asked_at)| asked_at.plus_ms(LAST_RESORT_MS)).max();
+        let latest = fan_out.running().map(|(_, requested_at)| requested_at.plus_ms(LAST_RESORT_MS)).max();
         match (latest.filter(|until| now < *until), reserve.first()) {
             (Some(until), _) => Next::WaitUntil(until),
-            (None, Some(next)) => Next::Ask(vec![*next]),
+            (None, Some(next)) => Next::Request(vec![*next]),
             (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS)),
             // Only unacceptable blocks are left. Choosing one gets it refused with a reason that the operator sees.
             (None, None) => {

@@ -40,7 +40,7 @@ impl Engine {
         if signed.is_empty() {
             return None;
         }
-        let fits = |value: &&Value| signed.iter().all(|(key, signed)| value.content.asks_for(key, signed));
+        let fits = |value: &&Value| signed.iter().all(|(key, signed)| value.content.requires(key, signed));
         let mut candidates: Vec<&Value> = agreement.values.iter().filter(fits).collect();
         if candidates.len() > 1 {
             // A Byzantine peer can name further values that the signatures fit, but it cannot make an honest node accept them. A value is

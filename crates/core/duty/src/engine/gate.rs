@@ -1,6 +1,6 @@
 //! The gate: all rules that decide whether this node signs. An attestation or a block passes the gate at three points.
 //!
-//! 1. [`ask_permit`](Engine::ask_permit): before the ledger is asked to permit the decided value. No other code requests permits.
+//! 1. [`request_permit`](Engine::request_permit): before the ledger is asked to permit the decided value. No other code requests permits.
 //! 2. [`admit_signature`](Engine::admit_signature): when the validator client hands a signature in.
 //! 3. [`may_send`](Engine::may_send): when that signature has been verified, just before it is sent.
 //!
@@ -31,15 +31,15 @@ enum RequestVerdict {
 impl Engine {
     /// If the gate allows signing, asks the ledger for a permit to sign the decided value. No signature of the value leaves the node before
     /// the permit is on disk.
-    pub(super) fn ask_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn request_permit(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let Some(content) = self.decision(duty) else { return };
         let mut request = permit::request(duty, content, self.window.spec());
         // The decided value may come from a peer, and may name validators that this node does not have.
         request.items.retain(|item| self.config.validators.contains_key(&item.key));
         match self.check_request(duty, &request.items, out) {
             RequestVerdict::Open => {
-                self.note_permit_asked(duty);
-                self.duties.state(duty).phase = Phase::Decided(PermitStatus::Asked);
+                self.note_permit_requested(duty);
+                self.duties.state(duty).phase = Phase::Decided(PermitStatus::Requested);
                 out.push(Output::Permit { duty, request });
             }
             RequestVerdict::Wait(reason) => {
@@ -137,7 +137,7 @@ impl Engine {
         self.has_withheld = false;
         let is_withheld = |state: &DutyState| matches!(state.permit(), Some(PermitStatus::Withheld(_)));
         for duty in self.duties.waiting(is_withheld) {
-            self.ask_permit(duty, out);
+            self.request_permit(duty, out);
         }
     }
 
@@ -148,7 +148,7 @@ impl Engine {
         response: Result<Permit, Rejection>,
         out: &mut Vec<Output>,
     ) {
-        if !matches!(self.permit_status(duty), Some(PermitStatus::Asked)) {
+        if !matches!(self.permit_status(duty), Some(PermitStatus::Requested)) {
             return;
         }
         match &response {

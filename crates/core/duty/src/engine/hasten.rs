@@ -109,7 +109,7 @@ impl Engine {
         if cause == SkipCause::TimedOut {
             self.agreement(duty).round_timeout.run_out();
         }
-        out.push(Output::Event(EngineEvent::SkipAsked { duty, round, leader, cause }));
+        out.push(Output::Event(EngineEvent::SkipRequested { duty, round, leader, cause }));
         self.step_consensus(duty, qbft::Input::Skip { from: self.config.me, round: target }, out);
     }
 

@@ -215,7 +215,7 @@ impl Engine {
         match status {
             // The other process has signed messages that this process's ledger lacks.
             DuplicateStatus::Newer => self.rollback.trust.doubt(self.now),
-            DuplicateStatus::Older => self.rollback.trust.ask_again(),
+            DuplicateStatus::Older => self.rollback.trust.reset_claims(),
             DuplicateStatus::Single | DuplicateStatus::Unconfirmed => {}
         }
         if was_newer {

@@ -10,14 +10,19 @@ use super::submit::verification;
 use super::{Engine, Job, MAX_JOBS, refuse};
 use crate::kinds::is_subcommittee;
 use crate::partials::SignatureStatus;
-use crate::selections::{Asked, AskedItem};
+use crate::selections::{RequestItem, SelectionRequest};
 use crate::{Answer, Assignment, Duty, Output, Partial, Reason, RequestId};
 
 impl Engine {
-    pub(super) fn serve_selections(&mut self, request: RequestId, asked: Asked, out: &mut Vec<Output>) {
-        let items = asked.items();
+    pub(super) fn serve_selections(
+        &mut self,
+        request: RequestId,
+        selection_request: SelectionRequest,
+        out: &mut Vec<Output>,
+    ) {
+        let items = selection_request.items();
         if items.is_empty() {
-            return self.answer_selections(request, &asked, out);
+            return self.answer_selections(request, &selection_request, out);
         }
         let checked: Vec<_> = items.into_iter().map(|item| self.check_selection(item)).collect();
         if let Some(Err(reason)) = checked.iter().find(|item| item.is_err())
@@ -27,7 +32,7 @@ impl Engine {
         }
         let new: Vec<_> = checked.into_iter().flatten().flatten().collect();
         if new.is_empty() {
-            return self.hold_selections(request, asked, out);
+            return self.hold_selections(request, selection_request, out);
         }
         if self.jobs.len() >= MAX_JOBS {
             return refuse(request, Reason::TooManyRequests, out);
@@ -37,13 +42,13 @@ impl Engine {
             .iter()
             .map(|(_, key, partial)| verification(*key, partial.signed.signing_root(spec), partial))
             .collect();
-        let job = self.register_job(Job::Selections { request, asked, items: new });
+        let job = self.register_job(Job::Selections { request, selection_request, items: new });
         out.push(Output::Verify { job, items: verifications });
     }
 
     /// The partial proof to verify. `None` if this partial proof or the complete proof is known already.
-    fn check_selection(&self, item: AskedItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
-        let AskedItem { duty, validator, signed, signature } = item;
+    fn check_selection(&self, item: RequestItem) -> Result<Option<(Duty, GroupKey, Partial)>, Reason> {
+        let RequestItem { duty, validator, signed, signature } = item;
         let key = self.view().key_of(validator)?;
         let assignment = signed.assignment(key);
         if self.window.is_ahead(duty, self.now) {
@@ -70,7 +75,7 @@ impl Engine {
     pub(super) fn handle_verified_selections(
         &mut self,
         request: RequestId,
-        asked: Asked,
+        selection_request: SelectionRequest,
         items: Vec<(Duty, GroupKey, Partial)>,
         good: &[bool],
         out: &mut Vec<Output>,
@@ -89,12 +94,17 @@ impl Engine {
                 self.store_and_send_partials(duty, partials, out);
             }
         }
-        self.hold_selections(request, asked, out);
+        self.hold_selections(request, selection_request, out);
     }
 
     /// Holds the request until each of its proofs that has a partial signature is complete.
-    fn hold_selections(&mut self, request: RequestId, asked: Asked, out: &mut Vec<Output>) {
-        let proofs = asked.items().into_iter().filter_map(|item| {
+    fn hold_selections(
+        &mut self,
+        request: RequestId,
+        selection_request: SelectionRequest,
+        out: &mut Vec<Output>,
+    ) {
+        let proofs = selection_request.items().into_iter().filter_map(|item| {
             let assignment = item.signed.assignment(self.view().key_of(item.validator).ok()?);
             let signatures = &self.duties.get(&item.duty)?.signatures;
             let is_open =
@@ -103,18 +113,18 @@ impl Engine {
         });
         let missing: BTreeSet<(Duty, Assignment)> = proofs.collect();
         if missing.is_empty() {
-            return self.answer_selections(request, &asked, out);
+            return self.answer_selections(request, &selection_request, out);
         }
         if self.selections.is_full() {
             return refuse(request, Reason::TooManyRequests, out);
         }
         // The earliest duty that lacks a proof and is not due yet sets the deadline.
-        let needed = asked.purpose().and_then(|kind| {
+        let needed = selection_request.purpose().and_then(|kind| {
             let duties = missing.iter().map(|(proof, _)| Duty::new(proof.slot, kind));
             duties.filter(|duty| self.now < self.window.due(*duty)).min()
         });
         let answer_by = self.window.selections_by(self.now, needed);
-        self.selections.hold(request, asked, missing, answer_by);
+        self.selections.hold(request, selection_request, missing, answer_by);
     }
 
     /// Answers the requests that waited for these proofs and for no others.
@@ -123,26 +133,31 @@ impl Engine {
         proofs: &[(Duty, Assignment)],
         out: &mut Vec<Output>,
     ) {
-        for (request, asked) in self.selections.completed(proofs) {
-            self.answer_selections(request, &asked, out);
+        for (request, selection_request) in self.selections.completed(proofs) {
+            self.answer_selections(request, &selection_request, out);
         }
     }
 
     /// Answers the requests that have waited long enough with what is there.
     pub(super) fn expire_selections(&mut self, out: &mut Vec<Output>) {
-        for (request, asked) in self.selections.expired(self.now) {
-            self.answer_selections(request, &asked, out);
+        for (request, selection_request) in self.selections.expired(self.now) {
+            self.answer_selections(request, &selection_request, out);
         }
     }
 
-    fn answer_selections(&self, request: RequestId, asked: &Asked, out: &mut Vec<Output>) {
+    fn answer_selections(
+        &self,
+        request: RequestId,
+        selection_request: &SelectionRequest,
+        out: &mut Vec<Output>,
+    ) {
         let proofs: Vec<Option<SignatureBytes>> =
-            asked.items().into_iter().map(|item| self.complete_proof(&item)).collect();
+            selection_request.items().into_iter().map(|item| self.complete_proof(&item)).collect();
         if !proofs.is_empty() && proofs.iter().all(Option::is_none) {
             return refuse(request, Reason::SelectionsMissing, out);
         }
-        let answer = match asked {
-            Asked::Committee(items) => Answer::CommitteeSelections(
+        let answer = match selection_request {
+            SelectionRequest::Committee(items) => Answer::CommitteeSelections(
                 items
                     .iter()
                     .zip(proofs)
@@ -151,7 +166,7 @@ impl Engine {
                     })
                     .collect(),
             ),
-            Asked::Sync(items) => Answer::SyncSelections(
+            SelectionRequest::Sync(items) => Answer::SyncSelections(
                 items
                     .iter()
                     .zip(proofs)
@@ -160,7 +175,7 @@ impl Engine {
                     })
                     .collect(),
             ),
-            Asked::Aggregators(queries) => {
+            SelectionRequest::Aggregators(queries) => {
                 let aggregates = |(query, proof): (&AggregatorQuery, Option<SignatureBytes>)| {
                     proof.is_some_and(|proof| self.is_aggregator(query, &proof))
                 };
@@ -170,7 +185,7 @@ impl Engine {
         out.push(Output::Answer { request, answer });
     }
 
-    fn complete_proof(&self, item: &AskedItem) -> Option<SignatureBytes> {
+    fn complete_proof(&self, item: &RequestItem) -> Option<SignatureBytes> {
         let assignment = item.signed.assignment(self.view().key_of(item.validator).ok()?);
         self.duties.signature(item.duty, &assignment)
     }

@@ -9,7 +9,7 @@ use super::submit::verification;
 use super::{Engine, Job, MAX_JOBS, refuse};
 use crate::kinds::steps;
 use crate::permit::PermitStatus;
-use crate::selections::Asked;
+use crate::selections::SelectionRequest;
 use crate::{
     Answer, ClientQuery, Duty, DutyKind, JobId, Output, Partial, ProposerSlot, Reason, RequestId, Signed,
 };
@@ -27,13 +27,13 @@ impl Engine {
                 return self.serve_block(request, slot, randao_reveal, out);
             }
             ClientQuery::CommitteeSelections(items) => {
-                return self.serve_selections(request, Asked::Committee(items), out);
+                return self.serve_selections(request, SelectionRequest::Committee(items), out);
             }
             ClientQuery::SyncSelections(items) => {
-                return self.serve_selections(request, Asked::Sync(items), out);
+                return self.serve_selections(request, SelectionRequest::Sync(items), out);
             }
             ClientQuery::Aggregators(items) => {
-                return self.serve_selections(request, Asked::Aggregators(items), out);
+                return self.serve_selections(request, SelectionRequest::Aggregators(items), out);
             }
         };
         match self.check_requested_duty(duty) {
@@ -104,7 +104,7 @@ impl Engine {
     ) {
         let is_about_duties =
             matches!(reason, Reason::NotOurDuty | Reason::DutiesUnknown | Reason::WrongSignature);
-        if !is_about_duties || !self.schedule.is_asked_again(&self.window, slot, self.now) {
+        if !is_about_duties || !self.schedule.is_refetching(&self.window, slot, self.now) {
             return refuse(request, reason, out);
         }
         let duty = Duty::new(slot, DutyKind::Proposer);
@@ -115,7 +115,7 @@ impl Engine {
     /// Repeats the requests for blocks that came before their proposer was known.
     pub(super) fn retry_block_requests(&mut self, out: &mut Vec<Output>) {
         let me = self.my_share();
-        for duty in self.duties.asked_for() {
+        for duty in self.duties.awaited() {
             let Some(proposer) = self.schedule.proposer(&self.window, duty.slot) else { continue };
             let reveals = self.duties.get(&Duty::new(duty.slot, DutyKind::Randao));
             let has_revealed =
@@ -133,7 +133,7 @@ impl Engine {
 
     /// Ends requests for duties that turned out not to be the cluster's.
     pub(super) fn refuse_foreign_requests(&mut self, out: &mut Vec<Output>) {
-        for duty in self.duties.asked_for() {
+        for duty in self.duties.awaited() {
             if let Err(reason @ Reason::NotOurDuty) = self.check_requested_duty(duty) {
                 self.refuse_held_requests(duty, reason, out);
             }
@@ -155,7 +155,7 @@ impl Engine {
         matches!(
             self.permit_status(duty),
             Some(
-                PermitStatus::NotAsked
+                PermitStatus::NotRequested
                     | PermitStatus::Granted { .. }
                     | PermitStatus::Denied(_)
                     | PermitStatus::Refused(_)
@@ -187,8 +187,8 @@ impl Engine {
             Some((_, Job::Randao { request, slot, key, partial })) => {
                 self.handle_verified_randao(request, slot, key, *partial, good.first() == Some(&true), out);
             }
-            Some((_, Job::Selections { request, asked, items })) => {
-                self.handle_verified_selections(request, asked, items, good, out);
+            Some((_, Job::Selections { request, selection_request, items })) => {
+                self.handle_verified_selections(request, selection_request, items, good, out);
             }
             Some((_, Job::Proofs(proofs))) => self.handle_verified_proofs(proofs, good, out),
             Some((_, Job::Share { peer, epoch })) => self.handle_verified_share(peer, epoch, good, out),

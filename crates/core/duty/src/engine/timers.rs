@@ -98,7 +98,7 @@ impl Engine {
             (&[Timer::ValueRequest], Engine::request_values),
             (&[Timer::Step], Engine::take_planned_step),
             // The ledger's disk may have space by now.
-            (&[Timer::PermitRetry], Engine::ask_permit),
+            (&[Timer::PermitRetry], Engine::request_permit),
             (&[Timer::Answer], Engine::expire_requests),
         ];
         for (timers, handle) in HANDLERS {

@@ -61,16 +61,16 @@ impl Engine {
             _ => self.after_a_round_trip(),
         };
         let senders = self.agreement(duty).values.senders(&hash);
-        let candidates = self.presence.to_ask(&senders, now);
+        let candidates = self.presence.peers_to_query(&senders, now);
         match self.agreement(duty).requests.search(&hash, &candidates, now, again_at) {
-            Search::Ask(peer) => {
+            Search::Request(peer) => {
                 out.push(Output::SendMessage {
                     to: To::Peer(peer),
                     message: PeerMessage::ValueRequest { duty, hash },
                 });
             }
-            Search::Unanswered(asked) => {
-                let senders = senders.into_iter().filter(|sender| asked.contains(sender)).collect();
+            Search::Unanswered(requested) => {
+                let senders = senders.into_iter().filter(|sender| requested.contains(sender)).collect();
                 out.push(Output::Event(EngineEvent::ValueMissing { duty, value: hash, senders }));
             }
             Search::Wait => {}
@@ -81,12 +81,12 @@ impl Engine {
     /// peers have been asked.
     pub(super) fn report_withheld_values(&mut self, duty: Duty, decided: Hash, out: &mut Vec<Output>) {
         let Agreement { requests, values, .. } = self.agreement(duty);
-        for (value, asked) in requests.overdue() {
+        for (value, requested) in requests.overdue() {
             if value == decided || !values.is_missing(&value) {
                 continue;
             }
             let senders: Vec<PeerIndex> =
-                values.senders(&value).into_iter().filter(|sender| asked.contains(sender)).collect();
+                values.senders(&value).into_iter().filter(|sender| requested.contains(sender)).collect();
             if !senders.is_empty() {
                 out.push(Output::Event(EngineEvent::ValueMissing { duty, value, senders }));
             }

@@ -147,9 +147,11 @@ fn aggregate<'a>(
     data_root: Root,
     committee: CommitteeIndex,
 ) -> Result<Answer, Reason> {
-    let asked = decided
+    let requested = decided
         .find(|aggregate| aggregate.committees() == [committee] && aggregate.data().root() == data_root);
-    asked.map(|aggregate| Answer::Aggregate(Box::new(aggregate.clone()))).ok_or(Reason::NotTheDecidedValue)
+    requested
+        .map(|aggregate| Answer::Aggregate(Box::new(aggregate.clone())))
+        .ok_or(Reason::NotTheDecidedValue)
 }
 
 pub(crate) fn submitted(view: View<'_>, aggregate: &SignedAggregateAndProof) -> Result<Submitted, Reason> {

@@ -111,8 +111,8 @@ impl Steps for SyncContribution {
         let decided = || set.values().flatten().filter(|one| one.subcommittee_index() == *subcommittee);
         // Prysm requests the contribution for the current head, though it may have signed an earlier head. Only the decided
         // contribution can be signed, so that one is returned.
-        let asked = decided().find(|one| one.beacon_block_root() == *block).or_else(|| decided().next());
-        let answer = asked.map(|contribution| Answer::Contribution(Box::new(contribution.clone())));
+        let requested = decided().find(|one| one.beacon_block_root() == *block).or_else(|| decided().next());
+        let answer = requested.map(|contribution| Answer::Contribution(Box::new(contribution.clone())));
         answer.ok_or(Reason::NotTheDecidedValue)
     }
 

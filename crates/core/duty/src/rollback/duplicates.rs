@@ -148,7 +148,7 @@ mod tests {
         }
 
         fn query(&self) -> WatermarkQuery {
-            WatermarkQuery { instance: self.id, echo: self.echo, asks: false }
+            WatermarkQuery { instance: self.id, echo: self.echo, wants_watermarks: false }
         }
 
         /// The other process that the reply names.
@@ -232,7 +232,7 @@ mod tests {
         old.speaks(&mut duplicates, 60);
         duplicates.note_query(
             PEER,
-            &WatermarkQuery { instance: id(2), echo: Some(Time(1_000)), asks: false },
+            &WatermarkQuery { instance: id(2), echo: Some(Time(1_000)), wants_watermarks: false },
             Time(61),
         );
         assert!(duplicates.found(Time(61)).is_empty());

@@ -244,7 +244,7 @@ impl Trust {
 
     /// Forgets the peers' claims about this node's signatures. Also forgets which period those claims cover. The next queries ask every
     /// peer again.
-    pub(crate) fn ask_again(&mut self) {
+    pub(crate) fn reset_claims(&mut self) {
         self.claims.clear();
         self.peers_vouched_since = None;
     }
@@ -254,7 +254,7 @@ impl Trust {
     /// Forgets the peers' claims and all conclusions from them. That includes the reason for trusting the ledger, the upper bound on lost
     /// signatures, and any dispute.
     pub(crate) fn doubt(&mut self, now: Time) {
-        self.ask_again();
+        self.reset_claims();
         // Assume, as on startup, that another process was signing up to this moment.
         self.note_other_process();
         self.trust_reason = None;

@@ -33,12 +33,12 @@ impl Schedule {
         }
 
         let this_slot = window.began(now);
-        wanted.retain(|epoch| self.asked.get(epoch).is_none_or(|asked| *asked < this_slot));
+        wanted.retain(|epoch| self.requested.get(epoch).is_none_or(|requested| *requested < this_slot));
         wanted.extend(self.retries.due(epoch, now));
         wanted.sort_unstable();
         wanted.dedup();
         for epoch in &wanted {
-            self.asked.insert(*epoch, now);
+            self.requested.insert(*epoch, now);
             self.retries.note_request(*epoch);
         }
         wanted
@@ -100,7 +100,7 @@ impl Schedule {
     }
 
     /// Whether the slot's duties are being requested again, because the known ones may be outdated.
-    pub(crate) fn is_asked_again(&self, window: &Window, slot: Slot, now: Time) -> bool {
+    pub(crate) fn is_refetching(&self, window: &Window, slot: Slot, now: Time) -> bool {
         self.is_stale(window, window.spec().epoch_of(slot), window.slot_at(now))
     }
 

@@ -163,10 +163,10 @@ fn the_next_proposers_of_gloas_are_asked_for_until_just_before_their_epoch() {
     for (fork, is_repeated) in [(Fork::Gloas, true), (Fork::Fulu, false)] {
         let window = window_of(fork);
         let mut schedule = Schedule::default();
-        let mut asked_ms = Vec::new();
+        let mut requested_ms = Vec::new();
         for ms in (0..12_000).step_by(50) {
             if schedule.wanted(&window, at(15, ms)).contains(&Epoch(2)) {
-                asked_ms.push(ms);
+                requested_ms.push(ms);
                 schedule.resolve(
                     &window,
                     at(15, ms),
@@ -174,8 +174,12 @@ fn the_next_proposers_of_gloas_are_asked_for_until_just_before_their_epoch() {
                 );
             }
         }
-        assert_eq!(asked_ms.iter().any(|ms| (11_000..11_500).contains(ms)), is_repeated, "{asked_ms:?}");
-        assert!(asked_ms.len() <= 16, "{asked_ms:?}");
+        assert_eq!(
+            requested_ms.iter().any(|ms| (11_000..11_500).contains(ms)),
+            is_repeated,
+            "{requested_ms:?}"
+        );
+        assert!(requested_ms.len() <= 16, "{requested_ms:?}");
     }
 }
 
@@ -424,25 +428,25 @@ fn for_a_cluster_without_validators_an_epoch_is_asked_for_every_eight_slots() {
     let mut spec = window().spec().clone();
     spec.slots_per_epoch = 32;
     let (window, mut schedule) = (Window::new(spec), Schedule::default());
-    let mut asked = |validators: BTreeMap<ValidatorIndex, GroupKey>| {
+    let mut requested = |validators: BTreeMap<ValidatorIndex, GroupKey>| {
         schedule.resolve(
             &window,
             at(1, 0),
             EpochDuties { validators, attester_dependent_root: Root::ZERO, ..duties(0, 1, &[]) },
         );
-        let mut asked = vec![];
+        let mut requested = vec![];
         for slot in 2..12 {
             schedule.set_head(&window, head(slot, 0));
             if !schedule.wanted(&window, at(slot, 0)).is_empty() {
-                asked.push(slot);
+                requested.push(slot);
             }
         }
-        schedule.asked.clear();
-        asked
+        schedule.requested.clear();
+        requested
     };
-    assert_eq!(asked(BTreeMap::new()), [9, 10, 11], "nobody answers");
+    assert_eq!(requested(BTreeMap::new()), [9, 10, 11], "nobody answers");
     assert_eq!(
-        asked([(ValidatorIndex(0), GroupKey(KEY))].into()),
+        requested([(ValidatorIndex(0), GroupKey(KEY))].into()),
         Vec::from_iter(2..12),
         "somebody is there"
     );

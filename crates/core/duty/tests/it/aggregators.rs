@@ -8,7 +8,7 @@ use eth::{CommitteeIndex, Container, Preset, Slot};
 use qbft::{Draft, Kind, Round};
 
 use sim::world::beacon::{aggregate, value};
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::lies::Lie;
 use sim::world::{Settings, World, index, leader, of_kind};
 
@@ -165,8 +165,8 @@ fn where_no_beacon_node_has_aggregates_the_report_says_so() {
     world.run_until_slot(20);
     let whys = why(&world, 0, aggregating(9));
     assert_eq!(whys, [Some(Reason::BeaconNodeSilent); 8]);
-    let asked = Asked::Aggregate(Slot(9), CommitteeIndex(0));
-    assert!(world.nodes[0].rejections.contains(&(world.at(11, 0), asked, Reason::BeaconNodeSilent)));
+    let request = ClientAction::Aggregate(Slot(9), CommitteeIndex(0));
+    assert!(world.nodes[0].rejections.contains(&(world.at(11, 0), request, Reason::BeaconNodeSilent)));
     world.assert_nobody_waits();
 }
 
@@ -182,23 +182,23 @@ fn clients_that_never_prove_a_selection_are_reported() {
     assert_eq!(why(&world, 0, aggregating(9)), [], "nobody knows who aggregates");
     // A client that asks all the same is told the reason in time.
     world.run_until(world.at(12, 8_000));
-    ask(&mut world, 0, 12);
+    send_request(&mut world, 0, 12);
     world.run_until_slot(15);
     assert!(world.nodes[0].rejections.contains(&(
         world.at(14, 0),
-        Asked::Aggregate(Slot(12), CommitteeIndex(0)),
+        ClientAction::Aggregate(Slot(12), CommitteeIndex(0)),
         Reason::SelectionsMissing
     )));
     world.assert_nobody_waits();
 }
 
 /// Asks for the aggregate of the first validator on duty.
-fn ask(world: &mut World, node: usize, slot: u64) {
+fn send_request(world: &mut World, node: usize, slot: u64) {
     let slot = Slot(slot);
     let committee = world.chain.attesters(slot)[0].committee_index;
     let data_root = world.chain.attestation_data(slot, &world.nodes[node].beacon).root();
     let query = ClientQuery::Aggregate { slot, data_root, committee };
-    world.put(node, Asked::Aggregate(slot, CommitteeIndex(0)), query);
+    world.put(node, ClientAction::Aggregate(slot, CommitteeIndex(0)), query);
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn questions_for_what_nobody_aggregates_end_with_the_reason() {
     let nobody = (8..16).find(|slot| world.chain.aggregators(Slot(*slot)).is_empty());
     let nobody = nobody.expect("not everybody is selected");
     world.run_until(world.at(nobody, 8_000));
-    ask(&mut world, 0, nobody);
+    send_request(&mut world, 0, nobody);
     world.run_until_slot(nobody + 3);
     let [(at, _, Reason::NotAnAggregator)] = world.nodes[0].rejections[..] else {
         panic!("{:?}", world.nodes[0].rejections)
@@ -223,10 +223,10 @@ fn a_client_beside_a_lagging_beacon_node_is_told_that_there_is_no_aggregate() {
     // Nobody aggregates the next slot with this node.
     (1..4).for_each(|node| world.crash(node));
     world.nodes[0].rejections.clear();
-    ask(&mut world, 0, 26);
+    send_request(&mut world, 0, 26);
     world.run_until_slot(29);
     let of_aggregates =
-        world.nodes[0].rejections.iter().filter(|(_, what, _)| matches!(what, Asked::Aggregate(..)));
+        world.nodes[0].rejections.iter().filter(|(_, what, _)| matches!(what, ClientAction::Aggregate(..)));
     let reasons: Vec<Reason> = of_aggregates.map(|(_, _, reason)| *reason).collect();
     assert!(!reasons.is_empty() && !reasons.contains(&Reason::DutiesUnknown), "{reasons:?}");
 }
@@ -235,7 +235,7 @@ fn a_client_beside_a_lagging_beacon_node_is_told_that_there_is_no_aggregate() {
 fn a_question_for_the_aggregate_of_something_else_ends_with_the_decision() {
     let mut world = World::new(crowded());
     world.run_until(world.at(9, 0));
-    let what = Asked::Aggregate(Slot(9), CommitteeIndex(3));
+    let what = ClientAction::Aggregate(Slot(9), CommitteeIndex(3));
     let (slot, data_root, committee) = (Slot(9), eth::Root([1; 32]), CommitteeIndex(3));
     world.put(0, what, ClientQuery::Aggregate { slot, data_root, committee });
     assert_eq!(world.nodes[0].rejections, [], "the cluster may decide on it");
@@ -253,7 +253,7 @@ fn a_decided_aggregate_is_given_for_its_own_committee_and_data_only() {
     let data_root = world.chain.attestation_data(slot, &world.nodes[0].beacon).root();
     let mut refused = |data_root, committee| {
         world.nodes[0].rejections.clear();
-        let what = Asked::Aggregate(slot, CommitteeIndex(committee));
+        let what = ClientAction::Aggregate(slot, CommitteeIndex(committee));
         world.put(0, what, ClientQuery::Aggregate { slot, data_root, committee: CommitteeIndex(committee) });
         world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
@@ -282,7 +282,7 @@ fn a_proof_that_is_not_the_validators_is_refused() {
         let message = eth::AggregateAndProof::new(duty.validator_index, right.aggregate(), proof);
         let root = duty::Signed::Aggregate(message.clone().into()).signing_root(&world.spec);
         let signed = message.sign(world.client_signs(0, &key, root));
-        let what = Asked::Aggregate(Slot(9), duty.committee_index);
+        let what = ClientAction::Aggregate(Slot(9), duty.committee_index);
         world.hand_in(0, what, duty::Submission::Aggregates(vec![signed]));
         world.run_until(world.now.plus_ms(100));
         world.nodes[0].received.last().expect("it is answered").1.clone()
@@ -309,7 +309,7 @@ fn a_partial_proof_inside_an_aggregate_is_told_from_a_wrong_key_and_serves_the_c
     let message = eth::AggregateAndProof::new(duty.validator_index, right.aggregate(), proof);
     let root = duty::Signed::Aggregate(message.clone().into()).signing_root(&world.spec);
     let signed = message.sign(world.client_signs(0, &key, root));
-    let what = Asked::Aggregate(Slot(9), duty.committee_index);
+    let what = ClientAction::Aggregate(Slot(9), duty.committee_index);
     world.hand_in(0, what, duty::Submission::Aggregates(vec![signed]));
     world.run_until(world.now.plus_ms(100));
     let answer = &world.nodes[0].received.last().expect("it is answered").1;

@@ -226,19 +226,19 @@ fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
     let mut node = Node::before(10);
     let is_fetch = |output: &Output| matches!(output, Output::Fetch { duty: DUTY, .. });
     node.wake_until(node.time(11, 0), is_fetch).expect("it begins");
-    let mut asked = vec![node.now];
-    while asked.len() < 30 {
+    let mut requested = vec![node.now];
+    while requested.len() < 30 {
         let failed = node.step(Input::FetchFailed { duty: DUTY, source: None });
         assert!(failed.fetched().is_empty(), "not at once");
         node.step(Input::FetchFailed { duty: DUTY, source: None });
         node.wake_until(node.time(17, 0), is_fetch).expect("it asks again");
-        asked.push(node.now);
+        requested.push(node.now);
     }
-    let delays: Vec<i64> = asked.windows(2).map(|pair| (pair[1].0 - pair[0].0) / 1_000_000).collect();
+    let delays: Vec<i64> = requested.windows(2).map(|pair| (pair[1].0 - pair[0].0) / 1_000_000).collect();
     assert_eq!(delays[..4], [250, 500, 1_000, 1_000]);
     // The client gives up two slots after the duty's.
-    let with_long_timeouts = asked.iter().position(|at| *at >= node.time(12, 0)).expect("that long");
-    let near_end = asked.iter().position(|at| *at > node.time(11, 9_000)).expect("that long");
+    let with_long_timeouts = requested.iter().position(|at| *at >= node.time(12, 0)).expect("that long");
+    let near_end = requested.iter().position(|at| *at > node.time(11, 9_000)).expect("that long");
     assert!(delays[2..near_end].iter().all(|delay| *delay == 1_000), "{delays:?}");
     assert!(
         delays[near_end..=with_long_timeouts].iter().all(|delay| (250..1_000).contains(delay)),

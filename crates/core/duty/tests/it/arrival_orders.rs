@@ -89,7 +89,7 @@ impl Case {
                 scene.with(|node| node.fetched(*duty, self.sample.value()));
             }
             Event::Answers(responder) => scene.release(responder),
-            Event::Client => scene.client_asks(&self.sample),
+            Event::Client => scene.client_requests(&self.sample),
             Event::Signed(peers) => scene.peers_sign(peers, *duty, signed),
             Event::Commit => scene.commits(1, *duty, self.sample.value()),
         }

@@ -131,7 +131,7 @@ fn a_flood_of_heads_causes_few_requests_and_no_growth() {
         assert_right_votes(&world, 1..6, "a flood");
         let node = &world.nodes[0];
         assert!(node.endpoints.followed.iter().all(|(_, source, _)| source.0 < 3));
-        (node.engine.as_ref().map(duty::Engine::holdings), node.endpoints.asked.len())
+        (node.engine.as_ref().map(duty::Engine::holdings), node.endpoints.requested.len())
     };
     let (calm, flooded) = (holdings_and_requests(0), holdings_and_requests(2_000));
     assert_eq!(flooded.0, calm.0);

@@ -12,9 +12,9 @@ use crate::scene::Scene;
 use crate::several::{THREE, WITH_SPARE, assert_right_votes, break_after, change_all, conditions, each_with};
 
 /// The slots for which the first node has asked its beacon node at that position for attestation data.
-fn asked(world: &World, position: u8) -> Vec<u64> {
-    let asked = world.nodes[0].endpoints.asked.iter().filter(|(source, _)| source.0 == position);
-    asked.map(|(_, slot)| slot.0).collect()
+fn requested(world: &World, position: u8) -> Vec<u64> {
+    let requested = world.nodes[0].endpoints.requested.iter().filter(|(source, _)| source.0 == position);
+    requested.map(|(_, slot)| slot.0).collect()
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn each_beacon_node_is_asked_for_attestation_data_once_in_a_slot() {
             let mut world = World::new(Settings { validators, head_ms, ..each_with(roles) });
             world.run_until_slot(12);
             for position in 0..roles.len() as u8 {
-                assert_eq!(asked(&world, position), Vec::from_iter(0..12), "{validators}, {head_ms:?}");
+                assert_eq!(requested(&world, position), Vec::from_iter(0..12), "{validators}, {head_ms:?}");
             }
         }
     }
@@ -71,14 +71,14 @@ fn a_spare_is_asked_only_while_no_other_beacon_node_is_healthy() {
     let mut world = World::new(Settings { propose_every: 2, ..each_with(WITH_SPARE) });
     world.chain.empty_slots = [Slot(5), Slot(8)].into();
     break_after(&mut world, 9, 0, EndpointFault::Down);
-    assert_eq!((asked(&world, 1), world.nodes[0].endpoints.ranking.needs_spares), (vec![], false));
+    assert_eq!((requested(&world, 1), world.nodes[0].endpoints.ranking.needs_spares), (vec![], false));
     assert!(world.nodes[0].endpoints.built.iter().all(|(source, _)| source.0 == 0));
     world.run_until_slot(14);
     assert!(world.nodes[0].endpoints.ranking.needs_spares);
     (0..4).for_each(|node| _ = world.inject_fault(Fault::BeaconUp, node));
     world.run_until_slot(20);
     assert_right_votes(&world, 1..20, "with a spare");
-    assert_eq!(asked(&world, 1), Vec::from_iter(10..16));
+    assert_eq!(requested(&world, 1), Vec::from_iter(10..16));
     assert_eq!(conditions(&world, 1), [Condition::Healthy, Condition::Idle]);
 }
 

@@ -3,7 +3,7 @@
 use duty::{DutyKind, Reason};
 use eth::{Address, Epoch, Slot};
 
-use sim::world::client::Asked;
+use sim::world::client::ClientAction;
 use sim::world::lies::Lie;
 use sim::world::{Settings, World, attesting, leader, proposing};
 
@@ -241,7 +241,7 @@ fn duties_that_come_late_are_begun_when_they_come() {
     world.nodes.iter_mut().for_each(|node| node.beacon.is_up = true);
     world.run_until_slot(18);
     world.assert_nothing_missed(12..16);
-    let reported = (world.at(10, 0), Asked::Attestation(Slot(8)), Reason::DutiesUnknown);
+    let reported = (world.at(10, 0), ClientAction::Attestation(Slot(8)), Reason::DutiesUnknown);
     assert!(world.nodes[0].rejections.contains(&reported), "{:?}", world.nodes[0].rejections);
 }
 

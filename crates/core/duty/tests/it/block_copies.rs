@@ -146,12 +146,12 @@ fn a_node_whose_beacon_node_is_behind_does_not_request_the_block() {
     let stalled = (builder + 2) % 4;
     world.nodes[stalled].beacon.stalled_at = Some(Slot(1));
     world.run_until_slot(7);
-    let asks = |node: &usize| {
+    let requests = |node: &usize| {
         let sent = world.nodes[*node].messages.iter().map(|(_, message)| message);
         sent.filter(|message| matches!(message, PeerMessage::BlockRequest { .. }))
             .any(|request| request.duty() == Some(proposing(6)))
     };
     let expected: Vec<usize> = (0..4).filter(|node| ![builder, stalled].contains(node)).collect();
-    assert_eq!((0..4).filter(asks).collect::<Vec<_>>(), expected);
+    assert_eq!((0..4).filter(requests).collect::<Vec<_>>(), expected);
     assert!(world.is_on_chain(proposing(6)));
 }

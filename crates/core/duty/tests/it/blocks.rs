@@ -223,7 +223,7 @@ fn the_prepares_of_more_peers_than_can_lie_end_the_wait_in_the_same_step() {
 
 #[test]
 fn an_announced_head_that_may_be_outdated_is_asked_about() {
-    for (head, is_asked) in [(10, false), (9, true)] {
+    for (head, is_requested) in [(10, false), (9, true)] {
         let (mut node, duty, empty) = before_an_empty_block();
         let duty::Content::Proposer { key, proposal } = empty.content else { panic!("it is a block") };
         let head = node.chain.head(Slot(head), &Beacon::default());
@@ -232,7 +232,7 @@ fn an_announced_head_that_may_be_outdated_is_asked_about() {
         let outputs = node.proposed(duty, 2, &value(duty::Content::Proposer { key, proposal: block.into() }));
         assert_eq!(
             (outputs.checked_blocks().len(), outputs.consulted().len()),
-            if is_asked { (1, 0) } else { (0, 1) }
+            if is_requested { (1, 0) } else { (0, 1) }
         );
     }
 }

@@ -8,7 +8,7 @@ use sim::world::fake::group_sign;
 use crate::node::{Node, Outputs, settings, spec};
 
 const SLOT: Slot = Slot(12);
-const ASKING: Duty = Duty::new(SLOT, DutyKind::BuilderRequests);
+const EARLY_DUTY: Duty = Duty::new(SLOT, DutyKind::BuilderRequests);
 
 /// A node of a chain of that fork an epoch before a validator of the cluster proposes.
 fn before(fork: Fork) -> (Node, GroupKey) {
@@ -37,11 +37,11 @@ fn hand_in(node: &mut Node, key: &GroupKey, messages: &[BuilderRequestAuth]) -> 
 fn a_client_that_knows_the_next_proposers_first_makes_the_node_fetch_them_at_once() {
     let mut node = Node::started(&settings(), (2, 1_000), |config| config.spec = spec(Fork::Gloas));
     let key = node.chain.proposer(SLOT).expect("one proposes in every fourth slot").key;
-    let asks_for_next_epoch =
+    let requests_for_next_epoch =
         |outputs: Outputs| outputs.0.iter().any(|output| matches!(output, Output::Resolve(eth::Epoch(1))));
-    assert!(!asks_for_next_epoch(node.resolve(0)));
+    assert!(!requests_for_next_epoch(node.resolve(0)));
 
-    assert!(asks_for_next_epoch(hand_in(&mut node, &key, &[request(b"one.example")])));
+    assert!(requests_for_next_epoch(hand_in(&mut node, &key, &[request(b"one.example")])));
     node.resolve(1);
     assert_eq!(hand_in(&mut node, &key, &[request(b"one.example")]).received(), [Ok(())]);
 }
@@ -54,9 +54,11 @@ fn each_builder_gets_a_proof_of_its_own() {
     assert_eq!((own.received(), own.sent().len()), (vec![Ok(()); 2], 2));
     for message in builders {
         let signed = Signed::BuilderRequest(message.clone());
-        let complete = node.completed(ASKING, key, &signed);
+        let complete = node.completed(EARLY_DUTY, key, &signed);
         let published = complete.0.iter().find_map(|output| match output {
-            Output::Publish { duty: ASKING, what: Publication::BuilderRequests(items), .. } => Some(items),
+            Output::Publish { duty: EARLY_DUTY, what: Publication::BuilderRequests(items), .. } => {
+                Some(items)
+            }
             _ => None,
         });
         let signature = group_sign(&key, signed.signing_root(&node.spec));
@@ -82,10 +84,10 @@ fn a_peer_cannot_fill_the_memory_with_builders() {
     let mut faults = Vec::new();
     for number in 0..100 {
         let message = request(format!("{number}.example").as_bytes());
-        let outputs = node.signed(1, ASKING, key, Signed::BuilderRequest(message));
+        let outputs = node.signed(1, EARLY_DUTY, key, Signed::BuilderRequest(message));
         faults.push(outputs.has(&EngineEvent::Fault {
             peer: qbft::PeerIndex(1),
-            duty: ASKING,
+            duty: EARLY_DUTY,
             why: DutyFault::OtherDuty,
         }));
     }

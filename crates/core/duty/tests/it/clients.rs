@@ -3,13 +3,13 @@
 use duty::{ClientQuery, Duty, DutyKind, Reason, Submission};
 use eth::{CommitteeIndex, SignatureBytes, SingleAttestation, Slot, ValidatorIndex};
 
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::{Settings, World, attesting, proposing};
 
 /// What became of what the client handed in; of the head it may think what it likes.
 fn results(world: &World, node: usize) -> Vec<Result<(), Reason>> {
     let received = world.nodes[node].received.iter();
-    let agreed = received.filter(|(what, _)| !matches!(what, Asked::SyncMessages(_)));
+    let agreed = received.filter(|(what, _)| !matches!(what, ClientAction::SyncMessages(_)));
     agreed.flat_map(|(_, items)| items.clone()).collect()
 }
 
@@ -33,7 +33,7 @@ fn a_client_with_anothers_share_is_refused_and_nothing_leaves() {
     let refused = |what| {
         world.nodes[1].rejections.iter().any(|(_, of, why)| (*of, *why) == (what, Reason::WrongSignature))
     };
-    assert!(refused(Asked::Block(Slot(4))), "a wrong RANDAO reveal is no good either");
+    assert!(refused(ClientAction::Block(Slot(4))), "a wrong RANDAO reveal is no good either");
     assert!(world.nodes[1].sent_partials.is_empty());
     world.assert_nothing_missed(0..9);
 }
@@ -63,7 +63,7 @@ fn one_bad_item_never_drops_the_batch() {
     let mut other_head = good[1];
     other_head.data.beacon_block_root.0[0] ^= 1;
     let batch = vec![other_slot, nobody, good[0], wrong, other_head, good[2], good[1]];
-    world.hand_in(0, Asked::Attestation(Slot(9)), Submission::Attestations(batch));
+    world.hand_in(0, ClientAction::Attestation(Slot(9)), Submission::Attestations(batch));
     world.run_until_slot(10);
     assert_eq!(
         results(&world, 0),
@@ -89,20 +89,20 @@ fn a_request_ends_with_a_reason_at_its_deadline() {
     world.partition(&[]);
     world.run_until_slot(12);
     for node in &world.nodes {
-        let ended = |asked, at, why| node.rejections.contains(&(at, asked, why));
+        let ended = |request, at, why| node.rejections.contains(&(at, request, why));
         // A proposal is over 5/12 into its slot; attestation data is worth waiting for until two slots later.
         assert!(
-            ended(Asked::Block(Slot(8)), world.at(8, 5_000), Reason::RandaoIncomplete),
+            ended(ClientAction::Block(Slot(8)), world.at(8, 5_000), Reason::RandaoIncomplete),
             "{:?}",
             node.rejections
         );
         assert!(
-            ended(Asked::Attestation(Slot(8)), world.at(10, 0), Reason::Undecided),
+            ended(ClientAction::Attestation(Slot(8)), world.at(10, 0), Reason::Undecided),
             "{:?}",
             node.rejections
         );
         assert!(
-            ended(Asked::Attestation(Slot(9)), world.at(11, 0), Reason::Undecided),
+            ended(ClientAction::Attestation(Slot(9)), world.at(11, 0), Reason::Undecided),
             "{:?}",
             node.rejections
         );
@@ -114,18 +114,18 @@ fn a_request_ends_with_a_reason_at_its_deadline() {
 fn duties_of_other_slots_are_refused() {
     let mut world = World::new(Settings::default());
     world.run_until(world.at(20, 6_000));
-    let ask = |world: &mut World, slot: u64| {
+    let send = |world: &mut World, slot: u64| {
         world.nodes[0].rejections.clear();
         let query = ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
-        world.put(0, Asked::Attestation(Slot(slot)), query);
+        world.put(0, ClientAction::Attestation(Slot(slot)), query);
         world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
-    assert_eq!(ask(&mut world, 22), Some(Reason::TooEarly));
-    assert_eq!(ask(&mut world, u64::MAX), Some(Reason::TooEarly));
-    assert_eq!(ask(&mut world, 21), None, "the next slot is not too early: the request waits");
-    assert_eq!(ask(&mut world, 20), None, "this slot is decided");
-    assert_eq!(ask(&mut world, 11), Some(Reason::Expired));
-    assert_eq!(ask(&mut world, 0), Some(Reason::Expired));
+    assert_eq!(send(&mut world, 22), Some(Reason::TooEarly));
+    assert_eq!(send(&mut world, u64::MAX), Some(Reason::TooEarly));
+    assert_eq!(send(&mut world, 21), None, "the next slot is not too early: the request waits");
+    assert_eq!(send(&mut world, 20), None, "this slot is decided");
+    assert_eq!(send(&mut world, 11), Some(Reason::Expired));
+    assert_eq!(send(&mut world, 0), Some(Reason::Expired));
 }
 
 #[test]
@@ -135,10 +135,10 @@ fn duties_of_nobody_are_refused_at_once() {
     assert!(world.chain.attesters(Slot(4)).is_empty());
     for slot in [4, 5] {
         let query = ClientQuery::AttestationData { slot: Slot(slot), committee: CommitteeIndex(0) };
-        world.put(0, Asked::Attestation(Slot(slot)), query);
+        world.put(0, ClientAction::Attestation(Slot(slot)), query);
     }
     let query = ClientQuery::Block { slot: Slot(5), randao_reveal: SignatureBytes([0; 96]) };
-    world.put(0, Asked::Block(Slot(5)), query);
+    world.put(0, ClientAction::Block(Slot(5)), query);
     let reasons: Vec<Reason> = world.nodes[0].rejections.iter().map(|(_, _, reason)| *reason).collect();
     assert_eq!(reasons, [Reason::NotOurDuty; 3]);
 }
@@ -149,10 +149,10 @@ fn signatures_for_slots_that_are_over_or_to_come_are_refused() {
     world.run_until(world.at(20, 6_000));
     let data = world.chain.attestation_data(Slot(9), &world.nodes[0].beacon);
     let old = world.attestations(0, data);
-    world.hand_in(0, Asked::Attestation(Slot(9)), Submission::Attestations(old));
+    world.hand_in(0, ClientAction::Attestation(Slot(9)), Submission::Attestations(old));
     let data = world.chain.attestation_data(Slot(22), &world.nodes[0].beacon);
     let early = world.attestations(0, data);
-    world.hand_in(0, Asked::Attestation(Slot(22)), Submission::Attestations(early));
+    world.hand_in(0, ClientAction::Attestation(Slot(22)), Submission::Attestations(early));
     let last: Vec<_> = world.nodes[0].received.iter().rev().take(2).map(|(_, items)| items[0]).collect();
     assert_eq!(last, [Err(Reason::TooEarly), Err(Reason::Expired)]);
 }
@@ -163,11 +163,11 @@ fn clients_that_knew_nothing_of_a_duty_are_told_when_it_turns_out_to_be_nobodys(
     world.run_until_slot(5);
     world.nodes[0].beacon.is_up = false;
     world.run_until(world.at(8, 1_000));
-    let asked = Asked::Attestation(Slot(8));
+    let request = ClientAction::Attestation(Slot(8));
     let query = ClientQuery::AttestationData { slot: Slot(8), committee: CommitteeIndex(0) };
-    world.put(0, asked, query);
+    world.put(0, request, query);
     let refused =
-        |world: &World| world.nodes[0].rejections.iter().find(|(_, what, _)| *what == asked).copied();
+        |world: &World| world.nodes[0].rejections.iter().find(|(_, what, _)| *what == request).copied();
     assert_eq!(refused(&world), None, "who knows");
     world.nodes[0].beacon.is_up = true;
     world.run_until(world.at(9, 500));

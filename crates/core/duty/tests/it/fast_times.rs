@@ -3,7 +3,7 @@
 use duty::{ClientQuery, ConsensusRules, Duty, DutyKind, EngineEvent, SkipCause};
 use eth::Slot;
 use sim::world::beacon::Builds;
-use sim::world::client::Asked;
+use sim::world::client::ClientAction;
 use sim::world::lies::Lie;
 use sim::world::{Settings, World, attesting, leader, of_kind, proposing};
 
@@ -30,7 +30,7 @@ fn an_attestation_takes_three_delays_after_a_quorum_has_the_head_whoever_leads()
         for slot in 2..2 + nodes as u64 {
             world.run_until_slot(slot);
             let query = ClientQuery::AttestationData { slot: Slot(slot), committee: Default::default() };
-            (0..nodes).for_each(|node| world.put(node, Asked::Attestation(Slot(slot)), query.clone()));
+            (0..nodes).for_each(|node| world.put(node, ClientAction::Attestation(Slot(slot)), query.clone()));
             world.run_until(world.at(slot, 5_000));
             for node in 0..quorum {
                 let took_ms = completed_ms(&world, node, attesting(slot)) - head_ms(quorum - 1);
@@ -54,8 +54,9 @@ fn building(settings: Settings, dead: usize, builds: Builds) -> World {
 fn block_ms(world: &World, duty: Duty) -> i64 {
     assert!(world.is_on_chain(duty), "{duty}");
     let builder = world.builder_of(duty.slot).expect("the block is blinded");
-    let (asked, _) = world.nodes[builder].fetches.iter().find(|(_, of)| *of == duty).expect("it was built");
-    completed_ms(world, builder, duty) - ms_into(world, duty, *asked) - BUILD_MS
+    let (requested, _) =
+        world.nodes[builder].fetches.iter().find(|(_, of)| *of == duty).expect("it was built");
+    completed_ms(world, builder, duty) - ms_into(world, duty, *requested) - BUILD_MS
 }
 
 #[test]
@@ -81,7 +82,7 @@ fn a_block_with_21_blobs_takes_two_round_trips_whoever_leads() {
 }
 
 fn has_skipped(world: &World, duty: Duty, why: SkipCause) -> bool {
-    let fits = |event: &EngineEvent| matches!(event, EngineEvent::SkipAsked { duty: of, cause, .. } if (*of, *cause) == (duty, why));
+    let fits = |event: &EngineEvent| matches!(event, EngineEvent::SkipRequested { duty: of, cause, .. } if (*of, *cause) == (duty, why));
     (0..world.nodes.len()).any(|node| world.when(node, fits).is_some())
 }
 

@@ -59,7 +59,7 @@ fn prepares_whose_values_are_missing_show_that_no_quorum_is_possible() {
     assert_eq!(skips(&receive(1, 1)), []);
     let split = receive(2, 2);
     assert_eq!(skips(&split), [(To::All, 2)]);
-    assert!(split.has(&EngineEvent::SkipAsked {
+    assert!(split.has(&EngineEvent::SkipRequested {
         duty,
         round: Round::FIRST,
         leader: PeerIndex(1),
@@ -122,7 +122,7 @@ fn the_leader_is_not_blamed_for_an_own_value_that_the_ledger_refuses() {
 fn a_decided_value_is_requested_from_one_voter_after_the_other() {
     let (mut node, duty, _) = prepared();
     let other = node.vote(SLOT, 1);
-    let asked = |outputs: &Outputs| -> Vec<To> {
+    let requested = |outputs: &Outputs| -> Vec<To> {
         let requests = messages(outputs)
             .into_iter()
             .filter(|(_, message)| matches!(message, PeerMessage::ValueRequest { .. }));
@@ -130,8 +130,8 @@ fn a_decided_value_is_requested_from_one_voter_after_the_other() {
     };
     let commits =
         [3, 2, 1].map(|peer| node.receive(duty, said(Kind::Commit, peer, 1, Some(other.hash)), &[]));
-    assert_eq!(commits.each_ref().map(asked), [vec![], vec![], vec![To::Peer(PeerIndex(3))]]);
-    assert_eq!(asked(&node.wake_through(node.time(SLOT, 4_120))), [To::Peer(PeerIndex(2))]);
+    assert_eq!(commits.each_ref().map(requested), [vec![], vec![], vec![To::Peer(PeerIndex(3))]]);
+    assert_eq!(requested(&node.wake_through(node.time(SLOT, 4_120))), [To::Peer(PeerIndex(2))]);
     assert_eq!(send(&mut node, 2, PeerMessage::Value { duty, value: other }).permits().len(), 1);
 }
 

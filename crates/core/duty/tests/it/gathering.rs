@@ -140,8 +140,8 @@ fn an_older_peer_is_sent_one_selection_of_a_validator() {
             node.step(Input::PeerInfo { peer: PeerIndex(peer), reads_plural_contributions });
         }
         let selections = [2, 3].map(|subcommittee| selected(&node, subcommittee));
-        let asked = node.ask(ClientQuery::SyncSelections(selections.to_vec()));
-        assert_eq!(sent(&node.carry_out(&asked)), expected);
+        let requested = node.request(ClientQuery::SyncSelections(selections.to_vec()));
+        assert_eq!(sent(&node.carry_out(&requested)), expected);
         let again = node.step(Input::Connected(PeerIndex(1)));
         assert_eq!(sent(&again).len(), if older.is_some() { 1 } else { 2 });
     }

@@ -140,7 +140,7 @@ impl Guarded {
 
     /// The client asks for the duty and signs it. Returns whether a signature has left the node.
     fn signs(&mut self, sample: &Sample) -> bool {
-        self.scene.client_asks(sample);
+        self.scene.client_requests(sample);
         self.scene.client_signs(sample);
         self.scene.sent(sample.duty) > 0
     }

@@ -30,9 +30,9 @@ const WAYS: [Way; 4] = [Way::Own, Way::Proposed, Way::Decided, Way::Followed];
 
 /// Whether the node does anything for the value that comes that way: it proposes or prepares it, asks the ledger to permit it, or
 /// shows it to the client that asks for the duty.
-fn is_taken(scene: &mut Scene, asked: &Sample, offered: &Sample, way: Way) -> bool {
-    let (duty, value) = (asked.duty, offered.value());
-    scene.client_asks(asked);
+fn is_taken(scene: &mut Scene, requested: &Sample, offered: &Sample, way: Way) -> bool {
+    let (duty, value) = (requested.duty, offered.value());
+    scene.client_requests(requested);
     match way {
         Way::Own => scene.with(|node| node.fetched(duty, value)),
         Way::Proposed => scene.with(|node| node.proposed(duty, 1, value)),
@@ -225,7 +225,7 @@ fn assert_may_be_signed(scene: &mut Scene, sample: &Sample, may_be_signed: bool,
     scene.fulfil(sample);
     let sent_before = scene.sent(sample.duty);
     scene.log.0.retain(|output| matches!(output, duty::Output::SendPartials { .. }));
-    scene.client_asks(sample);
+    scene.client_requests(sample);
     assert_eq!(scene.has_shown_a_value(), may_be_signed, "{what}: it is shown to the client");
     scene.client_signs(sample);
     let is_accepted = scene.log.received().contains(&Ok(()));
@@ -240,8 +240,9 @@ fn assert_may_be_signed(scene: &mut Scene, sample: &Sample, may_be_signed: bool,
     if let [(_, Signed::Block(block))] = &sample.signed[..]
         && block.own_payload_root().is_some()
     {
-        let asked = scene.node.ask(ClientQuery::Payload { slot: block.slot(), block: block.block_root() });
-        assert_eq!(asked.rejections().is_empty(), may_be_signed, "{what}: its payload is shown");
+        let requested =
+            scene.node.request(ClientQuery::Payload { slot: block.slot(), block: block.block_root() });
+        assert_eq!(requested.rejections().is_empty(), may_be_signed, "{what}: its payload is shown");
         let payload = Sample::new(&scene.node, block.slot().0, DutyKind::Payload);
         scene.client_signs(&payload);
         assert_eq!(scene.sent(payload.duty), assignments, "{what}: its payload leaves the node");

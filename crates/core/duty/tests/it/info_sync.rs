@@ -97,7 +97,7 @@ fn a_late_beginning_is_not_told_as_timeouts() {
 #[test]
 fn builders_are_asked_only_if_enough_nodes_take_their_blocks() {
     let both: &[&str] = &[BUILDER, "full"];
-    for (nodes, asks_builders) in [
+    for (nodes, queries_builders) in [
         (vec![both; 4], true),
         (vec![both, both, both, &["full"]], true),
         (vec![both, both, &["full"], &["full"]], false),
@@ -120,10 +120,10 @@ fn builders_are_asked_only_if_enough_nodes_take_their_blocks() {
         let reveal = duty::Signed::Randao { epoch: eth::Epoch(1) };
         node.completed(Duty::new(Slot(12), DutyKind::Randao), proposer, &reveal);
         let begun = node.at(12, 0);
-        let asked = begun.fetched().into_iter().find_map(|(_, fetch)| match fetch {
+        let requested = begun.fetched().into_iter().find_map(|(_, fetch)| match fetch {
             Fetch::Block { from_builders, .. } => Some(*from_builders),
             _ => None,
         });
-        assert_eq!(asked, Some(asks_builders), "{nodes:?}");
+        assert_eq!(requested, Some(queries_builders), "{nodes:?}");
     }
 }

@@ -69,14 +69,14 @@ fn every_kind_begins_when_the_specification_says_on_both_sides_of_a_fork() {
 fn the_duties_of_an_epoch_of_gloas_are_asked_for_at_a_quiet_moment_an_epoch_ahead() {
     let mut scene = Scene::started(Fork::Fulu, 8, forks_to_gloas_in_epoch_two);
     for epoch in [2, 3] {
-        let is_asked = |scene: &Scene| {
+        let is_requested = |scene: &Scene| {
             scene.outputs().any(|output| matches!(output, Output::Resolve(of) if of.0 == epoch))
         };
         let ahead = scene.node.time((epoch - 1) * 8, 10_000);
         scene.wake_through(just_before(ahead));
-        assert!(!is_asked(&scene), "epoch {epoch}");
+        assert!(!is_requested(&scene), "epoch {epoch}");
         scene.wake_through(ahead);
-        assert!(is_asked(&scene), "epoch {epoch}");
+        assert!(is_requested(&scene), "epoch {epoch}");
     }
 }
 
@@ -102,7 +102,7 @@ fn peers_are_heard_from_the_first_allowed_moment_on_and_not_before() {
 pub(crate) fn all_at_once(scene: &mut Scene, sample: &Sample) {
     if sample.value.is_some() {
         scene.fulfil(sample);
-        scene.client_asks(sample);
+        scene.client_requests(sample);
     }
     scene.client_signs(sample);
     scene.peers_sign(&[1, 2], sample.duty, &sample.signed);

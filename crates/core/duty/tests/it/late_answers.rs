@@ -7,7 +7,7 @@
 use duty::{AttestationEpochs, EngineEvent, Input, Reason, Watermark, WatermarkReply};
 use eth::{Epoch, Slot};
 use qbft::PeerIndex;
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::fake::keys;
 use sim::world::{Settings, Stage, World, attesting};
 
@@ -77,10 +77,10 @@ fn a_permit_is_taken_back_whether_it_comes_before_the_late_answer_or_after_it() 
         world.run_until_slot(15);
 
         assert!(!world.has_signed(NODE, attesting(14)), "seed {seed}");
-        let (asked, node) = (Asked::Attestation(Slot(14)), &world.nodes[NODE]);
+        let (request, node) = (ClientAction::Attestation(Slot(14)), &world.nodes[NODE]);
         let gets_no_data =
-            node.rejections.iter().any(|(_, what, why)| (*what, *why) == (asked, Reason::LedgerRefused));
-        let may_not_sign = node.received.contains(&(asked, vec![Err(Reason::LedgerRefused)]));
+            node.rejections.iter().any(|(_, what, why)| (*what, *why) == (request, Reason::LedgerRefused));
+        let may_not_sign = node.received.contains(&(request, vec![Err(Reason::LedgerRefused)]));
         assert_eq!(
             (gets_no_data, may_not_sign),
             (!has_data, has_data),

@@ -4,7 +4,7 @@ use duty::Reason;
 use eth::{Address, Epoch, Root, Slot};
 use slashing::{DutyId, Handover, Item, Kind, Request, Signable};
 
-use sim::world::client::Asked;
+use sim::world::client::ClientAction;
 use sim::world::{Disk, Settings, World, attesting, proposing};
 
 #[test]
@@ -36,7 +36,7 @@ fn a_client_is_told_that_the_ledger_cannot_write() {
     world.run_until_slot(9);
     world.nodes[0].disk = Disk::Full;
     world.run_until_slot(12);
-    let reported = (world.at(11, 0), Asked::Attestation(Slot(9)), Reason::LedgerUnavailable);
+    let reported = (world.at(11, 0), ClientAction::Attestation(Slot(9)), Reason::LedgerUnavailable);
     assert!(world.nodes[0].rejections.contains(&reported), "{:?}", world.nodes[0].rejections);
     world.assert_nothing_missed(9..11);
 }
@@ -116,7 +116,7 @@ fn a_majority_cannot_make_a_node_pay_a_stranger() {
     let reported = world.nodes[0]
         .rejections
         .iter()
-        .any(|(_, what, why)| (*what, *why) == (Asked::Block(Slot(8)), Reason::WrongFeeRecipient));
+        .any(|(_, what, why)| (*what, *why) == (ClientAction::Block(Slot(8)), Reason::WrongFeeRecipient));
     assert!(reported, "{:?}", world.nodes[0].rejections);
 }
 

@@ -3,7 +3,7 @@
 use duty::{ClientQuery, Holdings, Input, Output, Reason};
 use eth::{CommitteeIndex, Slot};
 
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::lies::Lie;
 use sim::world::{Settings, World, attesting, leader};
 
@@ -71,7 +71,7 @@ fn requests_beyond_the_limit_are_refused_and_none_is_lost() {
     world.run_until_slot(9);
     for _ in 0..5_000 {
         let query = ClientQuery::AttestationData { slot: Slot(9), committee: CommitteeIndex(0) };
-        world.put(0, Asked::Attestation(Slot(9)), query);
+        world.put(0, ClientAction::Attestation(Slot(9)), query);
     }
     assert_eq!(holdings(&world).requests, 4_096);
     assert_eq!(world.nodes[0].rejections.len(), 5_000 - 4_096);
@@ -87,7 +87,7 @@ fn questions_for_selections_beyond_the_limit_are_refused_and_none_is_lost() {
     let duty = world.chain.attesters(Slot(9))[0];
     let selection = world.selection(0, &duty);
     for _ in 0..5_000 {
-        let what = Asked::CommitteeSelections(eth::Epoch(1));
+        let what = ClientAction::CommitteeSelections(eth::Epoch(1));
         world.put(0, what, ClientQuery::CommitteeSelections(vec![selection]));
     }
     assert_eq!(holdings(&world).jobs, 4_096);
@@ -130,10 +130,10 @@ fn a_client_does_not_wait_for_workers_that_lose_their_jobs() {
     world.nodes[0].workers_are_lost = true;
     world.run_until_slot(28);
     world.assert_nobody_waits();
-    let reported = |asked| {
-        world.nodes[0].rejections.iter().any(|(_, what, why)| (*what, *why) == (asked, Reason::Expired))
+    let reported = |request| {
+        world.nodes[0].rejections.iter().any(|(_, what, why)| (*what, *why) == (request, Reason::Expired))
     };
-    assert!(reported(Asked::Block(Slot(8))));
+    assert!(reported(ClientAction::Block(Slot(8))));
     let expired = world.nodes[0].received.iter().filter(|(_, items)| items.contains(&Err(Reason::Expired)));
     assert!(expired.count() > 5, "submissions end too, item by item");
     // What was to be combined is forgotten with its duty: five and seven proofs a slot live two epochs.

@@ -77,8 +77,8 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
     }
 }
 
-fn has_asked_to_skip(outputs: &Outputs) -> bool {
-    outputs.events().iter().any(|event| matches!(event, EngineEvent::SkipAsked { .. }))
+fn has_requested_skip(outputs: &Outputs) -> bool {
+    outputs.events().iter().any(|event| matches!(event, EngineEvent::SkipRequested { .. }))
 }
 
 /// A node beside an old peer, at the moment at which the attestation is due.
@@ -97,10 +97,10 @@ fn the_fast_rules_begin_within_an_instance_when_the_last_old_peer_leaves_or_send
         let (mut node, duty) = (beside_an_old_peer(80), attesting(SLOT));
         let own = node.vote(SLOT, 0);
         assert!(node.fetched(duty, &own).consulted().is_empty(), "it waits for the leader");
-        assert!(!has_asked_to_skip(&node.wake_through(node.time(SLOT, 4_500))));
+        assert!(!has_requested_skip(&node.wake_through(node.time(SLOT, 4_500))));
         let changed = if leaves { node.step(Input::Disconnected(OLD)) } else { is_ready(&mut node, 3, 80) };
         assert_eq!(node.carry_out(&changed).said(duty), [(Kind::Prepare, Some(own.hash))], "{leaves}");
-        assert!(has_asked_to_skip(&node.wake_through(node.time(SLOT, 4_900))), "{leaves}");
+        assert!(has_requested_skip(&node.wake_through(node.time(SLOT, 4_900))), "{leaves}");
     }
 }
 
@@ -114,7 +114,7 @@ fn a_node_that_has_skipped_goes_on_skipping_when_a_peer_turns_out_to_be_old() {
     node.at(SLOT, 6_600);
     let round = Round::new(9).expect("not zero");
     (1..3).for_each(|peer| _ = send(&mut node, peer, PeerMessage::Skip { duty, round }));
-    assert!(has_asked_to_skip(&node.wake_through(node.time(SLOT, 7_000))));
+    assert!(has_requested_skip(&node.wake_through(node.time(SLOT, 7_000))));
 }
 
 #[test]

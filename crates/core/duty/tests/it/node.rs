@@ -153,9 +153,9 @@ impl Node {
     }
 
     /// The validator client asks.
-    pub(crate) fn ask(&mut self, query: ClientQuery) -> Outputs {
+    pub(crate) fn request(&mut self, query: ClientQuery) -> Outputs {
         self.requests += 1;
-        self.step(Input::Ask { request: RequestId(self.requests), query })
+        self.step(Input::Query { request: RequestId(self.requests), query })
     }
 
     /// The validator client hands in.

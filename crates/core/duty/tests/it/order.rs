@@ -39,7 +39,7 @@ fn shown(outputs: &Outputs) -> Option<AttestationData> {
 fn decided() -> (Node, Value, Outputs) {
     let mut node = Node::before(10);
     node.at(10, 4_000);
-    assert!(node.ask(query(10)).answers().is_empty());
+    assert!(node.request(query(10)).answers().is_empty());
     // The own beacon node sees another head: what counts is the decision.
     let own = node.vote(10, 1);
     node.fetched(attesting(10), &own);
@@ -56,13 +56,13 @@ fn a_vote_is_recorded_then_shown_then_signed_then_verified_then_sent() {
 
     let [request] = decided.permits()[..] else { panic!("the ledger is asked once: {decided:?}") };
     assert_eq!(request.duty, DutyId { slot: Slot(10), kind: Kind::Attestation });
-    let asked: BTreeMap<_, _> = request.items.iter().map(|item| (item.key, item.signing_root)).collect();
-    assert_eq!(asked, validators);
+    let requested: BTreeMap<_, _> = request.items.iter().map(|item| (item.key, item.signing_root)).collect();
+    assert_eq!(requested, validators);
     let vote = Signable::Attestation { source: Epoch(0), target: Epoch(1) };
     assert!(request.items.iter().all(|item| item.what == vote));
 
     assert_eq!(shown(&decided), None, "the ledger has not answered");
-    assert_eq!(shown(&node.ask(query(10))), None);
+    assert_eq!(shown(&node.request(query(10))), None);
     let early = node.submit(node.attestations(data));
     assert_eq!(early.received(), [Err(Reason::Undecided); 2]);
     assert!(early.verified().is_empty() && early.sent().is_empty());
@@ -117,7 +117,7 @@ fn nothing_but_the_recorded_vote_is_signed_for_any_validator() {
 fn a_client_may_ask_after_the_permit_too() {
     let (mut node, value, decided) = decided();
     node.carry_out(&decided);
-    assert_eq!(shown(&node.ask(query(10))), Some(data(&value)));
+    assert_eq!(shown(&node.request(query(10))), Some(data(&value)));
     assert!(node.decided(attesting(10), &value).permits().is_empty(), "it is asked for once");
 }
 
@@ -129,8 +129,8 @@ fn proposes() -> (Node, Value, ClientQuery) {
     let revealed = duty::Signed::Randao { epoch: Epoch(1) };
     let randao_reveal = node.partial(0, &key, revealed).signature;
     let query = ClientQuery::Block { slot: Slot(12), randao_reveal };
-    let asked = node.ask(query.clone());
-    let own = node.carry_out(&asked);
+    let requested = node.request(query.clone());
+    let own = node.carry_out(&requested);
     assert!(own.answers().is_empty());
     assert_eq!(own.sent().len(), 1, "its part of the RANDAO reveal");
     let block = node.chain.block(Slot(12), randao_reveal, block_root(Slot(11), 0), FEE_RECIPIENT);
@@ -165,7 +165,7 @@ fn a_block_that_the_ledger_refuses_is_not_shown() {
         event,
         EngineEvent::SigningRefused { key: Some(of), rejection: Rejection::ConflictingBlock { .. }, .. } if *of == key
     )));
-    let again = node.ask(query);
+    let again = node.request(query);
     assert_eq!(node.carry_out(&again).rejections(), [Reason::LedgerRefused]);
 }
 
@@ -223,7 +223,7 @@ fn a_permit_that_was_taken_back_is_used_for_nothing() {
     assert_eq!(validators(&verified.sent()), [keys[0]]);
     let again = node.submit(node.attestations(data(&value)));
     assert_eq!(again.received(), [Ok(()), Err(Reason::LedgerRefused)]);
-    assert_eq!(shown(&node.ask(query(10))), Some(data(&value)), "the other validator may still sign");
+    assert_eq!(shown(&node.request(query(10))), Some(data(&value)), "the other validator may still sign");
 }
 
 #[test]

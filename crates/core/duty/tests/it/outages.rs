@@ -36,7 +36,7 @@ fn stuck(fork: Fork, kind: DutyKind, stage: Stuck) -> (Scene, Sample) {
     scene.beacon.is_up = stage != Stuck::Beacon;
     scene.jump_to(scene.node.time(SLOT, due_ms(fork, kind)));
     scene.prepare_for(&sample);
-    scene.client_asks(&sample);
+    scene.client_requests(&sample);
     if let Some(value) = &sample.value {
         match stage {
             Stuck::Beacon | Stuck::Votes => scene.with(|node| node.proposed(sample.duty, 1, value)),

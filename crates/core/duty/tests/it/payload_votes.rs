@@ -42,7 +42,7 @@ fn votes(members: &[(GroupKey, ValidatorIndex)], data: PayloadAttestationData) -
     value(Content::PayloadAttestation(Arc::new(votes)))
 }
 
-fn asked(outputs: &Outputs) -> usize {
+fn requested(outputs: &Outputs) -> usize {
     outputs.fetched().iter().filter(|(duty, what)| *duty == VOTING && is_vote(what)).count()
 }
 
@@ -52,7 +52,7 @@ fn is_vote(what: &Fetch) -> bool {
 
 /// The value is decided with the votes of the peers.
 fn begun(node: &mut Node, value: &Value) {
-    assert_eq!(asked(&node.at(12, 6_000)), 1, "the payload is due");
+    assert_eq!(requested(&node.at(12, 6_000)), 1, "the payload is due");
     node.fetched(VOTING, value);
     node.decided(VOTING, value);
 }
@@ -60,9 +60,9 @@ fn begun(node: &mut Node, value: &Value) {
 #[test]
 fn what_was_decided_is_answered_signed_and_published() {
     let (mut node, members) = before();
-    let held = node.ask(ClientQuery::PayloadAttestationData { slot: SLOT });
+    let held = node.request(ClientQuery::PayloadAttestationData { slot: SLOT });
     assert!(held.answers().is_empty(), "nothing is decided");
-    assert_eq!(asked(&node.at(12, 6_000)), 1);
+    assert_eq!(requested(&node.at(12, 6_000)), 1);
     let own = votes(&members, SEEN);
     let fetched = node.fetched(VOTING, &own);
     assert!(fetched.has(&EngineEvent::Expected { duty: VOTING, key: members[0].0 }), "{fetched:?}");
@@ -95,12 +95,15 @@ fn what_was_decided_is_answered_signed_and_published() {
 #[test]
 fn nobody_votes_and_nobody_misses_a_duty_where_there_is_no_block() {
     let (mut node, _) = before();
-    node.ask(ClientQuery::PayloadAttestationData { slot: SLOT });
+    node.request(ClientQuery::PayloadAttestationData { slot: SLOT });
     let begun = node.at(12, 6_000);
     assert!(!begun.events().iter().any(|event| matches!(event, EngineEvent::Expected { duty: VOTING, .. })));
     node.at(12, 9_500);
     assert_eq!(node.step(Input::FetchFailed { duty: VOTING, source: None }).rejections(), [Reason::NoBlock]);
-    assert_eq!(node.ask(ClientQuery::PayloadAttestationData { slot: SLOT }).rejections(), [Reason::NoBlock]);
+    assert_eq!(
+        node.request(ClientQuery::PayloadAttestationData { slot: SLOT }).rejections(),
+        [Reason::NoBlock]
+    );
     let end = node.time(15, 0);
     let over = node.wake_through(end);
     assert!(over.reported(VOTING).is_empty() && !over.has(&EngineEvent::Undecided(VOTING)), "{over:?}");
@@ -117,7 +120,7 @@ fn the_data_is_requested_until_it_is_final_or_the_attestations_are_due() {
         let (mut node, members) = before();
         let (mut outputs, mut made) = (Some(node.at(12, 6_000)), 0);
         let mut has_begun = false;
-        while outputs.as_ref().is_some_and(|outputs| asked(outputs) == 1) && !has_begun {
+        while outputs.as_ref().is_some_and(|outputs| requested(outputs) == 1) && !has_begun {
             assert_eq!(node.now, node.time(12, 6_000 + 250 * made as i64));
             let answered = match answers[made.min(answers.len() - 1)] {
                 Some(data) => node.fetched(VOTING, &votes(&members, data)),
@@ -139,7 +142,7 @@ fn a_node_without_the_block_joins_peers_that_have_it() {
     node.step(Input::FetchFailed { duty: VOTING, source: None });
     let value = votes(&members, SEEN);
     let joined = node.proposed(VOTING, 1, &value);
-    assert_eq!(asked(&joined), 1, "its beacon node may have it by now");
+    assert_eq!(requested(&joined), 1, "its beacon node may have it by now");
     assert!(!joined.said(VOTING).contains(&(Kind::Prepare, Some(value.hash))), "it knows nothing yet");
     let fetched = node.fetched(VOTING, &value);
     assert!(fetched.said(VOTING).contains(&(Kind::Prepare, Some(value.hash))), "{fetched:?}");
@@ -208,10 +211,10 @@ fn only_members_are_answered() {
     let (mut node, members) = before();
     begun(&mut node, &votes(&members, SEEN));
     assert_eq!(
-        node.ask(ClientQuery::PayloadAttestationData { slot: Slot(13) }).rejections(),
+        node.request(ClientQuery::PayloadAttestationData { slot: Slot(13) }).rejections(),
         [Reason::NotOurDuty],
         "no validator of the cluster is in that committee"
     );
-    let answered = node.ask(ClientQuery::PayloadAttestationData { slot: SLOT });
+    let answered = node.request(ClientQuery::PayloadAttestationData { slot: SLOT });
     assert!(matches!(answered.answers()[..], [Answer::PayloadAttestationData(SEEN)]));
 }

@@ -112,14 +112,14 @@ fn a_payload_whose_signature_is_complete_before_the_decision_is_known_is_publish
 fn a_client_gets_the_payload_of_the_decided_block_and_of_no_other() {
     let (mut node, key) = begun();
     let proposal = Proposal::new(Fork::Gloas, &contents(&node)).expect("Gloas has such blocks");
-    let asked = ClientQuery::Payload { slot: SLOT, block: proposal.block_root() };
-    assert_eq!(node.ask(asked.clone()).rejections(), [Reason::NotTheDecidedValue], "nothing is decided");
+    let query = ClientQuery::Payload { slot: SLOT, block: proposal.block_root() };
+    assert_eq!(node.request(query.clone()).rejections(), [Reason::NotTheDecidedValue], "nothing is decided");
     let decided = node.decided(proposing(12), &block(key, &proposal));
     node.carry_out(&decided);
-    let answered = node.ask(asked);
+    let answered = node.request(query);
     let [Answer::Payload(payload)] = answered.answers()[..] else { panic!("{answered:?}") };
     assert_eq!(Some(payload.root()), proposal.own_payload_root());
-    let other = node.ask(ClientQuery::Payload { slot: SLOT, block: Root([9; 32]) });
+    let other = node.request(ClientQuery::Payload { slot: SLOT, block: Root([9; 32]) });
     assert_eq!(other.rejections(), [Reason::NotTheDecidedValue]);
 }
 
@@ -139,7 +139,7 @@ fn the_payload_of_a_block_that_may_not_be_signed_is_not_signed_either() {
         }
         node.carry_out(&decided);
         assert_eq!(
-            node.ask(ClientQuery::Payload { slot: SLOT, block: proposal.block_root() }).rejections(),
+            node.request(ClientQuery::Payload { slot: SLOT, block: proposal.block_root() }).rejections(),
             [reason]
         );
         let root = proposal.own_payload_root().expect("a full block");

@@ -9,7 +9,7 @@ use sim::world::fake::group_sign;
 use crate::node::{Node, Outputs, settings, spec};
 
 const SLOT: Slot = Slot(12);
-const ASKING: Duty = Duty::new(SLOT, DutyKind::ProposerPreferences);
+const EARLY_DUTY: Duty = Duty::new(SLOT, DutyKind::ProposerPreferences);
 
 /// A node of a chain of Gloas an epoch before a validator of the cluster proposes.
 fn before(fork: Fork) -> (Node, GroupKey, ProposerPreferences) {
@@ -36,7 +36,7 @@ fn hand_in(node: &mut Node, key: &GroupKey, message: ProposerPreferences) -> Out
 
 fn published(outputs: &Outputs) -> Vec<SignedProposerPreferences> {
     let preferences = |output: &Output| match output {
-        Output::Publish { duty: ASKING, what: Publication::ProposerPreferences(items), .. } => {
+        Output::Publish { duty: EARLY_DUTY, what: Publication::ProposerPreferences(items), .. } => {
             Some(items.clone())
         }
         _ => None,
@@ -51,7 +51,7 @@ fn preferences_are_signed_ahead_and_again_after_a_reorganisation() {
     for message in [first, second] {
         let own = hand_in(&mut node, &key, message);
         assert_eq!((own.received(), own.sent().len()), (vec![Ok(())], 1));
-        let complete = node.completed(ASKING, key, &Signed::ProposerPreferences(message));
+        let complete = node.completed(EARLY_DUTY, key, &Signed::ProposerPreferences(message));
         let signature = group_sign(&key, Signed::ProposerPreferences(message).signing_root(&node.spec));
         assert_eq!(published(&complete), [SignedProposerPreferences { message, signature }]);
     }
@@ -73,15 +73,19 @@ fn a_proposer_without_preferences_is_reported() {
     for (is_reported, missed) in [(false, Some(Reason::ValidatorClientSilent)), (true, None)] {
         let (mut node, key, preferences) = before(Fork::Gloas);
         if is_reported {
-            let complete = node.completed(ASKING, key, &Signed::ProposerPreferences(preferences));
+            let complete = node.completed(EARLY_DUTY, key, &Signed::ProposerPreferences(preferences));
             assert_eq!(published(&complete).len(), 1);
-            node.step(duty::Input::Published { duty: ASKING, assignments: vec![key.into()], accepted: true });
+            node.step(duty::Input::Published {
+                duty: EARLY_DUTY,
+                assignments: vec![key.into()],
+                accepted: true,
+            });
         }
         let (begin, end) = (node.time(12, 0), node.time(15, 0));
         node.wake_through(begin);
         let over = node.wake_through(end);
-        assert!(over.has(&EngineEvent::Expected { duty: ASKING, key }));
-        assert_eq!(over.reported(ASKING), [(key, missed)].into());
+        assert!(over.has(&EngineEvent::Expected { duty: EARLY_DUTY, key }));
+        assert_eq!(over.reported(EARLY_DUTY), [(key, missed)].into());
     }
 }
 

@@ -103,17 +103,17 @@ fn all_that_is_held_is_counted() {
     let vote = vote_of(data(&node.vote(10, 0)), &duty);
     node.signed(1, DUTY, key, vote.clone());
     node.signed(2, DUTY, key, vote);
-    node.ask(ClientQuery::AttestationData { slot: Slot(10), committee: CommitteeIndex(0) });
+    node.request(ClientQuery::AttestationData { slot: Slot(10), committee: CommitteeIndex(0) });
     let signed = duty::Signed::CommitteeSelection { slot: Slot(10), validator: duty.validator_index };
     let selection = eth::BeaconCommitteeSelection {
         validator_index: duty.validator_index,
         slot: Slot(10),
         selection_proof: node.partial(0, &key, signed).signature,
     };
-    let asked = node.ask(ClientQuery::CommitteeSelections(vec![selection]));
+    let requested = node.request(ClientQuery::CommitteeSelections(vec![selection]));
     let before = node.engine.holdings();
     assert_eq!((before.requests, before.jobs), (1, 1), "the proof is being verified");
-    node.carry_out(&asked);
+    node.carry_out(&requested);
     let held = node.engine.holdings();
     assert_eq!((held.requests, held.jobs), (2, 0));
     assert_eq!((held.collections, held.partials, held.peer_watermarks), (2, 3, 2));

@@ -3,7 +3,7 @@
 use duty::{DutyKind, EngineEvent, Reason};
 use qbft::Kind;
 
-use sim::world::client::Asked;
+use sim::world::client::ClientAction;
 use sim::world::{Settings, World, attesting, leader, of_kind, proposing};
 
 #[test]
@@ -131,8 +131,8 @@ fn a_cluster_that_restarts_as_a_whole_aggregates_again_when_its_clients_ask_agai
     world.assert_no_vote_missed(11..24);
     world.assert_nothing_missed(16..24);
     world.assert_nobody_waits();
-    let reported = |(_, what, why): &(_, Asked, Reason)| {
-        matches!(what, Asked::Aggregate(..)) && *why == Reason::SelectionsMissing
+    let reported = |(_, what, why): &(_, ClientAction, Reason)| {
+        matches!(what, ClientAction::Aggregate(..)) && *why == Reason::SelectionsMissing
     };
     assert!(world.nodes[0].rejections.iter().any(reported), "nobody can tell who aggregates, and says so");
     let sync = of_kind(12, DutyKind::SyncContribution);

@@ -68,8 +68,11 @@ fn what_a_former_process_has_seen_of_its_peers_is_remembered() {
     let vote = vote_of(data(&node.vote(10, 0)), &duty);
     node.signed(2, DUTY, GroupKey(duty.pubkey), vote);
     assert_eq!(node.engine.holdings().peer_watermarks, 3);
-    let query =
-        WatermarkQuery { instance: InstanceId { began: Time(1), nonce: [2; 16] }, echo: None, asks: true };
+    let query = WatermarkQuery {
+        instance: InstanceId { began: Time(1), nonce: [2; 16] },
+        echo: None,
+        wants_watermarks: true,
+    };
     let mut reported = |from: u8| {
         let outputs =
             node.step(Input::WatermarkQuery { from: PeerIndex(from), id: WatermarkQueryId(7), query });
@@ -135,9 +138,9 @@ fn a_client_is_not_blamed_for_a_permit_that_came_when_it_had_been_turned_away() 
         node.decided(DUTY, &value);
         node.at(slot, 5_000);
         (1..=2).for_each(|peer| _ = reports(&mut node, peer, [(key(1), voted(1))]));
-        let asked = node.step(Input::FastForwarded(Ok(vec![])));
-        assert_eq!(asked.permits().len(), 1, "a client that asks again may sign");
-        node.carry_out(&asked);
+        let requested = node.step(Input::FastForwarded(Ok(vec![])));
+        assert_eq!(requested.permits().len(), 1, "a client that asks again may sign");
+        node.carry_out(&requested);
         assert_eq!(node.engine.has_turned_away(DUTY), reason == Reason::LedgerUnwitnessed);
         let reported = node.wake_through(node.time(21, 0)).reported(DUTY);
         assert_eq!(reported.into_values().collect::<Vec<_>>(), [Some(reason); 2]);
@@ -232,9 +235,9 @@ fn a_node_that_cannot_have_signed_before_asks_nobody() {
 }
 
 /// A process of a peer that asks, and repeats the time of the last answer.
-fn asks(node: &mut Node, peer: u8, number: u8, echo: Option<Time>) -> Outputs {
+fn requests(node: &mut Node, peer: u8, number: u8, echo: Option<Time>) -> Outputs {
     let instance = InstanceId { began: Time(number.into()), nonce: [number; 16] };
-    let query = WatermarkQuery { instance, echo, asks: false };
+    let query = WatermarkQuery { instance, echo, wants_watermarks: false };
     node.step(Input::WatermarkQuery { from: PeerIndex(peer), id: WatermarkQueryId(1), query })
 }
 
@@ -254,7 +257,7 @@ fn a_peer_that_runs_twice_is_told_of_once_and_so_is_its_end() {
         for process in [0, 1] {
             node.now = node.time(10, turn * 1_000 + process * 100);
             let number = process as u8 + 1;
-            reported.push(is_reported(&asks(&mut node, 2, number, echoes[process as usize])));
+            reported.push(is_reported(&requests(&mut node, 2, number, echoes[process as usize])));
             echoes[process as usize] = Some(node.now);
         }
     }
@@ -311,7 +314,7 @@ fn a_node_that_was_away_for_a_slot_at_most_has_heard_everything() {
         let (began, since) = (node.now, Time(5));
         let memory = PeerMemory { since, until: began.plus_ms(-break_ms), ..PeerMemory::default() };
         node.engine = node.engine.remembering(memory);
-        let reported = asks(&mut node, 1, 1, None).0.into_iter().find_map(|output| match output {
+        let reported = requests(&mut node, 1, 1, None).0.into_iter().find_map(|output| match output {
             Output::WatermarkReply { reply, .. } => reply.since,
             _ => None,
         });
@@ -322,7 +325,7 @@ fn a_node_that_was_away_for_a_slot_at_most_has_heard_everything() {
 /// Since when the node tells the peer that it is linked, when that asks at this moment.
 fn linked_since(node: &mut Node, peer: u8, (slot, ms): (u64, i64)) -> Option<Time> {
     node.now = node.time(slot, ms);
-    asks(node, peer, 1, None).0.into_iter().find_map(|output| match output {
+    requests(node, peer, 1, None).0.into_iter().find_map(|output| match output {
         Output::WatermarkReply { reply, .. } => reply.linked_since,
         _ => None,
     })

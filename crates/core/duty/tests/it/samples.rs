@@ -120,7 +120,7 @@ impl Sample {
         let duty = Duty::new(if kind == DutyKind::Exit { node.spec.first_slot(epoch) } else { slot }, kind);
         let value = agreed_value(node, duty, beacon);
         let signed = match &value {
-            Some(value) => asked_for_by(node, value),
+            Some(value) => required_by(node, value),
             None => signed_without_agreement(node, duty, beacon),
         };
         Sample { duty, value, signed }
@@ -128,7 +128,7 @@ impl Sample {
 
     /// The same duty with another value.
     pub(crate) fn with_value(&self, node: &Node, value: Value) -> Sample {
-        Sample { duty: self.duty, signed: asked_for_by(node, &value), value: Some(value) }
+        Sample { duty: self.duty, signed: required_by(node, &value), value: Some(value) }
     }
 
     /// The value of a kind that is agreed on.
@@ -224,7 +224,7 @@ fn index_of(key: &GroupKey) -> ValidatorIndex {
 }
 
 /// What a value has the validators sign.
-fn asked_for_by(node: &Node, value: &Value) -> Vec<(GroupKey, Signed)> {
+fn required_by(node: &Node, value: &Value) -> Vec<(GroupKey, Signed)> {
     let proof = |key: &GroupKey, selection: Signed| group_sign(key, selection.signing_root(&node.spec));
     match &value.content {
         Content::Attester(set) => set.iter().map(|(key, one)| (*key, vote_of(one.data, &one.duty))).collect(),

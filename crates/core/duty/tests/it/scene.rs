@@ -211,9 +211,9 @@ impl Scene {
     }
 
     /// The validator client asks for the sample's value, if its kind has a question.
-    pub(crate) fn client_asks(&mut self, sample: &Sample) {
+    pub(crate) fn client_requests(&mut self, sample: &Sample) {
         if let Some(query) = sample.query(&self.node) {
-            self.with(|node| node.ask(query));
+            self.with(|node| node.request(query));
         }
     }
 
@@ -229,12 +229,12 @@ impl Scene {
     pub(crate) fn client_hands_in(&mut self, slot: Slot, signed: &Signed, signature: SignatureBytes) {
         let submission = match signed.clone() {
             Signed::Randao { .. } => {
-                return self.with(|node| node.ask(ClientQuery::Block { slot, randao_reveal: signature }));
+                return self.with(|node| node.request(ClientQuery::Block { slot, randao_reveal: signature }));
             }
             Signed::CommitteeSelection { slot, validator: validator_index } => {
                 let selection =
                     BeaconCommitteeSelection { validator_index, slot, selection_proof: signature };
-                return self.with(|node| node.ask(ClientQuery::CommitteeSelections(vec![selection])));
+                return self.with(|node| node.request(ClientQuery::CommitteeSelections(vec![selection])));
             }
             Signed::SyncSelection { data, validator: validator_index } => {
                 let (slot, subcommittee_index) = (data.slot, data.subcommittee_index);
@@ -244,7 +244,7 @@ impl Scene {
                     subcommittee_index,
                     selection_proof: signature,
                 };
-                return self.with(|node| node.ask(ClientQuery::SyncSelections(vec![selection])));
+                return self.with(|node| node.request(ClientQuery::SyncSelections(vec![selection])));
             }
             Signed::Attestation { data, validator, committee: committee_index } => {
                 let attester_index = validator.expect("samples name their validator");

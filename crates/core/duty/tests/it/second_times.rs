@@ -66,9 +66,9 @@ fn signs(scene: &mut Scene, kind: DutyKind) -> bool {
 }
 
 /// Whether the node's latest query asks the peer what it has seen.
-fn asks(scene: &Scene, peer: u8) -> bool {
+fn requests(scene: &Scene, peer: u8) -> bool {
     let latest = scene.log.0.iter().rev().find_map(|output| match output {
-        Output::WatermarkQuery { to, query } if to.0 == peer => Some(query.asks),
+        Output::WatermarkQuery { to, query } if to.0 == peer => Some(query.wants_watermarks),
         _ => None,
     });
     latest.expect("the peer is connected")
@@ -91,7 +91,7 @@ fn older_process_comes_and_goes(scene: &mut Scene, epoch: u64, answers_meanwhile
     assert!(!signs(scene, DutyKind::Attester) && !signs(scene, DutyKind::Proposer), "epoch {epoch}");
     go_to(scene, first + 3, 4_000);
     assert_eq!(scene.node.engine.withholds(), Some(Reason::LedgerUnwitnessed), "epoch {epoch}");
-    assert!((1..4).all(|peer| asks(scene, peer)), "epoch {epoch}: all peers are asked again");
+    assert!((1..4).all(|peer| requests(scene, peer)), "epoch {epoch}: all peers are asked again");
 }
 
 fn flags() -> impl Iterator<Item = (bool, bool)> {
@@ -171,7 +171,7 @@ fn each_time_a_newer_process_appears_the_node_goes_on_and_learns_what_that_has_s
         assert!(signs(&mut scene, DutyKind::Attester), "epoch {epoch}");
         report(&mut scene, &[1, 2], Some(NEWER));
         scene.wait(6_000);
-        assert!((1..4).all(|peer| asks(&scene, peer)), "epoch {epoch}");
+        assert!((1..4).all(|peer| requests(&scene, peer)), "epoch {epoch}");
         assert_eq!(scene.node.engine.withholds(), None, "epoch {epoch}");
         (1..4).for_each(|peer| scene.peer_reports(peer, votes_of(epoch)));
         go_to(&mut scene, epoch * 8 + 2, 4_000);
@@ -207,7 +207,7 @@ fn a_peer_that_runs_twice_again_is_told_again_and_one_that_restarts_never() {
         for _ in 0..4 {
             scene.wait(6_000);
             for number in processes {
-                let query = WatermarkQuery { instance: process(*number), echo, asks: false };
+                let query = WatermarkQuery { instance: process(*number), echo, wants_watermarks: false };
                 scene.step(Input::WatermarkQuery { from: PeerIndex(2), id: WatermarkQueryId(1), query });
             }
             echo = Some(scene.node.now);

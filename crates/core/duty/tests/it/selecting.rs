@@ -111,7 +111,7 @@ fn contributions_are_fetched_for_the_block_that_the_members_signed() {
         subcommittee: SubcommitteeIndex(0),
         block: block_root(Slot(10), 0),
     };
-    assert!(node.ask(query.clone()).answers().is_empty(), "it waits");
+    assert!(node.request(query.clone()).answers().is_empty(), "it waits");
     let complete = node.completed(of_kind(10, DutyKind::SyncMessage), key(1), &message(10, 1));
     let [(duty, Fetch::Contributions(wanted))] = complete.fetched()[..] else { panic!("{complete:?}") };
     let (subcommittee, block) = (SubcommitteeIndex(1), block_root(Slot(10), 0));
@@ -176,7 +176,7 @@ fn what_a_contribution_lacked_is_told_to_who_waited_for_it() {
         }
         node.at(10, 8_000);
         let (slot, subcommittee, block) = (Slot(10), SubcommitteeIndex(0), block_root(Slot(10), 0));
-        assert!(node.ask(ClientQuery::Contribution { slot, subcommittee, block }).answers().is_empty());
+        assert!(node.request(ClientQuery::Contribution { slot, subcommittee, block }).answers().is_empty());
         let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
         assert_eq!((node.now, ended.rejections()), (node.time(11, 1_000), vec![reason]));
     }
@@ -195,17 +195,17 @@ fn who_aggregates_nothing_is_told_at_once() {
         ClientQuery::Aggregate { slot, data_root: block, committee: CommitteeIndex(0) },
         ClientQuery::Contribution { slot, subcommittee: SubcommitteeIndex(0), block },
     ] {
-        assert_eq!(node.ask(query.clone()).rejections(), [Reason::NotOurDuty], "{query:?}");
+        assert_eq!(node.request(query.clone()).rejections(), [Reason::NotOurDuty], "{query:?}");
     }
 }
 
 /// The own client asks for the complete proof of a validator on duty in that slot.
-fn ask_selection(node: &mut Node, slot: u64) -> Outputs {
+fn request_selection(node: &mut Node, slot: u64) -> Outputs {
     let duty = node.chain.attesters(Slot(slot))[0];
     let proof = node.partial(0, &GroupKey(duty.pubkey), selection(&duty)).signature;
     let (validator_index, slot) = (duty.validator_index, duty.slot);
-    let asked = BeaconCommitteeSelection { validator_index, slot, selection_proof: proof };
-    let outputs = node.ask(ClientQuery::CommitteeSelections(vec![asked]));
+    let requested = BeaconCommitteeSelection { validator_index, slot, selection_proof: proof };
+    let outputs = node.request(ClientQuery::CommitteeSelections(vec![requested]));
     node.carry_out(&outputs)
 }
 
@@ -213,17 +213,17 @@ fn ask_selection(node: &mut Node, slot: u64) -> Outputs {
 fn a_client_is_told_before_it_has_to_aggregate_that_a_proof_is_missing() {
     let is_answer = |output: &Output| matches!(output, Output::Answer { .. });
     // Aggregates are due 8 seconds into the slot; where the proof is no longer of use, nothing hurries.
-    for (asked, slot, reported) in [
+    for (requested, slot, reported) in [
         ((10, 0), 10, (10, 7_000)),
         ((10, 7_999), 10, (10, 8_999)),
         ((10, 8_000), 10, (11, 5_000)),
         ((10, 0), 12, (10, 9_000)),
     ] {
         let mut node = Node::before(10);
-        node.at(asked.0, asked.1);
-        assert!(ask_selection(&mut node, slot).answers().is_empty());
+        node.at(requested.0, requested.1);
+        assert!(request_selection(&mut node, slot).answers().is_empty());
         let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
-        assert_eq!(node.now, node.time(reported.0, reported.1), "asked at {asked:?} for slot {slot}");
+        assert_eq!(node.now, node.time(reported.0, reported.1), "asked at {requested:?} for slot {slot}");
         assert_eq!(ended.rejections(), [Reason::SelectionsMissing]);
     }
 }
@@ -241,8 +241,8 @@ fn a_proof_of_another_slot_proves_nothing() {
     // The own client signs the proof of slot 11 and says that it is of slot 10.
     let signature = node.partial(0, &GroupKey(first.pubkey), selection(&other)).signature;
     let (validator_index, slot) = (first.validator_index, Slot(10));
-    let asked = BeaconCommitteeSelection { validator_index, slot, selection_proof: signature };
-    let outputs = node.ask(ClientQuery::CommitteeSelections(vec![asked]));
+    let requested = BeaconCommitteeSelection { validator_index, slot, selection_proof: signature };
+    let outputs = node.request(ClientQuery::CommitteeSelections(vec![requested]));
     assert_eq!(node.carry_out(&outputs).rejections(), [Reason::WrongSignature]);
 }
 

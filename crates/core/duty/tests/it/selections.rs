@@ -4,7 +4,7 @@ use duty::{ClientQuery, DutyKind, PartialSet, Reason, Signed};
 use eth::{AggregatorQuery, CommitteeIndex, Epoch, Slot, SubcommitteeIndex, ValidatorIndex};
 
 use sim::world::chain::validator_index;
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::{Settings, World, of_kind};
 
 /// A world in which clients ask for selections only when they are told to.
@@ -20,9 +20,9 @@ fn known_proofs(world: &World, node: usize) -> usize {
     world.nodes[node].memory.selections.len()
 }
 
-const EPOCH: Asked = Asked::CommitteeSelections(Epoch(1));
+const EPOCH: ClientAction = ClientAction::CommitteeSelections(Epoch(1));
 
-fn ask(world: &mut World, node: usize, slots: std::ops::Range<u64>) {
+fn send_request(world: &mut World, node: usize, slots: std::ops::Range<u64>) {
     let on_duty = slots.flat_map(|slot| world.chain.attesters(Slot(slot)));
     let selections = on_duty.map(|duty| world.selection(node, &duty)).collect();
     world.put(node, EPOCH, ClientQuery::CommitteeSelections(selections));
@@ -36,14 +36,14 @@ fn rejections(world: &World, node: usize) -> Vec<(i64, Reason)> {
 #[test]
 fn a_question_is_held_until_all_its_proofs_are_complete() {
     let mut world = on_demand(Settings::default());
-    ask(&mut world, 0, 8..16);
-    ask(&mut world, 1, 8..16);
+    send_request(&mut world, 0, 8..16);
+    send_request(&mut world, 1, 8..16);
     world.run_until(world.at(0, 2_000));
     assert_eq!(known_proofs(&world, 0), 0, "two shares are not enough");
-    ask(&mut world, 2, 8..12);
+    send_request(&mut world, 2, 8..12);
     world.run_until(world.at(0, 3_000));
     assert_eq!((known_proofs(&world, 0), known_proofs(&world, 2)), (0, 4), "half of the proofs is not all");
-    ask(&mut world, 2, 12..16);
+    send_request(&mut world, 2, 12..16);
     world.run_until(world.at(0, 4_000));
     assert_eq!((known_proofs(&world, 0), known_proofs(&world, 1)), (8, 8));
     assert!((0..4).all(|node| world.nodes[node].rejections.is_empty()));
@@ -52,24 +52,24 @@ fn a_question_is_held_until_all_its_proofs_are_complete() {
 #[test]
 fn the_same_question_is_answered_from_memory() {
     let mut world = on_demand(Settings::default());
-    (0..3).for_each(|node| ask(&mut world, node, 8..16));
+    (0..3).for_each(|node| send_request(&mut world, node, 8..16));
     world.run_until(world.at(0, 2_000));
     world.partition(&[]);
     world.run_until(world.at(6, 0));
     world.nodes[0].memory.selections.clear();
-    ask(&mut world, 0, 8..16);
+    send_request(&mut world, 0, 8..16);
     assert_eq!(known_proofs(&world, 0), 8, "at once, and though nobody else is there");
     // Nobody asked on node 3, but the peers' partial signatures are there, and complete.
-    ask(&mut world, 3, 8..16);
+    send_request(&mut world, 3, 8..16);
     assert_eq!(known_proofs(&world, 3), 8);
 }
 
 #[test]
 fn in_time_a_question_is_answered_with_what_is_there() {
     let mut world = on_demand(Settings::default());
-    ask(&mut world, 0, 8..16);
-    ask(&mut world, 1, 8..16);
-    ask(&mut world, 2, 8..9);
+    send_request(&mut world, 0, 8..16);
+    send_request(&mut world, 1, 8..16);
+    send_request(&mut world, 2, 8..9);
     world.run_until(world.at(0, 9_900));
     assert_eq!(known_proofs(&world, 0), 0);
     world.run_until(world.at(0, 10_100));
@@ -80,8 +80,8 @@ fn in_time_a_question_is_answered_with_what_is_there() {
 #[test]
 fn a_question_without_any_complete_proof_is_refused_in_time() {
     let mut world = on_demand(Settings::default());
-    ask(&mut world, 0, 8..16);
-    ask(&mut world, 1, 8..16);
+    send_request(&mut world, 0, 8..16);
+    send_request(&mut world, 1, 8..16);
     world.run_until_slot(1);
     for node in [0, 1] {
         let [(at_ms, Reason::SelectionsMissing)] = rejections(&world, node)[..] else {
@@ -110,7 +110,7 @@ fn who_aggregates_is_told_from_the_complete_proof() {
     let aggregators: Vec<_> = slots().flat_map(|slot| world.chain.aggregators(slot)).collect();
     let expected: Vec<bool> = on_duty.iter().map(|duty| aggregators.contains(duty)).collect();
     assert!(expected.contains(&true) && expected.contains(&false));
-    let asked = |world: &World, node| {
+    let requested = |world: &World, node| {
         let query = |duty: &eth::AttesterDuty| AggregatorQuery {
             validator_index: duty.validator_index,
             committee_index: duty.committee_index,
@@ -123,14 +123,14 @@ fn who_aggregates_is_told_from_the_complete_proof() {
     // The next epoch's committees are told two slots before it begins.
     world.run_until_slot(7);
     for node in 0..4 {
-        let queries = asked(&world, node);
+        let queries = requested(&world, node);
         world.put(node, EPOCH, ClientQuery::Aggregators(queries));
     }
     world.run_until_slot(8);
     for node in &world.nodes {
         assert_eq!(node.verdicts, [(EPOCH, expected.clone())]);
     }
-    let mut elsewhere = asked(&world, 0);
+    let mut elsewhere = requested(&world, 0);
     for query in &mut elsewhere {
         query.committee_index = CommitteeIndex((query.committee_index.0 + 1) % 4);
     }
@@ -164,7 +164,7 @@ fn a_bad_item_costs_the_others_nothing() {
 fn a_client_with_anothers_share_is_told_and_the_others_go_on() {
     let mut world = on_demand(Settings::default());
     world.nodes[1].client = Client::WrongShare;
-    (0..4).for_each(|node| ask(&mut world, node, 8..16));
+    (0..4).for_each(|node| send_request(&mut world, node, 8..16));
     world.run_until(world.at(0, 2_000));
     let [(_, Reason::WrongSignature)] = rejections(&world, 1)[..] else {
         panic!("{:?}", rejections(&world, 1))
@@ -178,7 +178,7 @@ fn questions_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_n
     let mut world = World::new(Settings::default());
     world.run_until(world.at(40, 1_000));
     let duty = world.chain.attester(0, Slot(41));
-    let ask = |world: &mut World, slot, validator_index| {
+    let send = |world: &mut World, slot, validator_index| {
         let mut item = world.selection(0, &duty);
         (item.slot, item.validator_index) = (Slot(slot), validator_index);
         world.nodes[0].rejections.clear();
@@ -186,10 +186,10 @@ fn questions_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_n
         world.nodes[0].rejections.last().map(|(_, _, reason)| *reason)
     };
     let ours = validator_index(0);
-    assert_eq!(ask(&mut world, 64, ours), Some(Reason::TooEarly), "three epochs ahead");
-    assert_eq!(ask(&mut world, u64::MAX, ours), Some(Reason::TooEarly));
-    assert_eq!(ask(&mut world, 20, ours), Some(Reason::Expired), "more than two epochs ago");
-    assert_eq!(ask(&mut world, 41, ValidatorIndex(7)), Some(Reason::NotOurDuty));
+    assert_eq!(send(&mut world, 64, ours), Some(Reason::TooEarly), "three epochs ahead");
+    assert_eq!(send(&mut world, u64::MAX, ours), Some(Reason::TooEarly));
+    assert_eq!(send(&mut world, 20, ours), Some(Reason::Expired), "more than two epochs ago");
+    assert_eq!(send(&mut world, 41, ValidatorIndex(7)), Some(Reason::NotOurDuty));
     let mut item = world.sync_selections(0, Slot(40))[0];
     item.subcommittee_index = SubcommitteeIndex(4);
     world.nodes[0].rejections.clear();

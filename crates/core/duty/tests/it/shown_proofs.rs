@@ -35,8 +35,8 @@ fn a_peers_aggregate_tells_a_client_that_waits_for_the_proof() {
     let proof = group_sign(&key, signed.signing_root(&node.spec));
     let own = node.partial(0, &key, signed).signature;
     let query = BeaconCommitteeSelection { validator_index: validator, slot: SLOT, selection_proof: own };
-    let asked = node.ask(ClientQuery::CommitteeSelections(vec![query]));
-    assert!(node.carry_out(&asked).answers().is_empty(), "its own proof is the only one");
+    let requested = node.request(ClientQuery::CommitteeSelections(vec![query]));
+    assert!(node.carry_out(&requested).answers().is_empty(), "its own proof is the only one");
 
     let lie = aggregating(1, &mut node, &duty, SignatureBytes([7; 96]));
     assert!(node.carry_out(&lie).answers().is_empty(), "a wrong proof counts for nothing");
@@ -81,7 +81,7 @@ fn a_peers_contribution_does_the_same() {
     let (slot, subcommittee_index) = (SLOT, SubcommitteeIndex(0));
     let own = node.partial(0, &key, signed).signature;
     let query = SyncCommitteeSelection { validator_index, slot, subcommittee_index, selection_proof: own };
-    let answered = node.ask(ClientQuery::SyncSelections(vec![query]));
+    let answered = node.request(ClientQuery::SyncSelections(vec![query]));
     let [Answer::SyncSelections(reported)] = answered.answers()[..] else { panic!("{answered:?}") };
     assert_eq!(reported[0].selection_proof, proof);
 }

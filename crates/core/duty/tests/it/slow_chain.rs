@@ -57,15 +57,15 @@ fn attesters_that_a_head_has_outdated_wait_for_the_new_ones() {
 #[test]
 fn a_failed_request_for_duties_is_repeated_soon_and_then_once_a_slot() {
     let mut node = Node::before(10);
-    let mut asked_ms = Vec::new();
+    let mut requested_ms = Vec::new();
     for ms in (0..36_000).step_by(250) {
         let outputs = node.at(16, ms);
         if outputs.0.iter().any(|output| matches!(output, Output::Resolve(Epoch(2)))) {
-            asked_ms.push(ms);
+            requested_ms.push(ms);
             node.step(Input::ResolveFailed(Epoch(2)));
         }
     }
-    assert_eq!(asked_ms, [0, 250, 500, 1_000, 2_000, 4_000, 8_000, 12_000, 24_000]);
+    assert_eq!(requested_ms, [0, 250, 500, 1_000, 2_000, 4_000, 8_000, 12_000, 24_000]);
     assert_eq!(node.engine.slot_at(node.now), Slot(18));
 }
 

@@ -126,7 +126,7 @@ fn the_sync_committee_gets_the_announced_head_in_place_of_an_older_one() {
     let unannounced = Root([9; 32]);
     for (local, expected) in [(block_root(Slot(10), 0), block_root(Slot(11), 0)), (unannounced, unannounced)]
     {
-        let outputs = after_two_heads(Fork::Fulu).ask(ClientQuery::SyncHead { slot: Slot(11), local });
+        let outputs = after_two_heads(Fork::Fulu).request(ClientQuery::SyncHead { slot: Slot(11), local });
         assert!(
             matches!(outputs.answers()[..], [Answer::SyncHead(head)] if *head == expected),
             "{outputs:?}"

@@ -31,7 +31,7 @@ fn a_duty_is_done_at_once_when_a_paused_part_goes_on_in_time() {
             let (mut scene, sample) = Scene::when_due(fork, SLOT, kind);
             scene.hold_back(responder);
             sample.value.iter().for_each(|_| scene.fulfil(&sample));
-            scene.client_asks(&sample);
+            scene.client_requests(&sample);
             scene.peers_sign(&[1, 2], sample.duty, &sample.signed);
             scene.wait(delay_ms);
             scene.release(responder);
@@ -91,7 +91,7 @@ fn answers_about_an_earlier_round_count_for_its_value_in_whatever_order_they_com
                     )
                 });
             }
-            scene.client_asks(&second);
+            scene.client_requests(&second);
             scene.peers_sign(&[1], duty, &first.signed);
             scene.peers_sign(&[2, 3], duty, &second.signed);
             scene.answer_waiting(|count| random.below(count));

@@ -8,7 +8,7 @@ use eth::{
 };
 
 use sim::world::chain::block_root;
-use sim::world::client::{Asked, Client};
+use sim::world::client::{Client, ClientAction};
 use sim::world::fake::key;
 use sim::world::lies::Lie;
 use sim::world::{Settings, World, leader, of_kind};
@@ -83,8 +83,8 @@ fn who_signs_the_genesis_all_the_same_is_heard_and_accuses_nobody() {
             }
         }
         assert!(!messages.is_empty());
-        world.put(node, Asked::SyncSelections(slot), ClientQuery::SyncSelections(selections));
-        world.hand_in(node, Asked::SyncMessages(slot), Submission::SyncMessages(messages));
+        world.put(node, ClientAction::SyncSelections(slot), ClientQuery::SyncSelections(selections));
+        world.hand_in(node, ClientAction::SyncMessages(slot), Submission::SyncMessages(messages));
     }
     world.run_until_slot(2);
     for (node, it) in world.nodes.iter().enumerate() {
@@ -230,8 +230,9 @@ fn a_client_that_asks_for_the_other_subcommittee_is_told_what_was_decided() {
     }
     (0..4).for_each(|node| world.start(node));
     world.run_until_slot(11);
-    let asked = Asked::Contribution(Slot(9), SubcommitteeIndex(2));
-    let reported = |(_, what, why): &(_, Asked, Reason)| (*what, *why) == (asked, Reason::NotTheDecidedValue);
+    let request = ClientAction::Contribution(Slot(9), SubcommitteeIndex(2));
+    let reported =
+        |(_, what, why): &(_, ClientAction, Reason)| (*what, *why) == (request, Reason::NotTheDecidedValue);
     assert!(world.nodes.iter().all(|node| node.rejections.iter().any(reported)));
 }
 
@@ -315,7 +316,7 @@ fn a_share_that_signed_one_head_signs_no_other() {
     world.run_until(world.at(9, 5_000));
     let block = sim::world::chain::block_root(Slot(9), 1);
     let messages = world.sync_messages(0, Slot(9), block);
-    world.hand_in(0, Asked::SyncMessages(Slot(9)), duty::Submission::SyncMessages(messages));
+    world.hand_in(0, ClientAction::SyncMessages(Slot(9)), duty::Submission::SyncMessages(messages));
     let (_, items) = world.nodes[0].received.last().expect("it is answered at once");
     assert_eq!(items[..], [Err(Reason::SignedOtherwise); 3]);
 }
@@ -328,7 +329,7 @@ fn messages_of_who_is_no_member_are_refused() {
     messages.truncate(2);
     messages[0].validator_index = sim::world::chain::validator_index(5);
     messages[1].validator_index = eth::ValidatorIndex(7);
-    world.hand_in(0, Asked::SyncMessages(Slot(9)), duty::Submission::SyncMessages(messages));
+    world.hand_in(0, ClientAction::SyncMessages(Slot(9)), duty::Submission::SyncMessages(messages));
     let (_, items) = world.nodes[0].received.last().expect("it is answered at once");
     assert_eq!(items[..], [Err(Reason::NotOurDuty); 2]);
 }

@@ -40,7 +40,7 @@ fn first(node: &mut Node, round_trips_ms: [i64; 3], is_meant: impl Fn(&Output) -
 }
 
 fn is_skip_on_timeout(output: &Output) -> bool {
-    matches!(output, Output::Event(EngineEvent::SkipAsked { cause: SkipCause::TimedOut, .. }))
+    matches!(output, Output::Event(EngineEvent::SkipRequested { cause: SkipCause::TimedOut, .. }))
 }
 
 /// The time in which a value travels to three peers at 25 Mbit/s.

@@ -15,7 +15,7 @@ fn for_data(slot: u64) -> ClientQuery {
 fn a_request_for_data_outlives_new_duties_in_a_slot_with_a_block() {
     let mut node = Node::before(12);
     node.at(12, 100);
-    assert!(node.ask(for_data(12)).answers().is_empty());
+    assert!(node.request(for_data(12)).answers().is_empty());
     assert!(node.resolve(1).answers().is_empty());
     node.at(12, 4_000);
     let value = node.vote(12, 0);
@@ -30,7 +30,7 @@ fn a_block_is_asked_for_again_only_while_its_reveal_is_missing() {
     node.at(12, 100);
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let randao_reveal = node.partial(0, &key, Signed::Randao { epoch: Epoch(1) }).signature;
-    let early = node.ask(ClientQuery::Block { slot: Slot(12), randao_reveal });
+    let early = node.request(ClientQuery::Block { slot: Slot(12), randao_reveal });
     assert!(early.answers().is_empty() && early.verified().is_empty(), "who proposes is not known yet");
     let reported = node.resolve(1);
     assert_eq!(reported.verified().len(), 1, "now it is: {reported:?}");
@@ -47,8 +47,8 @@ fn a_reorganisation_moves_duties_and_loses_none() {
     node.chain.reorganise(Epoch(1), 3);
     let head = node.chain.head(Slot(10), &Default::default());
     let outputs = node.step(sim::world::head_event(head));
-    let is_asked = |output: &Output| matches!(output, Output::Resolve(Epoch(1)));
-    assert!(outputs.0.iter().any(is_asked), "the duties are others now: {outputs:?}");
+    let is_requested = |output: &Output| matches!(output, Output::Resolve(Epoch(1)));
+    assert!(outputs.0.iter().any(is_requested), "the duties are others now: {outputs:?}");
     node.resolve(1);
     for slot in 11..16 {
         let begun = node.at(slot, 4_000);
@@ -64,20 +64,20 @@ fn a_reorganisation_moves_duties_and_loses_none() {
 #[test]
 fn a_request_ends_at_the_time_of_its_own_slot() {
     let is_answer = |output: &Output| matches!(output, Output::Answer { .. });
-    for (asked, slot) in [((10, 0), 10), ((10, 0), 11), ((11, 3_000), 10)] {
+    for (requested, slot) in [((10, 0), 10), ((10, 0), 11), ((11, 3_000), 10)] {
         let mut node = Node::before(10);
-        node.at(asked.0, asked.1);
-        assert!(node.ask(for_data(slot)).answers().is_empty());
+        node.at(requested.0, requested.1);
+        assert!(node.request(for_data(slot)).answers().is_empty());
         let ended = node.wake_until(node.time(15, 0), is_answer).expect("it ends");
         assert_eq!(ended.rejections(), [Reason::BeaconNodeSilent]);
-        assert_eq!(node.now, node.time(slot + 2, 0), "asked at {asked:?} for slot {slot}");
+        assert_eq!(node.now, node.time(slot + 2, 0), "asked at {requested:?} for slot {slot}");
     }
     let mut node = Node::before(12);
     node.at(12, 100);
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let randao_reveal = node.partial(0, &key, Signed::Randao { epoch: Epoch(1) }).signature;
-    let asked = node.ask(ClientQuery::Block { slot: Slot(12), randao_reveal });
-    node.carry_out(&asked);
+    let requested = node.request(ClientQuery::Block { slot: Slot(12), randao_reveal });
+    node.carry_out(&requested);
     let ended = node.wake_until(node.time(15, 0), is_answer).expect("it ends");
     assert_eq!((node.now, ended.rejections()), (node.time(12, 5_000), vec![Reason::RandaoIncomplete]));
     let proposing = Duty::new(Slot(12), DutyKind::Proposer);
@@ -90,13 +90,13 @@ fn before_genesis_the_duties_of_the_first_epoch_are_asked_for_once_a_slot() {
     let resolves = |outputs: crate::node::Outputs| {
         outputs.0.iter().filter(|output| matches!(output, Output::Resolve(Epoch(0)))).count()
     };
-    let asked = [-30_000, -25_000, -24_000, -13_000, -12_000, -1].map(|ms| {
+    let requested = [-30_000, -25_000, -24_000, -13_000, -12_000, -1].map(|ms| {
         let outputs = node.at(0, ms);
         let count = resolves(outputs);
         node.step(Input::ResolveFailed(Epoch(0)));
         count
     });
-    assert_eq!(asked, [1, 0, 1, 0, 1, 0]);
+    assert_eq!(requested, [1, 0, 1, 0, 1, 0]);
     node.resolve(0);
     // A head event of the genesis hurries nobody.
     let head = node.chain.head(Slot(0), &Default::default());

@@ -58,7 +58,7 @@ pub enum Fix {
     Restore,
     /// Ask the other operators, to find out whose key shares are newer. Each operator with the older shares must stop their node and
     /// restore a backup.
-    AskPeers,
+    ContactOperators,
 }
 
 /// The inputs of [`SharesState::assess`].
@@ -164,7 +164,7 @@ impl SharesState {
             }
             SharesState::PromisedElsewhere(_) => Some(Fix::RunNewNode),
             SharesState::Behind(_) => Some(Fix::Restore),
-            SharesState::Contradicted(_) => Some(Fix::AskPeers),
+            SharesState::Contradicted(_) => Some(Fix::ContactOperators),
         }
     }
 }

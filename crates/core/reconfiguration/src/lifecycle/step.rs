@@ -40,7 +40,7 @@ pub enum Action {
     /// Verify the next cluster lock. Use the same checks as at startup.
     VerifyNext,
     /// Before a planned restart, ask the peers whether they can sign. This action is sent once for each attempt, and is not retried.
-    AskPeers,
+    QueryPeers,
     /// Stop, and start again with the same lock.
     Restart,
     /// Delete the parcels that are not [kept](crate::share_bundle::Label::is_kept).

@@ -170,17 +170,20 @@ fn a_node_lets_two_turns_pass_while_the_cluster_needs_it() {
     assert_eq!(node.step(quiet(10 * 32)).wake, Some(Time(12 * 32 * SLOT_NS)));
     node.operator(1).is_unable = true;
     for epoch in [12, 16] {
-        assert_eq!((node.actions(epoch), node.actions(epoch)), (vec![Action::AskPeers], vec![]));
+        assert_eq!((node.actions(epoch), node.actions(epoch)), (vec![Action::QueryPeers], vec![]));
         let step = node.step(quiet(epoch * 32));
         assert_eq!(
             (step.actions, step.findings.waiting),
             (vec![], Some(Waiting::Turn(Slot(epoch as u64 * 32 + 128))))
         );
     }
-    assert_eq!(node.step(quiet(20 * 32)).actions, [Action::AskPeers, SWITCH]);
+    assert_eq!(node.step(quiet(20 * 32)).actions, [Action::QueryPeers, SWITCH]);
 
     let mut node = Node::with_next(None, 3, false);
-    assert_eq!((node.actions(1), node.step(quiet(4 * 32)).actions), (vec![], vec![Action::AskPeers, SWITCH]));
+    assert_eq!(
+        (node.actions(1), node.step(quiet(4 * 32)).actions),
+        (vec![], vec![Action::QueryPeers, SWITCH])
+    );
     assert_eq!(Node::with_next(None, 3, true).actions(1), [SWITCH], "a recovered lock waits for no turn");
 }
 

@@ -139,7 +139,7 @@ fn an_operator_leaves_on_the_word_of_more_operators_than_may_lie() {
     };
     let lie = changed(&scene, 0, 1);
     assert_eq!(scene.pools[3].take(lie.clone(), NOW), Err(Rejection::Misplaced));
-    assert_eq!(scene.pools[3].approve(id, NOW), Err(Rejection::NotAsked));
+    assert_eq!(scene.pools[3].approve(id, NOW), Err(Rejection::NotRequired));
     scene.approve(&[0, 1, 2], id);
     for (message, due) in [
         (lie, vec![]),

@@ -93,7 +93,7 @@ fn what_does_not_fit_into_one_answer_comes_with_the_next() {
 fn of_any_number_of_locks_a_node_asks_about_the_latest_32_that_are_not_settled() {
     for count in around(32) {
         let locks = || (1..=count as u8).map(|number| lock(number, number));
-        let [mut asking, first, second] = [3, 0, 1].map(|operator| {
+        let [mut requester, first, second] = [3, 0, 1].map(|operator| {
             let mut proofs = ReplacementProofs::open(lock(1, 1), key(operator), b"");
             for present in locks() {
                 proofs.begin(present);
@@ -104,13 +104,13 @@ fn of_any_number_of_locks_a_node_asks_about_the_latest_32_that_are_not_settled()
         let latest_first: Vec<Root> = locks().rev().map(|lock| lock.hash).collect();
         assert_eq!(first.reports(&latest_first).len(), count.min(32));
         for expected in latest_first.chunks(32) {
-            assert_eq!(asking.unsettled(), expected, "of {count}");
+            assert_eq!(requester.unsettled(), expected, "of {count}");
             [&first, &second]
                 .iter()
-                .for_each(|peer| assert_eq!(asking.take(&peer.reports(expected)), Ok(true)));
-            assert_eq!(asking.last_epoch(), REPLACEMENT.last_epoch);
+                .for_each(|peer| assert_eq!(requester.take(&peer.reports(expected)), Ok(true)));
+            assert_eq!(requester.last_epoch(), REPLACEMENT.last_epoch);
         }
-        assert_eq!(asking.unsettled(), []);
+        assert_eq!(requester.unsettled(), []);
     }
 }
 

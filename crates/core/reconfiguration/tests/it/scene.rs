@@ -51,10 +51,12 @@ impl Scene {
     /// Every node asks every other one once.
     pub(crate) fn spread(&mut self) {
         let nodes = self.pools.len();
-        for (asking, asked) in (0..nodes).flat_map(|asking| (0..nodes).map(move |asked| (asking, asked))) {
-            let query = Query::of(&self.pools[asking]);
-            for message in query.answer(&self.pools[asked]).into_iter().cloned().collect::<Vec<_>>() {
-                self.pools[asking].take(message, NOW).expect("an honest node sends what can be taken");
+        for (requester, requested) in
+            (0..nodes).flat_map(|requester| (0..nodes).map(move |requested| (requester, requested)))
+        {
+            let query = Query::of(&self.pools[requester]);
+            for message in query.answer(&self.pools[requested]).into_iter().cloned().collect::<Vec<_>>() {
+                self.pools[requester].take(message, NOW).expect("an honest node sends what can be taken");
             }
         }
     }

@@ -56,8 +56,8 @@ fn a_repeated_permit_has_only_what_is_on_record_and_uses_up_no_vote() {
     let mut ledger = ledger_of([key(1), key(2), key(3)]);
     let recorded = vote(key(1), 1, 2, root(1));
     assert_eq!(permit(&mut ledger, vec![recorded, vote(key(3), 1, 2, root(3))]).granted().len(), 2);
-    let asked = [1, 2, 3].map(|number| vote(key(number), 1, 2, root(1)));
-    let again = ledger.permit_again(request(asked.to_vec())).expect("the ledger is open");
+    let requested = [1, 2, 3].map(|number| vote(key(number), 1, 2, root(1)));
+    let again = ledger.permit_again(request(requested.to_vec())).expect("the ledger is open");
     assert_eq!((again.granted(), again.refused()), (&[recorded][..], &[][..]));
     assert_eq!(verdict(&mut ledger, vote(key(2), 1, 2, root(2))), "granted");
 }
@@ -119,9 +119,9 @@ fn items_of_a_request_are_checked_against_each_other() {
 fn check_answers_like_permit_and_records_nothing() {
     let mut ledger = ledger_of([key(1), key(2)]);
     assert_eq!(verdict(&mut ledger, vote(key(1), 1, 2, root(1))), "granted");
-    let asked = request(vec![vote(key(1), 1, 2, root(2)), vote(key(2), 1, 2, root(2))]);
+    let query = request(vec![vote(key(1), 1, 2, root(2)), vote(key(2), 1, 2, root(2))]);
     for _ in 0..2 {
-        let verdicts = ledger.check(&asked);
+        let verdicts = ledger.check(&query);
         assert_eq!(verdicts[0].as_ref().map_err(Rejection::code), Err("double_vote"));
         assert_eq!(verdicts[1], Ok(()));
     }

@@ -110,8 +110,8 @@ fn a_promise_that_could_not_be_taken_back_stands() {
 #[test]
 fn another_promise_only_moves_the_end_forward() {
     let mut ledger = promised();
-    for (asked, kept) in [(10, 10), (12, 10), (8, 8), (10, 8)] {
-        assert_eq!(ledger.promise_handover(until(asked)).expect("the store works"), Ok(()));
+    for (requested, kept) in [(10, 10), (12, 10), (8, 8), (10, 8)] {
+        assert_eq!(ledger.promise_handover(until(requested)).expect("the store works"), Ok(()));
         assert_eq!(ledger.handover(), Some(until(kept)));
     }
     assert_eq!(ledger.into_store().commits(), 3, "registration and two promises");

@@ -42,7 +42,7 @@ fn granted_signatures_survive_a_power_loss() {
             let items = (0..1 + random.below(4)).map(|_| random.item(epoch)).collect::<Vec<_>>();
             // Items of one kind and slot, as in a duty.
             let items = items.iter().filter(|item| request(vec![**item]).duty == request(items.clone()).duty);
-            let asked = request(items.copied().collect());
+            let query = request(items.copied().collect());
             // After a failure the ledger is reopened, as when a node starts.
             if random.below(8) == 0 && ledger.compact().is_err() {
                 ledger = after_power_loss(&ledger);
@@ -52,7 +52,7 @@ fn granted_signatures_survive_a_power_loss() {
                 store.fail_next(if random.below(2) == 0 { Fault::Write } else { Fault::Sync });
                 ledger = Ledger::open(store).expect("loads");
             }
-            let Ok(permit) = ledger.permit(asked) else {
+            let Ok(permit) = ledger.permit(query) else {
                 ledger = after_power_loss(&ledger);
                 continue;
             };

@@ -17,7 +17,7 @@ const SLOTS_PER_EPOCH: u64 = 2;
 /// An event of a node.
 #[derive(Clone, Debug)]
 enum Event {
-    Ask(Vec<Item>),
+    Request(Vec<Item>),
     /// Many epochs and slots pass in order, so old records are pruned.
     Advance(u8, u64),
     Fail(Fault, Vec<Item>, bool),
@@ -50,7 +50,7 @@ fn items_up_to(end: u64) -> impl Strategy<Value = Vec<Item>> {
 fn event() -> impl Strategy<Value = Event> {
     let fault = prop_oneof![Just(Fault::Write), Just(Fault::Sync)];
     prop_oneof![
-        20 => items().prop_map(Event::Ask),
+        20 => items().prop_map(Event::Request),
         2 => (1u8..3, 1u64..60).prop_map(|(key, epochs)| Event::Advance(key, epochs)),
         3 => (fault, items(), any::<bool>()).prop_map(|(fault, items, kept)| Event::Fail(fault, items, kept)),
         2 => Just(Event::Restart),
@@ -67,7 +67,7 @@ fn import() -> impl Strategy<Value = Import> {
 }
 
 /// Requests each item alone. Returns the granted ones.
-fn ask(ledger: &mut Ledger<MemoryStore>, items: &[Item]) -> Vec<Item> {
+fn send_request(ledger: &mut Ledger<MemoryStore>, items: &[Item]) -> Vec<Item> {
     let mut granted = vec![];
     for item in items {
         if let Ok(permit) = ledger.permit(request(vec![with_own_root(item)])) {
@@ -110,7 +110,7 @@ struct Node {
 impl Node {
     fn after(mut self, event: Event) -> Result<Node, TestCaseError> {
         match event {
-            Event::Ask(items) => self.sign(&items)?,
+            Event::Request(items) => self.sign(&items)?,
             Event::Advance(number, epochs) => {
                 let items = progress(&self.ledger, number, epochs);
                 self.sign(&items)?;
@@ -150,7 +150,7 @@ impl Node {
 
     /// A granted item must not conflict with anything signed before. Repetitions are allowed.
     fn sign(&mut self, items: &[Item]) -> Result<(), TestCaseError> {
-        for granted in ask(&mut self.ledger, items) {
+        for granted in send_request(&mut self.ledger, items) {
             let is_before_handover = self.promised.is_none_or(|last| epoch_of(&granted) <= last);
             prop_assert!(is_before_handover, "{:?} after {:?}", granted, self.promised);
             if !self.signed.contains(&granted) {
@@ -203,7 +203,7 @@ proptest! {
     fn a_reopened_ledger_is_the_same_ledger(requests in prop::collection::vec(items(), 1..60)) {
         let mut ledger = ledger_of([key(1), key(2)]);
         for items in &requests {
-            ask(&mut ledger, items);
+            send_request(&mut ledger, items);
         }
         let before = (ledger.export(), ledger.floor(&key(1)), ledger.floor(&key(2)));
         let reopened = Ledger::open(ledger.into_store().crash(false)).expect("loads");
@@ -220,9 +220,9 @@ proptest! {
     ) {
         // The foreign history makes the ledger hold slashable records, as only imports can.
         let mut other = ledger_of([key(1), key(2)]);
-        foreign.iter().for_each(|items| { ask(&mut other, items); });
+        foreign.iter().for_each(|items| { send_request(&mut other, items); });
         let mut exporter = ledger_of([key(1), key(2)]);
-        requests.iter().for_each(|items| { ask(&mut exporter, items); });
+        requests.iter().for_each(|items| { send_request(&mut exporter, items); });
         if let Some((source, span)) = floor {
             let vote = AttestationEpochs { source: Epoch(source), target: Epoch(source + span) };
             let mark = Watermark { vote: Some(vote), block: Some(Slot(source)) };
@@ -244,9 +244,9 @@ proptest! {
             signing_root: vote.signing_root?,
         }));
         for probe in probes.into_iter().flatten().chain(repeats) {
-            let asked = request(vec![probe]);
-            let verdict = &exporter.check(&asked)[0];
-            if importer.check(&asked)[0].is_ok() {
+            let query = request(vec![probe]);
+            let verdict = &exporter.check(&query)[0];
+            if importer.check(&query)[0].is_ok() {
                 prop_assert_eq!(verdict, &Ok(()), "our own import signs {:?}", probe);
             }
             if importer_would_sign(&file, &probe) {

@@ -65,11 +65,12 @@ fn commitments_and_their_envelopes_are_encoded_as_specified() {
     let sealed = codec(ME).encode(&commitments());
     assert_eq!(*sealed.wire, *any);
 
-    let request = Output::AskEndorsement { of: PEER, announcement: sealed.clone() };
+    let request = Output::RequestEndorsement { of: PEER, announcement: sealed.clone() };
     let request = sent(&codec(ME), &request);
     assert_eq!(request, [field(1, ROUND1.as_bytes()), field(3, &any)].concat());
-    let asked = Input::Endorse { from: ME, announcement: sealed.clone(), request_id: RequestId(u64::MAX) };
-    assert_eq!(decoded(Channel::Endorse, request), Ok(asked));
+    let requested =
+        Input::Endorse { from: ME, announcement: sealed.clone(), request_id: RequestId(u64::MAX) };
+    assert_eq!(decoded(Channel::Endorse, request), Ok(requested));
 
     let answer = response(Topic::FrostCommitments, &[5; 65]);
     assert_eq!(answer, [field(1, ROUND1.as_bytes()), field(2, &[5; 65])].concat());
@@ -112,7 +113,8 @@ fn keys_and_node_signatures_are_encoded_as_specified() {
     let sealed = codec(ME).encode(&signature);
     assert_eq!(*sealed.wire, *[field(1, type_url), field(2, &message)].concat());
     for sealed in [codec(ME).encode(&keys), sealed] {
-        let request = sent(&codec(ME), &Output::AskEndorsement { of: PEER, announcement: sealed.clone() });
+        let request =
+            sent(&codec(ME), &Output::RequestEndorsement { of: PEER, announcement: sealed.clone() });
         let received = decoded(Channel::Endorse, request);
         assert_eq!(
             received,
@@ -170,7 +172,7 @@ fn signatures_are_encoded_as_specified_and_bound_to_their_sender() {
 fn announcements_in_the_name_of_another_peer_are_refused() {
     for content in [commitments(), Announcement::NodeSignature(vec![3; 65])] {
         let announcement = codec(ME).encode(&content);
-        let bytes = sent(&codec(ME), &Output::AskEndorsement { of: PEER, announcement });
+        let bytes = sent(&codec(ME), &Output::RequestEndorsement { of: PEER, announcement });
         let incoming =
             IncomingMessage { from: PeerIndex(3), channel: Channel::Endorse, bytes, request_id: None };
         let refused = codec(PEER).input(&incoming).expect_err("it is another's");

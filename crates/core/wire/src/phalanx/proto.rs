@@ -24,7 +24,7 @@ pub(super) struct WatermarkQuery {
     pub(super) echo_ns: Option<i64>,
     /// Whether the node requests the watermarks that the peer has of it.
     #[prost(bool, tag = "3")]
-    pub(super) asks: bool,
+    pub(super) wants_watermarks: bool,
 }
 
 /// The response.

@@ -18,7 +18,7 @@ pub fn encode_watermark_query(query: &WatermarkQuery) -> Vec<u8> {
     let query = proto::WatermarkQuery {
         instance: Some(encode_instance(query.instance)),
         echo_ns: query.echo.map(|echo| echo.0),
-        asks: query.asks,
+        wants_watermarks: query.wants_watermarks,
     };
     query.encode_to_vec()
 }
@@ -28,9 +28,9 @@ pub fn encode_watermark_query(query: &WatermarkQuery) -> Vec<u8> {
 /// # Errors
 /// The message is malformed, which is the peer's fault.
 pub fn decode_watermark_query(bytes: &[u8]) -> Result<WatermarkQuery, Reject> {
-    let proto::WatermarkQuery { instance, echo_ns, asks } = proto::WatermarkQuery::decode(bytes)?;
+    let proto::WatermarkQuery { instance, echo_ns, wants_watermarks } = proto::WatermarkQuery::decode(bytes)?;
     let instance = decode_instance(&instance.ok_or(Reject::Missing("instance"))?)?;
-    Ok(WatermarkQuery { instance, echo: echo_ns.map(Time), asks })
+    Ok(WatermarkQuery { instance, echo: echo_ns.map(Time), wants_watermarks })
 }
 
 /// Encodes a reply.
@@ -106,7 +106,7 @@ mod tests {
     }
 
     fn query() -> WatermarkQuery {
-        WatermarkQuery { instance: instance(-1, 7), echo: Some(Time(300)), asks: true }
+        WatermarkQuery { instance: instance(-1, 7), echo: Some(Time(300)), wants_watermarks: true }
     }
 
     fn reply() -> WatermarkReply {
@@ -145,19 +145,19 @@ mod tests {
 
     #[test]
     fn messages_survive_encoding() {
-        let bare = WatermarkQuery { echo: None, asks: false, ..query() };
+        let bare = WatermarkQuery { echo: None, wants_watermarks: false, ..query() };
         for query in [query(), bare] {
             assert_eq!(decode_watermark_query(&encode_watermark_query(&query)), Ok(query));
         }
-        let unasked = WatermarkReply {
+        let unqueried = WatermarkReply {
             seen: None,
             since: Some(Time(-2)),
             linked_since: Some(Time(3)),
             duplicate: None,
             ..reply()
         };
-        let nothing = WatermarkReply { seen: Some(Watermarks::new()), ..unasked.clone() };
-        for reply in [reply(), unasked, nothing] {
+        let nothing = WatermarkReply { seen: Some(Watermarks::new()), ..unqueried.clone() };
+        for reply in [reply(), unqueried, nothing] {
             assert_eq!(decode_watermark_reply(&encode_watermark_reply(&reply)), Ok(reply));
         }
     }

@@ -73,7 +73,7 @@ impl Client {
         let query = query(randao_reveal, graffiti);
         let path = format!("/eth/v4/validator/blocks/{slot}?{query}&include_payload=true");
         let post =
-            Call::ask_json(&self.inner.config, "proposal", path.clone(), json_body(builders), Limits::BLOCK);
+            Call::post_json(&self.inner.config, "proposal", path.clone(), json_body(builders), Limits::BLOCK);
         match self.request_block(preset, slot, post.with_fork(Fork::Gloas), read::fork).await {
             Err(error) if error.has_rejection() && builders.builders.is_empty() => {
                 let path = format!("{path}&builder_boost_factor={}", builders.builder_boost_factor);

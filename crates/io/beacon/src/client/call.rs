@@ -159,7 +159,7 @@ impl Call {
     }
 
     /// A query with a JSON body.
-    pub(crate) fn ask_json(
+    pub(crate) fn post_json(
         config: &ClientConfig,
         name: &'static str,
         path: impl Into<String>,

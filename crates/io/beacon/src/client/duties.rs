@@ -5,7 +5,7 @@ use serde_json::value::RawValue;
 
 use super::Client;
 use super::call::{Call, Limits, json_body};
-use super::parts::ask_in_parts;
+use super::parts::query_in_parts;
 use super::read;
 use crate::api::Dependent;
 use crate::error::{EndpointFailure, Error, Problem};
@@ -31,13 +31,13 @@ impl Client {
         let path = format!("/eth/v1/validator/duties/attester/{epoch}");
         let config = &self.inner.config;
         let request = "attester_duties";
-        let ask = |part| {
+        let send = |part| {
             self.first_answer(
-                at_head(Call::ask_json(config, request, &path, json_body(&part), Limits::DUTIES)),
+                at_head(Call::post_json(config, request, &path, json_body(&part), Limits::DUTIES)),
                 read::json,
             )
         };
-        let mut parts: Vec<Dependent<Vec<AttesterDuty>>> = ask_in_parts(indices, usize::MAX, ask).await?;
+        let mut parts: Vec<Dependent<Vec<AttesterDuty>>> = query_in_parts(indices, usize::MAX, send).await?;
         let mut all = parts.remove(0);
         for mut part in parts {
             if part.dependent_root != all.dependent_root {
@@ -57,12 +57,12 @@ impl Client {
     /// # Errors
     /// When no endpoint answers.
     pub async fn proposer_duties(&self, epoch: Epoch) -> Result<Dependent<Vec<ProposerDuty>>, Error> {
-        let ask = |version: &str| {
+        let send = |version: &str| {
             let path = format!("/eth/{version}/validator/duties/proposer/{epoch}");
             self.first_answer(at_head(self.get("proposer_duties", path, Limits::DUTIES)), read::json)
         };
-        match ask("v2").await {
-            Err(error) if error.has_rejection() => ask("v1").await,
+        match send("v2").await {
+            Err(error) if error.has_rejection() => send("v1").await,
             result => result,
         }
     }
@@ -81,12 +81,12 @@ impl Client {
         }
         let path = format!("/eth/v1/validator/duties/sync/{epoch}");
         let config = &self.inner.config;
-        let ask = |part| {
+        let send = |part| {
             let call =
-                Call::ask_json(config, "sync_committee_duties", &path, json_body(&part), Limits::DUTIES);
+                Call::post_json(config, "sync_committee_duties", &path, json_body(&part), Limits::DUTIES);
             self.first_answer(at_head(call), read::data)
         };
-        let parts: Vec<Vec<SyncDuty>> = ask_in_parts(indices, usize::MAX, ask).await?;
+        let parts: Vec<Vec<SyncDuty>> = query_in_parts(indices, usize::MAX, send).await?;
         Ok(parts.into_iter().flatten().collect())
     }
 
@@ -98,7 +98,7 @@ impl Client {
         body: Option<bytes::Bytes>,
     ) -> Result<Box<RawValue>, Error> {
         let call = match body {
-            Some(body) => Call::ask_json(&self.inner.config, name, path, body, Limits::DUTIES),
+            Some(body) => Call::post_json(&self.inner.config, name, path, body, Limits::DUTIES),
             None => self.get(name, path, Limits::DUTIES),
         };
         self.first_answer(at_head(call), read::json).await

@@ -149,14 +149,14 @@ impl Endpoint {
     ///
     /// Retries once if the connection breaks, because a beacon node may close a reused connection at any time. All requests may
     /// safely arrive twice.
-    pub(crate) async fn ask(&self, call: &Call) -> Result<Answer, Problem> {
-        match self.ask_once(call).await {
-            Err(Problem::Broke(_)) => self.ask_once(call).await,
+    pub(crate) async fn send(&self, call: &Call) -> Result<Answer, Problem> {
+        match self.send_once(call).await {
+            Err(Problem::Broke(_)) => self.send_once(call).await,
             result => result,
         }
     }
 
-    async fn ask_once(&self, call: &Call) -> Result<Answer, Problem> {
+    async fn send_once(&self, call: &Call) -> Result<Answer, Problem> {
         #[cfg(feature = "fuzzing")]
         if let Some(answer) = crate::fuzzing::answer(call) {
             return answer;

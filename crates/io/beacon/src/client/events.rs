@@ -227,13 +227,13 @@ impl Connection {
 
 impl Endpoint {
     /// Logs the topics that the endpoint does not support, each once.
-    fn log_missing_topics(&self, asked: &[String], offered: &[String], rejection: &Problem) {
+    fn log_missing_topics(&self, requested: &[String], offered: &[String], rejection: &Problem) {
         let mut reported = self.logged_topics.lock();
         reported.retain(|topic| !offered.contains(topic));
         if reported.len() > LOGGED_TOPICS_MAX {
             reported.clear();
         }
-        let refused = asked.iter().filter(|topic| !offered.contains(topic));
+        let refused = requested.iter().filter(|topic| !offered.contains(topic));
         let updates: Vec<_> = refused.filter(|topic| reported.insert((*topic).clone())).cloned().collect();
         match updates.join(", ") {
             _ if updates.is_empty() => {}
@@ -260,7 +260,7 @@ async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]
     if topics.len() == 1 {
         return Vec::new();
     }
-    let asked = topics.iter().map(|topic| async move {
+    let requested = topics.iter().map(|topic| async move {
         let answer = request(client, endpoint, std::slice::from_ref(topic));
         match timeout(client.inner.config.timeout, answer).await {
             Ok(Err(problem)) if problem.is_rejection() => None,
@@ -269,7 +269,7 @@ async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]
             _ => Some(topic.clone()),
         }
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(requested).await.into_iter().flatten().collect()
 }
 
 async fn subscribe(

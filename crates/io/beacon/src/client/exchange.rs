@@ -70,18 +70,18 @@ impl Client {
         call: &Call,
         read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
-        read(&self.ask_within(limit, endpoint, call).await?)
+        read(&self.send_within(limit, endpoint, call).await?)
     }
 
     async fn request_with_retries(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
         let limit = self.time_limit(call);
         if limit <= call.timeout {
-            return self.ask_within(limit, endpoint, call).await;
+            return self.send_within(limit, endpoint, call).await;
         }
 
         let started = Instant::now();
         let main = async {
-            let mut request = pin!(self.ask_within(limit, endpoint, call));
+            let mut request = pin!(self.send_within(limit, endpoint, call));
             if let Ok(result) = timeout(call.timeout, &mut request).await {
                 return result;
             }
@@ -93,19 +93,24 @@ impl Client {
 
         // A failure goes to the caller, who has other endpoints to try first.
         let retried = endpoint.retrier.start(call.retry_policy(limit));
-        retried.ask(main, || self.ask_within(limit, endpoint, call), |_| false).await
+        retried.send(main, || self.send_within(limit, endpoint, call), |_| false).await
     }
 
-    async fn ask_within(&self, limit: Duration, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+    async fn send_within(
+        &self,
+        limit: Duration,
+        endpoint: &Endpoint,
+        call: &Call,
+    ) -> Result<Answer, Problem> {
         endpoint.await_first_lookup().await;
-        timeout(limit, self.ask(endpoint, call)).await.unwrap_or(Err(Problem::TimedOut(limit)))
+        timeout(limit, self.send(endpoint, call)).await.unwrap_or(Err(Problem::TimedOut(limit)))
     }
 
     /// The future is boxed because it is large, and its callers would hold several copies.
-    async fn ask(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+    async fn send(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
         Box::pin(async {
             endpoint.verify(&self.inner).await?;
-            endpoint.ask(call).await
+            endpoint.send(call).await
         })
         .await
     }

@@ -145,27 +145,27 @@ impl Client {
         let outlasts_timeout = self.outlasts_timeout(call);
         let mut waiting = VecDeque::from(order.preferred);
         let mut reserve = VecDeque::from(order.reserve);
-        let mut asked: Vec<Asked> = Vec::new();
+        let mut in_flight: Vec<InFlight> = Vec::new();
         let mut running = FuturesUnordered::new();
         let mut failures = Vec::new();
         loop {
-            if asked.is_empty() && waiting.is_empty() {
+            if in_flight.is_empty() && waiting.is_empty() {
                 if !are_own_faults(&failures) {
                     return Err(failures);
                 }
                 waiting.extend(reserve.pop_front());
             }
             // Beside an endpoint with the followed head, another one is asked only once it has announced that head too.
-            let needs_head = call.needs_head && asked.iter().any(|one| self.has_head(&one.endpoint));
+            let needs_head = call.needs_head && in_flight.iter().any(|one| self.has_head(&one.endpoint));
             if needs_head {
                 waiting.make_contiguous().sort_by_cached_key(|endpoint| !self.has_head(endpoint));
             }
-            if can_hedge(&waiting, &asked, call)
+            if can_hedge(&waiting, &in_flight, call)
                 && (!needs_head || self.has_head(&waiting[0]))
                 && let Some(endpoint) = waiting.pop_front()
             {
                 let started = Instant::now();
-                asked.push(Asked { endpoint: endpoint.clone(), overdue_at: started + call.timeout });
+                in_flight.push(InFlight { endpoint: endpoint.clone(), overdue_at: started + call.timeout });
                 running.push(async move {
                     let result = self.try_endpoint(&endpoint, call, read).await;
                     (endpoint, started.elapsed(), result)
@@ -173,24 +173,25 @@ impl Client {
             } else if running.is_empty() {
                 return Err(failures);
             }
-            let overdue_at = if outlasts_timeout { asked.first().map(|one| one.overdue_at) } else { None };
+            let overdue_at =
+                if outlasts_timeout { in_flight.first().map(|one| one.overdue_at) } else { None };
             tokio::select! {
                 Some((endpoint, took, result)) = running.next() => match result {
                     Ok(value) => {
-                        record_latency(&endpoint, &asked, call, took);
+                        record_latency(&endpoint, &in_flight, call, took);
                         return Ok((endpoint.position, value));
                     }
                     Err(problem) => {
                         if !problem.is_own_fault() {
                             waiting.retain(|other| !other.is_silent());
                         }
-                        asked.retain(|one| one.endpoint.position != endpoint.position);
+                        in_flight.retain(|one| one.endpoint.position != endpoint.position);
                         failures.push(endpoint.failure(problem));
                     }
                 },
-                () = sleep(hedge_delay), if can_hedge(&waiting, &asked, call) => {}
+                () = sleep(hedge_delay), if can_hedge(&waiting, &in_flight, call) => {}
                 () = sleep_until(overdue_at.unwrap_or_else(Instant::now).into()), if overdue_at.is_some() => {
-                    asked.remove(0);
+                    in_flight.remove(0);
                 }
             }
         }
@@ -282,7 +283,7 @@ impl Client {
 }
 
 /// An endpoint whose request runs, and is not overdue.
-struct Asked {
+struct InFlight {
     endpoint: Arc<Endpoint>,
     overdue_at: Instant,
 }
@@ -320,20 +321,22 @@ fn are_own_faults(failures: &[EndpointFailure]) -> bool {
 }
 
 /// Records the time of the winning answer. The endpoints that were asked earlier would have taken at least as long.
-fn record_latency(winner: &Endpoint, asked: &[Asked], call: &Call, took: Duration) {
-    let place = asked.iter().position(|one| one.endpoint.position == winner.position);
-    for earlier in &asked[..place.unwrap_or(0)] {
+fn record_latency(winner: &Endpoint, in_flight: &[InFlight], call: &Call, took: Duration) {
+    let place = in_flight.iter().position(|one| one.endpoint.position == winner.position);
+    for earlier in &in_flight[..place.unwrap_or(0)] {
         earlier.endpoint.latencies.lock().record(call.name, took);
     }
     winner.latencies.lock().record(call.name, took);
 }
 
-/// Whether the next waiting endpoint may be asked in addition to `asked`. An endpoint that is behind would quickly return an old answer,
+/// Whether the next waiting endpoint may be asked in addition to `in_flight`. An endpoint that is behind would quickly return an old answer,
 /// so it is asked only when all synced ones have failed.
-fn can_hedge(waiting: &VecDeque<Arc<Endpoint>>, asked: &[Asked], call: &Call) -> bool {
+fn can_hedge(waiting: &VecDeque<Arc<Endpoint>>, in_flight: &[InFlight], call: &Call) -> bool {
     let is_behind = |endpoint: &Endpoint| endpoint.state() == State::Syncing;
-    waiting.front().is_some_and(|next| !is_behind(next) || asked.iter().all(|one| is_behind(&one.endpoint)))
-        && (!call.is_heavy() || asked.len() < HEAVY_AT_ONCE)
+    waiting
+        .front()
+        .is_some_and(|next| !is_behind(next) || in_flight.iter().all(|one| is_behind(&one.endpoint)))
+        && (!call.is_heavy() || in_flight.len() < HEAVY_AT_ONCE)
 }
 
 fn sync_problem(status: &Syncing) -> Option<Problem> {

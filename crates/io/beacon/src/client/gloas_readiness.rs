@@ -113,7 +113,7 @@ impl Client {
         keys: &BTreeSet<PublicKeyBytes>,
     ) -> Result<Option<BTreeSet<PublicKeyBytes>>, Problem> {
         let body = json_body(&json!({ "ids": keys }));
-        let call = Call::ask_json(
+        let call = Call::post_json(
             &self.inner.config,
             "builders",
             format!("{HEAD_STATE}/builders"),

@@ -119,7 +119,7 @@ impl Endpoint {
     /// Its genesis, if that has the configured fork version.
     async fn genesis(&self, inner: &Inner) -> Result<Genesis, Problem> {
         let call = Call::get(&inner.config, "genesis", "/eth/v1/beacon/genesis", Limits::SMALL);
-        let answer = self.ask(&call).await.map_err(|problem| match problem {
+        let answer = self.send(&call).await.map_err(|problem| match problem {
             Problem::Status { code, message, .. } => Problem::NoGenesis { code, message },
             problem => problem,
         })?;
@@ -133,7 +133,7 @@ impl Endpoint {
     }
 
     async fn spec(&self, inner: &Inner, genesis: Genesis) -> Result<Spec, Problem> {
-        read_spec(&self.ask(&spec_call(inner)).await?, genesis)
+        read_spec(&self.send(&spec_call(inner)).await?, genesis)
     }
 }
 

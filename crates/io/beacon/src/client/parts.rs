@@ -96,15 +96,15 @@ fn refused_items<T>(result: &mut Result<T, Problem>) -> Option<&mut Vec<IndexedF
 }
 
 /// The answers to a query about these items, with at most `size` in a request. An empty list is asked about once.
-pub(super) async fn ask_in_parts<'a, T, R, F: Future<Output = Result<R, Error>>>(
+pub(super) async fn query_in_parts<'a, T, R, F: Future<Output = Result<R, Error>>>(
     mut items: &'a [T],
     mut size: usize,
-    ask: impl Fn(&'a [T]) -> F,
+    send: impl Fn(&'a [T]) -> F,
 ) -> Result<Vec<R>, Error> {
     let mut answers = Vec::new();
     while answers.is_empty() || !items.is_empty() {
         let (part, rest) = items.split_at(size.min(items.len()));
-        match ask(part).await {
+        match send(part).await {
             Err(Error::Failed { failures, .. })
                 if part.len() > 1 && failures.iter().any(|failure| is_too_large(&failure.problem)) =>
             {

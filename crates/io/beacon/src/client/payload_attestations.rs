@@ -31,7 +31,7 @@ impl Client {
         }
         let path = format!("/eth/v1/validator/duties/ptc/{epoch}");
         let call =
-            Call::ask_json(&self.inner.config, "ptc_duties", path, json_body(&indices), Limits::DUTIES);
+            Call::post_json(&self.inner.config, "ptc_duties", path, json_body(&indices), Limits::DUTIES);
         self.first_answer(call, read::json).await
     }
 
@@ -56,7 +56,7 @@ impl Client {
             Ok(data)
         };
         let path = "/eth/v1/validator/payload_attestation_data";
-        let ask = |path| {
+        let send = |path| {
             let call = self.get("payload_attestation_data", path, Limits::SMALL);
             self.first_answer(Call { may_be_early: true, ..call }, read)
         };
@@ -64,11 +64,11 @@ impl Client {
             let Err(Error::Failed { failures, .. }) = answer else { return false };
             failures.iter().any(|failure| failure.problem == Problem::NoBlock)
         };
-        let mut answer = ask(format!("{path}?slot={slot}")).await;
+        let mut answer = send(format!("{path}?slot={slot}")).await;
         let mut is_none = sees_none(&answer);
         if answer.as_ref().is_err_and(Error::has_rejection) {
             // Some beacon nodes have the slot in the path.
-            answer = ask(format!("{path}/{slot}")).await;
+            answer = send(format!("{path}/{slot}")).await;
             is_none |= sees_none(&answer);
         }
         match answer {

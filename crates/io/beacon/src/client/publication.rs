@@ -330,7 +330,7 @@ impl Client {
             }
             request().await
         };
-        retried.ask(request(), hedge, |_| true).await
+        retried.send(request(), hedge, |_| true).await
     }
 
     /// Sends one request and interprets the answer.

@@ -18,7 +18,7 @@ impl Client {
     pub async fn takes_large_requests(&self, position: usize) -> Option<bool> {
         let body = format!(r#"{{{}"ids":["0"]}}"#, " ".repeat(TEST_BYTES));
         let path = format!("{HEAD_STATE}/validators");
-        let call = Call::ask_json(&self.inner.config, "request_size", path, body.into(), Limits::ERROR);
+        let call = Call::post_json(&self.inner.config, "request_size", path, body.into(), Limits::ERROR);
 
         match self
             .exchange_within(TIMEOUT, &self.inner.endpoints[position], &call, &|_: &Answer| Ok(()))

@@ -17,7 +17,7 @@ use super::call::{Answer, Call, Limits, json_body};
 use super::chain::is_unknown;
 use super::endpoint::Endpoint;
 use super::health::State;
-use super::parts::ask_in_parts;
+use super::parts::query_in_parts;
 use super::ranking::first_spare;
 use super::{Client, read};
 use crate::api::block::{Block, root_if_valid};
@@ -108,7 +108,7 @@ impl RewardSource {
             message: BlockPlace,
         }
         let call = self.client.get("block_header", format!("/eth/v1/beacon/headers/{id}"), Limits::HEADER);
-        match self.ask::<Named>(call).await {
+        match self.request::<Named>(call).await {
             Err(error) if is_unknown(&error) => Ok(None),
             answer => answer.map(|named| Some(named.header.message)),
         }
@@ -122,7 +122,7 @@ impl RewardSource {
         }
         let path = "/eth/v1/beacon/states/head/finality_checkpoints";
         let checkpoints: Checkpoints =
-            self.ask(self.client.get("finality_checkpoints", path, Limits::SMALL)).await?;
+            self.request(self.client.get("finality_checkpoints", path, Limits::SMALL)).await?;
         Ok(checkpoints.finalized.epoch)
     }
 
@@ -130,7 +130,7 @@ impl RewardSource {
     pub async fn proposers(&self, epoch: Epoch) -> Result<BTreeMap<Slot, ValidatorIndex>, Error> {
         let path = format!("/eth/v1/validator/duties/proposer/{epoch}");
         let duties: Vec<ProposerDuty> =
-            self.ask(self.client.get("proposer_duties", path, Limits::DUTIES)).await?;
+            self.request(self.client.get("proposer_duties", path, Limits::DUTIES)).await?;
         Ok(duties.into_iter().map(|duty| (duty.slot, duty.validator_index)).collect())
     }
 
@@ -145,7 +145,8 @@ impl RewardSource {
             validators: Vec<ValidatorIndex>,
         }
         let path = format!("/eth/v1/beacon/states/{state}/sync_committees?epoch={epoch}");
-        let committee: Committee = self.ask(self.client.get("sync_committee", path, Limits::DUTIES)).await?;
+        let committee: Committee =
+            self.request(self.client.get("sync_committee", path, Limits::DUTIES)).await?;
         Ok(committee.validators)
     }
 
@@ -179,8 +180,8 @@ impl RewardSource {
             return Ok(all);
         }
         let path = format!("/eth/v1/beacon/rewards/attestations/{epoch}");
-        let ask = |part| self.ask::<Rewards>(self.post("attestation_rewards", &path, part));
-        for part in ask_in_parts(validators, VALIDATORS_PER_POST, ask).await? {
+        let send = |part| self.request::<Rewards>(self.post("attestation_rewards", &path, part));
+        for part in query_in_parts(validators, VALIDATORS_PER_POST, send).await? {
             all.ideal.extend(part.ideal_rewards.into_iter().map(|it| (it.effective_balance, it.reward)));
             all.paid.extend(part.total_rewards.into_iter().map(|it| (it.validator_index, it.reward)));
         }
@@ -196,7 +197,7 @@ impl RewardSource {
         }
         let call =
             self.client.get("block_rewards", format!("/eth/v1/beacon/rewards/blocks/{block}"), Limits::SMALL);
-        self.ask::<Reward>(call).await.map(|reward| reward.total)
+        self.request::<Reward>(call).await.map(|reward| reward.total)
     }
 
     /// Whether each seat of the sync committee has signed in this block. That needs no state.
@@ -210,7 +211,7 @@ impl RewardSource {
             return Ok(bits);
         }
 
-        self.ask::<Block>(self.client.blinded_block_call(block)).await.map(|block| block.sync_bits())
+        self.request::<Block>(self.client.blinded_block_call(block)).await.map(|block| block.sync_bits())
     }
 
     /// What a block pays these members of the sync committee, in Gwei. There must be at least one.
@@ -228,7 +229,7 @@ impl RewardSource {
         let path = format!("/eth/v1/beacon/rewards/sync_committee/{block}");
         let mut sums = BTreeMap::new();
         // Nimbus lists a validator once for each of its seats.
-        for paid in self.ask::<Vec<Paid>>(self.post("sync_committee_rewards", &path, members)).await? {
+        for paid in self.request::<Vec<Paid>>(self.post("sync_committee_rewards", &path, members)).await? {
             let sum: &mut i64 = sums.entry(paid.validator_index).or_default();
             *sum = (*sum + paid.reward).clamp(-LARGEST_AMOUNT, LARGEST_AMOUNT);
         }
@@ -236,10 +237,10 @@ impl RewardSource {
     }
 
     fn post(&self, name: &'static str, path: &str, validators: &[ValidatorIndex]) -> Call {
-        Call::ask_json(&self.client.inner.config, name, path, json_body(&validators), Limits::VALIDATORS)
+        Call::post_json(&self.client.inner.config, name, path, json_body(&validators), Limits::VALIDATORS)
     }
 
-    async fn ask<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
+    async fn request<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
         #[derive(Deserialize)]
         struct Envelope<T> {
             execution_optimistic: Option<bool>,

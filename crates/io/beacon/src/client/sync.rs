@@ -31,8 +31,8 @@ impl Client {
         );
         let read = |answer: &Answer| {
             let found = read_contribution(preset, answer)?;
-            let asked = (slot, subcommittee, block);
-            if (found.slot(), found.subcommittee_index(), found.beacon_block_root()) == asked {
+            let requested = (slot, subcommittee, block);
+            if (found.slot(), found.subcommittee_index(), found.beacon_block_root()) == requested {
                 return Ok(found);
             }
             Err(Problem::Malformed(format!(

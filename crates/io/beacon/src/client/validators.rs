@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 use super::call::{Call, Limits, json_body};
-use super::parts::ask_in_parts;
+use super::parts::query_in_parts;
 use super::{Client, read};
 use crate::api::{Validator, ValidatorEntry};
 use crate::error::{EndpointFailure, Error, Problem};
@@ -110,8 +110,13 @@ impl Client {
         let by_post = |ids: &[String]| {
             let part =
                 ValidatorQuery { state: String::new(), ids: ids.to_vec(), statuses: wanted.statuses.clone() };
-            let call =
-                Call::ask_json(&self.inner.config, "validators", &path, json_body(&part), Limits::VALIDATORS);
+            let call = Call::post_json(
+                &self.inner.config,
+                "validators",
+                &path,
+                json_body(&part),
+                Limits::VALIDATORS,
+            );
             self.first_answer(Call { timeout, ..call }, read::json)
         };
         let by_get = |ids: &[String]| {
@@ -122,15 +127,15 @@ impl Client {
             );
             self.first_answer(Call { timeout, ..call }, read::json)
         };
-        let parts: Vec<ValidatorList<E>> = match ask_in_parts(&wanted.ids, IDS_PER_POST, by_post).await {
+        let parts: Vec<ValidatorList<E>> = match query_in_parts(&wanted.ids, IDS_PER_POST, by_post).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| is_unknown_route(&failure.problem)) =>
             {
-                ask_in_parts(&wanted.ids, IDS_PER_GET, by_get).await?
+                query_in_parts(&wanted.ids, IDS_PER_GET, by_get).await?
             }
             // If the query itself is at fault, the first refusal says why.
             Err(error) if may_concern_method(&error) => {
-                ask_in_parts(&wanted.ids, IDS_PER_GET, by_get).await.map_err(|_| error)?
+                query_in_parts(&wanted.ids, IDS_PER_GET, by_get).await.map_err(|_| error)?
             }
             result => result?,
         };
@@ -188,12 +193,12 @@ impl Client {
         validators: &[ValidatorIndex],
     ) -> Result<BTreeMap<ValidatorIndex, bool>, Error> {
         let path = format!("/eth/v1/validator/liveness/{epoch}");
-        let ask = |part| {
+        let send = |part| {
             let call =
-                Call::ask_json(&self.inner.config, "liveness", &path, json_body(&part), Limits::DUTIES);
+                Call::post_json(&self.inner.config, "liveness", &path, json_body(&part), Limits::DUTIES);
             self.first_answer(call, read::data)
         };
-        let answers: Vec<Vec<Liveness>> = ask_in_parts(validators, usize::MAX, ask).await?;
+        let answers: Vec<Vec<Liveness>> = query_in_parts(validators, usize::MAX, send).await?;
         Ok(answers.into_iter().flatten().map(|entry| (entry.index, entry.is_live)).collect())
     }
 }

@@ -45,8 +45,8 @@ impl<T: Clone> Cached<T> {
         Cached { stale_on_failure: true, ..Cached::new(age_max) }
     }
 
-    /// The cached answer, or that of `ask`. A failure is returned to all requests that wait for it, but not to later ones.
-    pub(crate) async fn get_or<F>(&self, ask: impl FnOnce() -> F) -> Result<T, ApiError>
+    /// The cached answer, or that of `send`. A failure is returned to all requests that wait for it, but not to later ones.
+    pub(crate) async fn get_or<F>(&self, send: impl FnOnce() -> F) -> Result<T, ApiError>
     where
         F: Future<Output = Result<T, ApiError>>,
     {
@@ -59,7 +59,7 @@ impl<T: Clone> Cached<T> {
             return answer.clone();
         }
         self.usage.misses.inc();
-        let answer = match (ask().await, &*last) {
+        let answer = match (send().await, &*last) {
             (Err(error), Some(Last { answer: Ok(before), .. })) if self.stale_on_failure => {
                 tracing::warn!("Validator API is serving a cached beacon node response: {error}");
                 Ok(before.clone())
@@ -86,18 +86,21 @@ mod tests {
     #[tokio::test]
     async fn simultaneous_requests_get_the_same_answer_or_failure() {
         let cached: Cached<u32> = Cached::new(Duration::ZERO);
-        let asked = Cell::new(0);
-        let ask = |answer: Result<u32, ApiError>| {
-            let asked = &asked;
+        let requested = Cell::new(0);
+        let send = |answer: Result<u32, ApiError>| {
+            let requested = &requested;
             cached.get_or(move || async move {
-                asked.set(asked.get() + 1);
+                requested.set(requested.get() + 1);
                 tokio::task::yield_now().await;
                 answer
             })
         };
-        let (first, second, third) = tokio::join!(ask(Err(failure())), ask(Ok(2)), ask(Ok(3)));
-        assert_eq!((first, second, third, asked.get()), (Err(failure()), Err(failure()), Err(failure()), 1));
-        assert_eq!(ask(Ok(4)).await, Ok(4), "later requests do not get an old failure");
+        let (first, second, third) = tokio::join!(send(Err(failure())), send(Ok(2)), send(Ok(3)));
+        assert_eq!(
+            (first, second, third, requested.get()),
+            (Err(failure()), Err(failure()), Err(failure()), 1)
+        );
+        assert_eq!(send(Ok(4)).await, Ok(4), "later requests do not get an old failure");
     }
 
     #[tokio::test]

@@ -22,7 +22,7 @@ use crate::api::{Data, LIST_BODY_MAX, MediaType};
 use crate::client::Liveness;
 
 /// Pause between two requests for validators that the chain does not know yet.
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(12);
+const RETRY_AFTER: Duration = Duration::from_secs(12);
 
 /// The indices of those validators of the cluster that the chain knows. They never change.
 #[derive(Default)]
@@ -31,7 +31,7 @@ pub(crate) struct ClusterValidators(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     indices: BTreeSet<ValidatorIndex>,
-    asked: Option<Instant>,
+    requested_at: Option<Instant>,
 }
 
 /// `POST /eth/v1/validator/liveness/{epoch}`
@@ -44,13 +44,13 @@ pub(crate) async fn liveness<B: Backend>(
     media_type(&headers, &[MediaType::Json])?;
     let epoch: Epoch = parse(&epoch, "epoch")?;
     let body = whole(body, LIST_BODY_MAX, app.config.body_timeout).await?;
-    let asked: Vec<ValidatorIndex> = json(&body)?;
+    let requested: Vec<ValidatorIndex> = json(&body)?;
     let members = app.members().await?;
-    let (own, others): (Vec<_>, Vec<_>) = asked.iter().partition(|index| members.contains(index));
+    let (own, others): (Vec<_>, Vec<_>) = requested.iter().partition(|index| members.contains(index));
     let mut is_live = app.liveness_of(epoch, &others).await?;
     is_live.extend(own.into_iter().map(|index| (index, false)));
     let entry = |index| is_live.get(&index).map(|is_live| Liveness { index, is_live: *is_live });
-    Ok(Json(Data { data: asked.into_iter().filter_map(entry).collect() }))
+    Ok(Json(Data { data: requested.into_iter().filter_map(entry).collect() }))
 }
 
 impl<B: Backend> App<B> {
@@ -70,13 +70,13 @@ impl<B: Backend> App<B> {
     /// if it fails.
     async fn members(&self) -> Result<BTreeSet<ValidatorIndex>, ApiError> {
         let mut known = self.members.0.lock().await;
-        let recent = known.asked.is_some_and(|at| at.elapsed() < ASK_AGAIN_AFTER);
+        let recent = known.requested_at.is_some_and(|at| at.elapsed() < RETRY_AFTER);
         if known.indices.len() < self.shares.len() && !recent {
             let keys: Vec<_> = self.shares.groups().map(|group| group.0).collect();
             match self.client.validators_by_pubkey(&keys).await {
                 Ok(found) => {
                     known.indices.extend(found.into_iter().map(|validator| validator.index));
-                    known.asked = Some(Instant::now());
+                    known.requested_at = Some(Instant::now());
                 }
                 Err(error) if known.indices.is_empty() => return Err(error.into()),
                 Err(error) => tracing::warn!(

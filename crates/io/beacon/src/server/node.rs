@@ -55,8 +55,8 @@ pub(crate) async fn version<B: Backend>(State(app): State<Arc<App<B>>>) -> Json<
 pub(crate) async fn syncing<B: Backend>(
     State(app): State<Arc<App<B>>>,
 ) -> Result<Json<Data<Syncing>>, ApiError> {
-    let ask = || async { Ok(app.client.syncing().await?) };
-    Ok(Json(Data { data: app.polled_answers.syncing.get_or(ask).await? }))
+    let send = || async { Ok(app.client.syncing().await?) };
+    Ok(Json(Data { data: app.polled_answers.syncing.get_or(send).await? }))
 }
 
 /// `GET /eth/v1/beacon/genesis`
@@ -69,8 +69,8 @@ pub(crate) async fn genesis<B: Backend>(
 /// `GET /eth/v1/config/spec`: the beacon node's answer unchanged, because some clients compare every key and exit on a
 /// difference. While no beacon node answers, the last answer is repeated.
 pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Response, ApiError> {
-    let ask = || async { Ok(json_body(&app.client.spec_json().await?)) };
-    let body = app.polled_answers.spec.get_or(ask).await?;
+    let send = || async { Ok(json_body(&app.client.spec_json().await?)) };
+    let body = app.polled_answers.spec.get_or(send).await?;
     Ok(([(CONTENT_TYPE, MediaType::Json.as_str())], body).into_response())
 }
 
@@ -80,7 +80,7 @@ pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<R
 ///
 /// A verified head is replaced by the one that the cluster signs.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
-    let ask = || async {
+    let send = || async {
         let mut answer = app.client.head_root_json().await?;
         if answer["execution_optimistic"] != true
             && let Some(root) = answer.pointer_mut("/data/root")
@@ -90,5 +90,5 @@ pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Res
         }
         Ok(answer)
     };
-    Ok(Json(app.polled_answers.head_root.get_or(ask).await?))
+    Ok(Json(app.polled_answers.head_root.get_or(send).await?))
 }

@@ -59,14 +59,14 @@ impl Shares {
     /// Returns an error if the ids contain share keys of other nodes and none of this one: the validator client has the
     /// wrong keystores. If some are right, it only logs a warning.
     pub(crate) fn refuse_other_nodes_shares(&self, ids: &[String]) -> Result<(), ApiError> {
-        let asked: Vec<ShareKey> = ids.iter().filter_map(|id| id.parse().ok()).map(ShareKey).collect();
-        let Some((key, owner)) = asked.iter().find_map(|key| Some((key, self.others.get(key)?))) else {
+        let requested: Vec<ShareKey> = ids.iter().filter_map(|id| id.parse().ok()).map(ShareKey).collect();
+        let Some((key, owner)) = requested.iter().find_map(|key| Some((key, self.others.get(key)?))) else {
             return Ok(());
         };
         let message = format!(
             "{key} is key share {owner}, which belongs to another node: the validator client has the wrong node's keystores"
         );
-        if asked.iter().any(|key| self.groups.contains_key(key)) {
+        if requested.iter().any(|key| self.groups.contains_key(key)) {
             tracing::warn!("{message}");
             return Ok(());
         }

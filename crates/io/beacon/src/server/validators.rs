@@ -55,8 +55,8 @@ pub(crate) async fn one<B: Backend>(
     let ids = std::slice::from_ref(&id);
     app.shares.refuse_other_nodes_shares(ids)?;
     let requested = app.shares.requested_groups(ids);
-    let asked = app.shares.to_group_id(plain_id(&id, "validator id")?);
-    let mut answer = app.client.validator_json(plain_id(&state, "state id")?, &asked).await?;
+    let wanted = app.shares.to_group_id(plain_id(&id, "validator id")?);
+    let mut answer = app.client.validator_json(plain_id(&state, "state id")?, &wanted).await?;
     app.shares.use_share_keys(&mut answer, &["data", "validator", "pubkey"], &requested);
     Ok(Json(answer))
 }

@@ -20,7 +20,7 @@ async fn answering(version: &str, data: &Attestation) -> Node {
     Node::start(Router::new().route(GET, get(|| async { axum::Json(answer) }))).await
 }
 
-async fn ask(client: &Client) -> Result<Attestation, Error> {
+async fn send_request(client: &Client) -> Result<Attestation, Error> {
     client.aggregate(Preset::Minimal, Slot(5), vote().root(), CommitteeIndex(3), |_| 0).await
 }
 
@@ -33,10 +33,10 @@ async fn the_requested_aggregate_is_accepted() {
     let expected = aggregate(Slot(5), CommitteeIndex(3));
     for version in ["electra", "fulu"] {
         let node = answering(version, &expected).await;
-        assert_eq!(ask(&client([node.url()])).await.expect("an answer"), expected);
+        assert_eq!(send_request(&client([node.url()])).await.expect("an answer"), expected);
         let root: Root = vote().root();
         assert_eq!(
-            node.asked(),
+            node.request_lines(),
             [format!("GET {GET}?attestation_data_root={root}&slot=5&committee_index=3")]
         );
     }
@@ -59,8 +59,12 @@ async fn another_aggregate_is_refused_and_the_next_node_is_asked() {
         (of(&[false, false], vote()), "without attestations"),
     ] {
         let (wrong, right) = (answering("fulu", &other).await, answering("fulu", &expected).await);
-        assert_eq!(ask(&client([wrong.url(), right.url()])).await.expect("the second one's"), expected);
-        let text = ask(&client([wrong.url()])).await.expect_err("there is no other endpoint").to_string();
+        assert_eq!(
+            send_request(&client([wrong.url(), right.url()])).await.expect("the second one's"),
+            expected
+        );
+        let text =
+            send_request(&client([wrong.url()])).await.expect_err("there is no other endpoint").to_string();
         assert!(text.contains(word), "{text}");
     }
 }
@@ -69,7 +73,7 @@ async fn another_aggregate_is_refused_and_the_next_node_is_asked() {
 async fn an_aggregate_of_an_unsupported_fork_is_refused() {
     for (version, word) in [("heze", "unknown fork"), ("deneb", "deneb")] {
         let node = answering(version, &aggregate(Slot(5), CommitteeIndex(3))).await;
-        let text = ask(&client([node.url()])).await.expect_err("not guessed").to_string();
+        let text = send_request(&client([node.url()])).await.expect_err("not guessed").to_string();
         assert!(text.contains(word), "{text}");
     }
 }
@@ -78,7 +82,7 @@ async fn an_aggregate_of_an_unsupported_fork_is_refused() {
 async fn an_answer_larger_than_any_aggregate_is_not_read() {
     let long = || async { " ".repeat((64 << 10) + 1) };
     let node = Node::start(Router::new().route(GET, get(long))).await;
-    let text = ask(&client([node.url()])).await.expect_err("too large").to_string();
+    let text = send_request(&client([node.url()])).await.expect_err("too large").to_string();
     assert!(text.contains("larger than 65536 bytes"), "{text}");
 }
 
@@ -91,9 +95,9 @@ async fn a_node_without_such_votes_stays_healthy() {
     );
     let client = client([first.url(), second.url()]);
     for _ in 0..3 {
-        ask(&client).await.expect("the second one's");
+        send_request(&client).await.expect("the second one's");
     }
-    assert_eq!(first.asked().len(), 3, "it stays healthy");
+    assert_eq!(first.request_lines().len(), 3, "it stays healthy");
 }
 
 #[tokio::test]
@@ -102,10 +106,10 @@ async fn signed_aggregates_are_submitted_with_their_fork() {
     let client = client([node.url()]);
     client.submit_aggregates(Fork::Fulu, &signed_aggregates(&[1, 2])).await.expect("taken");
     client.submit_aggregates(Fork::Fulu, &[]).await.expect("nothing to do");
-    let asked = node.requests();
-    assert_eq!(asked.len(), 1);
-    assert_eq!(asked[0].headers["eth-consensus-version"], "fulu");
-    let body: Value = serde_json::from_slice(&asked[0].body).expect("JSON");
+    let requests = node.requests();
+    assert_eq!(requests.len(), 1);
+    assert_eq!(requests[0].headers["eth-consensus-version"], "fulu");
+    let body: Value = serde_json::from_slice(&requests[0].body).expect("JSON");
     assert_eq!(body, json!(signed_aggregates(&[1, 2])));
 }
 

@@ -101,8 +101,8 @@ async fn validators_are_found_by_post_and_unknown_ones_left_out() {
         (ValidatorIndex(17), key, 32_000_000_000)
     );
     assert_eq!(found[0].status, ValidatorStatus::ActiveOngoing);
-    let asked: Value = serde_json::from_slice(&node.requests()[0].body).expect("JSON");
-    assert_eq!(asked, json!({ "ids": [key, PublicKeyBytes([6; 48])] }));
+    let requested: Value = serde_json::from_slice(&node.requests()[0].body).expect("JSON");
+    assert_eq!(requested, json!({ "ids": [key, PublicKeyBytes([6; 48])] }));
 }
 
 #[tokio::test]
@@ -131,13 +131,13 @@ async fn a_node_without_the_post_endpoint_is_asked_by_short_gets() {
     let node = Node::start(Router::new().route(path, get(|| async { Json(answer) }))).await;
     let found = client([node.url()]).validators_by_pubkey(&keys).await.expect("an answer");
     assert_eq!(found.len(), 2, "both GETs list both validators, and each counts once");
-    let asked = node.asked();
+    let requests = node.request_lines();
     assert!(
-        asked[0].starts_with("POST") && asked[1..].iter().all(|line| line.starts_with("GET")),
-        "{asked:?}"
+        requests[0].starts_with("POST") && requests[1..].iter().all(|line| line.starts_with("GET")),
+        "{requests:?}"
     );
-    assert!(asked.iter().all(|line| line.len() < 8192));
-    assert_eq!(asked[1..].iter().map(|line| line.matches("id=").count()).sum::<usize>(), 100);
+    assert!(requests.iter().all(|line| line.len() < 8192));
+    assert_eq!(requests[1..].iter().map(|line| line.matches("id=").count()).sum::<usize>(), 100);
 }
 
 #[tokio::test]
@@ -167,14 +167,17 @@ async fn proposer_duties_fall_back_from_version_2_to_version_1() {
         get(move || async move { Json(answer) })
     };
     let [v1, v2] = ["v1", "v2"].map(|version| format!("/eth/{version}/validator/duties/proposer/2"));
-    for (routes, root, asked) in [
+    for (routes, root, requested) in [
         (Router::new().route(&v1, reported(1)).route(&v2, reported(2)), 2, vec![&v2]),
         (Router::new().route(&v1, reported(1)), 1, vec![&v2, &v1]),
     ] {
         let node = Node::start(routes).await;
         let duties = client([node.url()]).proposer_duties(Epoch(2)).await.expect("an answer");
         assert_eq!(duties.dependent_root, Root([root; 32]));
-        assert_eq!(node.asked(), asked.iter().map(|path| format!("GET {path}")).collect::<Vec<_>>());
+        assert_eq!(
+            node.request_lines(),
+            requested.iter().map(|path| format!("GET {path}")).collect::<Vec<_>>()
+        );
     }
 }
 

@@ -36,17 +36,17 @@ async fn a_block_is_sent_as_ssz_or_as_json_if_ssz_is_refused() {
         let node = Node::start(Router::new().route(path, post(only_json))).await;
         let signed = proposal.sign(SignatureBytes([3; 96]));
         client([node.url()]).submit_block(&signed, soon()).await.expect("taken in JSON");
-        let asked = node.requests();
+        let requests = node.requests();
         assert_eq!(
-            asked
+            requests
                 .iter()
-                .map(|asked| asked.headers["content-type"].to_str().expect("text"))
+                .map(|request| request.headers["content-type"].to_str().expect("text"))
                 .collect::<Vec<_>>(),
             ["application/octet-stream", "application/json"]
         );
-        assert!(asked.iter().all(|asked| asked.headers["eth-consensus-version"] == "fulu"));
-        assert_eq!(asked[0].body, signed.to_ssz());
-        assert_eq!(asked[1].body, signed.to_json());
+        assert!(requests.iter().all(|request| request.headers["eth-consensus-version"] == "fulu"));
+        assert_eq!(requests[0].body, signed.to_ssz());
+        assert_eq!(requests[1].body, signed.to_json());
     }
 }
 
@@ -127,9 +127,9 @@ async fn a_produced_block_is_decoded_from_both_encodings() {
             assert_eq!(produced.proposal.block_root(), proposal.block_root());
             assert_eq!(produced.proposal.to_ssz(), proposal.to_ssz());
             assert_eq!(produced.payload_value_wei, Some(12345));
-            let asked = node.asked().remove(0);
+            let requested = node.request_lines().remove(0);
             assert_eq!(
-                asked,
+                requested,
                 format!("GET /eth/v3/validator/blocks/9?randao_reveal={reveal}&builder_boost_factor=0")
             );
             client
@@ -156,15 +156,15 @@ async fn builders_are_boosted_and_graffiti_set_as_the_caller_says() {
     let (reveal, graffiti) = (SignatureBytes([1; 96]), Graffiti([7; 32]));
     let client = client([node.url()]);
     for boost in [0, 100, u64::MAX] {
-        let asked = client.produce_block(Preset::Minimal, Slot(9), reveal, Some(graffiti), boost);
-        asked.await.expect_err("no such route");
+        let requested = client.produce_block(Preset::Minimal, Slot(9), reveal, Some(graffiti), boost);
+        requested.await.expect_err("no such route");
     }
     let line = |boost: u64| {
         format!(
             "GET /eth/v3/validator/blocks/9?randao_reveal={reveal}&graffiti={graffiti}&builder_boost_factor={boost}"
         )
     };
-    assert_eq!(node.asked(), [0, 100, u64::MAX].map(line));
+    assert_eq!(node.request_lines(), [0, 100, u64::MAX].map(line));
 }
 
 #[tokio::test]

@@ -50,7 +50,7 @@ async fn events_arrive_in_chunks_of_any_size() {
     assert!(matches!(next(&mut events).await, EventItem::Connected { .. }));
     assert_eq!(next(&mut events).await, event("head", "{}"));
     assert_eq!(next(&mut events).await, event("block", "1"));
-    assert_eq!(node.asked(), ["GET /eth/v1/events?topics=head&topics=block"]);
+    assert_eq!(node.request_lines(), ["GET /eth/v1/events?topics=head&topics=block"]);
 }
 
 #[tokio::test]
@@ -174,9 +174,9 @@ async fn the_stream_leaves_a_node_whose_constants_have_changed() {
 /// A beacon node that refuses a request with any topic but these.
 fn knowing(topics: &'static [&'static str]) -> Router {
     let handler = move |uri: axum::http::Uri| async move {
-        let asked =
+        let requested =
             uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.strip_prefix("topics="));
-        if let Some(topic) = asked.into_iter().find(|topic| !topics.contains(topic)) {
+        if let Some(topic) = requested.into_iter().find(|topic| !topics.contains(topic)) {
             return (
                 StatusCode::BAD_REQUEST,
                 format!(r#"{{"code":400,"message":"Invalid topic: {topic}"}}"#),
@@ -195,7 +195,7 @@ async fn a_refused_topic_does_not_affect_the_others() {
     let mut events = client([node.url()]).events(&["head_v2", "head", "block"]);
     assert!(matches!(next(&mut events).await, EventItem::Connected { .. }));
     assert_eq!(next(&mut events).await, event("head", "1"));
-    assert_eq!(node.asked().last().expect("asked"), "GET /eth/v1/events?topics=head&topics=block");
+    assert_eq!(node.request_lines().last().expect("asked"), "GET /eth/v1/events?topics=head&topics=block");
 }
 
 #[tokio::test]
@@ -214,5 +214,5 @@ async fn a_refused_topic_is_requested_again_after_a_reconnect() {
         assert!(matches!(next(&mut events).await, EventItem::Gap(_)));
     }
     let whole = "GET /eth/v1/events?topics=head_v2&topics=head";
-    assert_eq!(node.asked().iter().filter(|line| *line == whole).count(), 2);
+    assert_eq!(node.request_lines().iter().filter(|line| *line == whole).count(), 2);
 }

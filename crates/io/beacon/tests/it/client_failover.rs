@@ -26,7 +26,7 @@ async fn failing(status: StatusCode) -> Node {
 
 /// The number of requests of the test, without health checks.
 fn queries(node: &Node) -> usize {
-    node.asked().iter().filter(|line| line.ends_with(VERSION)).count()
+    node.request_lines().iter().filter(|line| line.ends_with(VERSION)).count()
 }
 
 async fn silent() -> Node {
@@ -40,7 +40,7 @@ async fn a_healthy_first_endpoint_is_the_only_one_asked() {
     for _ in 0..3 {
         assert_eq!(client.version().await.expect("an answer"), "first");
     }
-    assert_eq!(second.asked(), [""; 0]);
+    assert_eq!(second.request_lines(), [""; 0]);
 }
 
 #[tokio::test]
@@ -145,7 +145,7 @@ async fn attestation_data_of_another_slot_is_refused() {
         .await
         .expect("the second one is right");
     assert_eq!(data.beacon_block_root, Root([9; 32]));
-    assert_eq!(fresh.asked(), ["GET /eth/v1/validator/attestation_data?slot=9&committee_index=3"]);
+    assert_eq!(fresh.request_lines(), ["GET /eth/v1/validator/attestation_data?slot=9&committee_index=3"]);
 }
 
 #[tokio::test]
@@ -160,7 +160,7 @@ async fn an_endpoint_of_another_network_is_refused_and_named() {
     let both = config([foreign.url(), home.url()]);
     let client = client_with(ClientConfig { genesis_fork_version: ours, ..both });
     assert_eq!(client.version().await.expect("the other one"), "home");
-    assert_eq!(foreign.asked(), [""; 0], "it is asked for its genesis only");
+    assert_eq!(foreign.request_lines(), [""; 0], "it is asked for its genesis only");
 
     let only = config([foreign.url()]);
     let client = client_with(ClientConfig { genesis_fork_version: ours, ..only });
@@ -184,7 +184,7 @@ async fn without_a_configured_network_the_first_answer_sets_it() {
         .submit_attestations(eth::Fork::Fulu, &[Default::default()])
         .await
         .expect_err("unused_address takes them");
-    assert_eq!(foreign.asked(), [""; 0], "nothing is submitted to another network");
+    assert_eq!(foreign.request_lines(), [""; 0], "nothing is submitted to another network");
 }
 
 #[tokio::test]
@@ -338,9 +338,9 @@ async fn credentials_are_sent_in_a_header_and_never_logged() {
     let headers = vec![("X-Api-Key".to_owned(), "abc".to_owned())];
     let client = client_with(ClientConfig { headers, ..config([url.clone()]) });
     client.version().await.expect("an answer");
-    let asked = node.requests();
-    assert_eq!(asked[0].headers["authorization"], "Basic dXNlcjpodW50ZXIgMg==");
-    assert_eq!(asked[0].headers["x-api-key"], "abc");
+    let requests = node.requests();
+    assert_eq!(requests[0].headers["authorization"], "Basic dXNlcjpodW50ZXIgMg==");
+    assert_eq!(requests[0].headers["x-api-key"], "abc");
     let error = client.head_root().await.expect_err("no such route").to_string();
     assert!(!error.contains("user:") && !error.contains("hunter"), "{error}");
     assert!(!format!("{client:?}").contains("hunter"));

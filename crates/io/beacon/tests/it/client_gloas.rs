@@ -64,7 +64,7 @@ async fn blocks_are_read_in_both_encodings_with_and_without_their_payload() {
             let produced = client.produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(0)).await;
             assert_eq!(produced.expect("a block").proposal, proposal);
             let query = format!("randao_reveal={REVEAL}&include_payload=true");
-            assert_eq!(node.asked(), [format!("POST {BLOCKS}?{query}")]);
+            assert_eq!(node.request_lines(), [format!("POST {BLOCKS}?{query}")]);
             let request = &node.requests()[0];
             let config = r#"{"min_bid":"0","builder_boost_factor":"0","builders":[]}"#;
             assert_eq!(request.body, config, "no builder is asked");
@@ -86,9 +86,9 @@ async fn an_older_beacon_node_is_asked_with_get() {
     let client = client([node.url()]);
     let produced = client.produce_block_v4(Preset::Minimal, Slot(9), REVEAL, None, &wanting(100)).await;
     assert_eq!(produced.expect("a block").proposal, proposal);
-    let asked = node.asked();
-    assert!(asked[0].starts_with("POST ") && asked[1].starts_with("GET "), "{asked:?}");
-    assert!(asked[1].ends_with("&include_payload=true&builder_boost_factor=100"), "{asked:?}");
+    let requests = node.request_lines();
+    assert!(requests[0].starts_with("POST ") && requests[1].starts_with("GET "), "{requests:?}");
+    assert!(requests[1].ends_with("&include_payload=true&builder_boost_factor=100"), "{requests:?}");
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn a_signed_block_is_published_without_its_payload_and_names_its_builder()
     let other = proposal_with_payload(Slot(9)).sign(SignatureBytes([3; 96]));
     client.submit_block(&other, soon()).await.expect("it is taken");
 
-    let [_, of_builder, own] = &node.requests()[..] else { panic!("{:?}", node.asked()) };
+    let [_, of_builder, own] = &node.requests()[..] else { panic!("{:?}", node.request_lines()) };
     assert_eq!(of_builder.headers["eth-builder-url"], BUILDER);
     assert!(!own.headers.contains_key("eth-builder-url"), "it is not the builder's block");
     for (request, block) in [(of_builder, &signed), (own, &other)] {
@@ -182,7 +182,7 @@ async fn a_payload_waits_for_its_block() {
     let block = proposal_with_payload(Slot(9)).sign(SignatureBytes([3; 96]));
     client.submit_block(&block, soon()).await.expect("it takes blocks");
     waiting.await.expect("no panic").expect("it is taken");
-    let posted: Vec<_> = node.asked().into_iter().filter(|line| line.starts_with("POST")).collect();
+    let posted: Vec<_> = node.request_lines().into_iter().filter(|line| line.starts_with("POST")).collect();
     assert_eq!(posted, [format!("POST {PUBLISHED}"), format!("POST {PAYLOADS}")]);
 }
 
@@ -197,7 +197,7 @@ async fn a_payload_is_published_with_its_blobs_or_is_already_there() {
     };
     let node = Node::start(taking_blocks().route(PAYLOADS, post(only_json))).await;
     after_the_block(&node).await.submit_payload(&signed, soon()).await.expect("taken in JSON");
-    let [_, ssz, json] = &node.requests()[..] else { panic!("{:?}", node.asked()) };
+    let [_, ssz, json] = &node.requests()[..] else { panic!("{:?}", node.request_lines()) };
     assert_eq!((&ssz.body[..], &json.body[..]), (&signed.to_ssz()[..], &signed.to_json()[..]));
     for request in [ssz, json] {
         assert_eq!(request.headers["eth-blob-data-included"], "true");
@@ -229,7 +229,7 @@ async fn a_payload_without_its_blobs_is_left_to_the_node_that_has_them() {
     let published = Node::start(taking_blocks().route(&format!("{PAYLOADS}/{root}"), is_there)).await;
     let client = after_the_block(&published).await;
     client.submit_payload(&signed, soon()).await.expect("another node published it");
-    assert_eq!(published.asked()[1..], [format!("GET {PAYLOADS}/{root}")]);
+    assert_eq!(published.request_lines()[1..], [format!("GET {PAYLOADS}/{root}")]);
 
     let built_here = Node::start(taking_blocks().route(PAYLOADS, post(|| async {}))).await;
     after_the_block(&built_here)
@@ -278,8 +278,8 @@ async fn the_committees_data_is_asked_in_both_ways_and_may_be_none() {
         assert_eq!(client.payload_attestation_data(Slot(9)).await.expect("an answer"), Some(data));
         client.payload_attestation_data(Slot(10)).await.expect_err("data of another slot");
     }
-    assert_eq!(in_query.asked()[0], format!("GET {DATA}?slot=9"));
-    assert_eq!(in_path.asked()[1], format!("GET {DATA}/9"));
+    assert_eq!(in_query.request_lines()[0], format!("GET {DATA}?slot=9"));
+    assert_eq!(in_path.request_lines()[1], format!("GET {DATA}/9"));
 
     let unseen = Router::new().route(DATA, get(|| async { StatusCode::NO_CONTENT }));
     let unseen = Node::start(unseen).await;
@@ -299,7 +299,7 @@ async fn a_node_that_cannot_tell_of_a_payload_yet_stays_healthy() {
     let other = Node::start(Router::new().route(VERSION, named("other"))).await;
     let alone = client([waiting.url()]);
     assert_eq!(alone.payload_attestation_data(Slot(9)).await.expect("an answer"), None);
-    assert_eq!(waiting.asked().len(), 1, "there is no other way to ask");
+    assert_eq!(waiting.request_lines().len(), 1, "there is no other way to ask");
     let both = client([waiting.url(), other.url()]);
     assert_eq!(both.payload_attestation_data(Slot(9)).await.expect("an answer"), None);
     assert_eq!(both.version().await.expect("an answer"), "waiting", "it is still asked first");
@@ -317,7 +317,7 @@ async fn votes_and_preferences_are_submitted_with_their_fork() {
     let preferences = [SignedProposerPreferences::default()];
     let taken = client.submit_proposer_preferences(Fork::Gloas, &preferences).await;
     assert!(taken.iter().all(|(_, result)| result.is_ok()), "{taken:?}");
-    let [voted, wished] = &node.requests()[..] else { panic!("{:?}", node.asked()) };
+    let [voted, wished] = &node.requests()[..] else { panic!("{:?}", node.request_lines()) };
     assert_eq!(serde_json::from_slice::<Vec<PayloadAttestationMessage>>(&voted.body).expect("JSON"), [vote]);
     let read: Vec<SignedProposerPreferences> = serde_json::from_slice(&wished.body).expect("JSON");
     assert_eq!(read, preferences);
@@ -388,5 +388,5 @@ async fn a_refused_payload_that_is_being_imported_is_sent_once() {
 
     let signed = payload.sign(SignatureBytes([4; 96]));
     after_the_block(&node).await.submit_payload(&signed, soon()).await.expect("it has it");
-    assert_eq!(node.asked().iter().filter(|line| **line == format!("POST {PAYLOADS}")).count(), 1);
+    assert_eq!(node.request_lines().iter().filter(|line| **line == format!("POST {PAYLOADS}")).count(), 1);
 }

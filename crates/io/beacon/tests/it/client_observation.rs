@@ -50,7 +50,7 @@ async fn blocks_are_read_blinded_also_after_an_empty_slot() {
 
     assert_eq!(read_three_slots(&node).await, [true, false, true]);
     let expected = [(BLINDED, 5), (BLINDED, 6), (FULL, 6), (BLINDED, 7)];
-    assert_eq!(node.asked(), expected.map(|(path, slot)| format!("GET {path}/{slot}")));
+    assert_eq!(node.request_lines(), expected.map(|(path, slot)| format!("GET {path}/{slot}")));
 }
 
 #[tokio::test]
@@ -61,8 +61,8 @@ async fn a_beacon_node_that_refuses_blinded_blocks_is_asked_for_full_ones() {
         let node = Node::start(rejection.merge(blocks(FULL, "execution_payload"))).await;
 
         assert_eq!(read_three_slots(&node).await, [true, false, true], "{code}");
-        assert_eq!(node.asked().last(), Some(&format!("GET {FULL}/7")));
-        assert!(!node.asked().contains(&format!("GET {BLINDED}/7")), "{code}");
+        assert_eq!(node.request_lines().last(), Some(&format!("GET {FULL}/7")));
+        assert!(!node.request_lines().contains(&format!("GET {BLINDED}/7")), "{code}");
     }
 }
 
@@ -84,7 +84,7 @@ async fn earnings_reuse_the_bits_of_a_block_but_not_for_another_block_of_its_slo
     let other_block = source.sync_bits(Root([2; 32])).await.expect("a response");
 
     assert_eq!((&same_block[..2], &other_block[..2]), (&[true, false][..], &[false, true][..]));
-    assert_eq!(node.asked().iter().filter(|line| line.contains(BLINDED)).count(), 2);
+    assert_eq!(node.request_lines().iter().filter(|line| line.contains(BLINDED)).count(), 2);
 }
 
 #[tokio::test]
@@ -97,5 +97,5 @@ async fn the_sync_committee_is_read_once_per_epoch() {
     for epoch in [3, 3, 4, 4] {
         assert_eq!(client.sync_committee(Epoch(epoch)).await.expect("a response").len(), 2);
     }
-    assert_eq!(node.asked().len(), 2);
+    assert_eq!(node.request_lines().len(), 2);
 }

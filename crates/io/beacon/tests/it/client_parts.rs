@@ -33,8 +33,8 @@ fn accept(_: Value) -> (StatusCode, Value) {
 
 /// The items of all requests that passed the proxy.
 fn passed(node: &Node, limit: usize) -> Vec<Value> {
-    let bodies = node.requests().into_iter().filter(|asked| asked.body.len() <= limit);
-    let bodies = bodies.map(|asked| serde_json::from_slice::<Value>(&asked.body).expect("JSON"));
+    let bodies = node.requests().into_iter().filter(|request| request.body.len() <= limit);
+    let bodies = bodies.map(|request| serde_json::from_slice::<Value>(&request.body).expect("JSON"));
     bodies.flat_map(|body| body.get("ids").unwrap_or(&body).as_array().expect("a list").clone()).collect()
 }
 
@@ -130,5 +130,5 @@ async fn validators_are_asked_for_by_get_if_a_proxy_forbids_post() {
     let route = post(|| async { StatusCode::FORBIDDEN }).get(|| async { r#"{"data":[]}"# });
     let node = Node::start(Router::new().route("/eth/v1/beacon/states/head/validators", route)).await;
     client([node.url()]).validators_by_pubkey(&[PublicKeyBytes([1; 48])]).await.expect("an answer");
-    assert!(node.asked()[1].starts_with("GET"), "{:?}", node.asked());
+    assert!(node.request_lines()[1].starts_with("GET"), "{:?}", node.request_lines());
 }

@@ -57,7 +57,8 @@ async fn a_repeated_submission_reaches_the_node_that_failed() {
     for reported in 1..=2 {
         let acknowledged = client.prepare_beacon_proposer(&[preparation()]).await;
         assert_eq!(acknowledged.iter().map(|(_, result)| result.is_ok()).collect::<Vec<_>>(), [false, true]);
-        let prepared = |node: &Node| node.asked().iter().filter(|line| line.ends_with(PREPARE)).count();
+        let prepared =
+            |node: &Node| node.request_lines().iter().filter(|line| line.ends_with(PREPARE)).count();
         assert_eq!((prepared(&late), prepared(&good)), (reported, reported));
     }
 }

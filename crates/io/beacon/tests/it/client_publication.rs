@@ -29,9 +29,9 @@ fn soon() -> Instant {
 
 /// The answers of a beacon node in their order, the last one for all that follow.
 fn answering(answers: Vec<(StatusCode, &'static str)>) -> Router {
-    let asked = Arc::new(AtomicUsize::new(0));
+    let requested = Arc::new(AtomicUsize::new(0));
     let answer = move || {
-        let turn = asked.fetch_add(1, Ordering::SeqCst).min(answers.len() - 1);
+        let turn = requested.fetch_add(1, Ordering::SeqCst).min(answers.len() - 1);
         let answer = answers[turn];
         async move { answer }
     };
@@ -49,20 +49,20 @@ impl Drop for Unfinished {
 
 #[tokio::test]
 async fn requests_to_a_slow_beacon_node_are_not_cancelled() {
-    let (cancelled, asked_twice) = (Arc::new(AtomicBool::new(false)), Arc::new(Notify::new()));
+    let (cancelled, requested_twice) = (Arc::new(AtomicBool::new(false)), Arc::new(Notify::new()));
     let turn = Arc::new(AtomicUsize::new(0));
     let handler = {
-        let (cancelled, asked_twice) = (cancelled.clone(), asked_twice.clone());
+        let (cancelled, requested_twice) = (cancelled.clone(), requested_twice.clone());
         move || {
-            let (cancelled, asked_twice) = (cancelled.clone(), asked_twice.clone());
+            let (cancelled, requested_twice) = (cancelled.clone(), requested_twice.clone());
             let is_first = turn.fetch_add(1, Ordering::SeqCst) == 0;
             async move {
                 let unfinished = Unfinished(cancelled);
                 if is_first {
                     // Longer than the timeout of other submissions.
-                    asked_twice.notified().await;
+                    requested_twice.notified().await;
                 } else {
-                    asked_twice.notify_one();
+                    requested_twice.notify_one();
                     std::future::pending::<()>().await;
                 }
                 std::mem::forget(unfinished);
@@ -73,7 +73,7 @@ async fn requests_to_a_slow_beacon_node_are_not_cancelled() {
     let submit_timeout = Duration::from_millis(50);
     let client = client_with(ClientConfig { submit_timeout, ..config([node.url()]) });
     client.submit_block(&block(), soon()).await.expect("it took its time");
-    assert_eq!(node.asked().len(), 2, "in case the first connection was dead");
+    assert_eq!(node.request_lines().len(), 2, "in case the first connection was dead");
     assert!(!cancelled.load(Ordering::SeqCst), "no request was cancelled");
 }
 
@@ -84,16 +84,16 @@ async fn a_slow_beacon_node_does_not_stop_retries_at_another() {
     let second = Node::start(answering(vec![starting, starting, (StatusCode::OK, "")])).await;
     let client = client([silent.url(), second.url()]);
     client.submit_block(&block(), soon()).await.expect("the second one has it");
-    assert_eq!(second.asked().iter().filter(|line| line.contains("/blocks")).count(), 3);
+    assert_eq!(second.request_lines().iter().filter(|line| line.contains("/blocks")).count(), 3);
 }
 
 #[tokio::test]
 async fn a_block_that_a_beacon_node_may_be_importing_counts_as_published_only_once_it_has_that_root() {
     let check = async |message| {
         let rejection = (StatusCode::INTERNAL_SERVER_ERROR, message);
-        let (root, asked) = (block().block_root(), Arc::new(AtomicUsize::new(0)));
+        let (root, requested) = (block().block_root(), Arc::new(AtomicUsize::new(0)));
         let header = move || async move {
-            match asked.fetch_add(1, Ordering::SeqCst) {
+            match requested.fetch_add(1, Ordering::SeqCst) {
                 0 => Err(StatusCode::NOT_FOUND),
                 _ => Ok(axum::Json(json!({ "data": { "root": root } }))),
             }
@@ -104,7 +104,11 @@ async fn a_block_that_a_beacon_node_may_be_importing_counts_as_published_only_on
 
         let node = Node::start(answering(vec![rejection, (StatusCode::OK, "")])).await;
         client([node.url()]).submit_block(&block(), soon()).await.expect("the second attempt succeeds");
-        assert_eq!(node.asked().iter().filter(|line| line.starts_with("POST")).count(), 2, "{message}");
+        assert_eq!(
+            node.request_lines().iter().filter(|line| line.starts_with("POST")).count(),
+            2,
+            "{message}"
+        );
     };
     tokio::join!(
         check(r#"{"code":500,"message":"BLOCK_ERROR_REPEAT_PROPOSAL"}"#),
@@ -120,7 +124,7 @@ async fn status_202_is_checked_for_already_known_and_not_imported() {
     let duplicate = (StatusCode::ACCEPTED, r#"{"code":202,"message":"duplicate block"}"#);
     let node = Node::start(answering(vec![duplicate])).await;
     client([node.url()]).submit_block(&block(), Instant::now()).await.expect("it had it");
-    assert_eq!(node.asked(), ["POST /eth/v2/beacon/blocks"]);
+    assert_eq!(node.request_lines(), ["POST /eth/v2/beacon/blocks"]);
 
     let (root, unclear) = (block().block_root(), (StatusCode::ACCEPTED, ""));
     let headers = format!("/eth/v1/beacon/headers/{root}");
@@ -172,7 +176,10 @@ async fn the_strictest_requested_validation_is_sent_to_the_beacon_node() {
     client.request_validation(Slot(10), None);
     submit().await;
     let plain = "POST /eth/v2/beacon/blocks";
-    assert_eq!(node.asked(), [plain, "POST /eth/v2/beacon/blocks?broadcast_validation=consensus", plain]);
+    assert_eq!(
+        node.request_lines(),
+        [plain, "POST /eth/v2/beacon/blocks?broadcast_validation=consensus", plain]
+    );
     let levels = ["gossip", "consensus", "consensus_and_equivocation", "consensus_and_more"];
     let levels = levels.map(|name| BroadcastValidation::of_name(name).name());
     assert_eq!(levels, ["gossip", "consensus", "consensus_and_equivocation", "consensus_and_equivocation"]);
@@ -192,7 +199,7 @@ async fn a_block_that_the_reserve_has_is_sent_again_to_a_preferred_endpoint_unle
             .expect("the duty's end is not awaited")
             .expect("one has it");
     }
-    assert_eq!(busy.asked().iter().filter(|line| line.ends_with(PATH)).count(), 2);
+    assert_eq!(busy.request_lines().iter().filter(|line| line.ends_with(PATH)).count(), 2);
 }
 
 #[tokio::test]
@@ -220,10 +227,10 @@ async fn a_server_error_keeps_the_validation_if_it_is_the_usual_one_or_the_block
         client.request_validation(Slot(9), Some(level));
         client.submit_block(&block(), soon()).await.expect("the block is published");
 
-        let mut asked = node.asked();
-        asked.retain(|line| line.starts_with("POST"));
+        let mut requests = node.request_lines();
+        requests.retain(|line| line.starts_with("POST"));
         assert_eq!(
-            asked,
+            requests,
             vec![format!("POST /eth/v2/beacon/blocks?broadcast_validation={}", level.name()); posts]
         );
     }
@@ -240,7 +247,7 @@ async fn a_strict_validation_is_dropped_if_the_beacon_node_cannot_do_it_but_not_
         client.request_validation(Slot(9), Some(BroadcastValidation::Consensus));
         client.submit_block(&block(), soon()).await.expect("the second request succeeds");
 
-        let mut posts = node.asked();
+        let mut posts = node.request_lines();
         posts.retain(|line| line.starts_with("POST"));
         assert_eq!(posts, [strict, second]);
     }

@@ -50,13 +50,13 @@ async fn the_ranking_sets_the_order_and_only_a_demotion_counts_as_using_a_fallba
 
 #[tokio::test]
 async fn a_spare_is_asked_after_a_failure_and_not_after_a_404() {
-    for (status, is_asked) in [(404, false), (400, false), (401, true), (429, true), (500, true)] {
+    for (status, is_requested) in [(404, false), (400, false), (401, true), (429, true), (500, true)] {
         let first = serving(VERSION, get(StatusCode::from_u16(status).expect("a status"))).await;
         let spare = named("spare").await;
         let client = client_with(ClientConfig { spares: 1, ..config([first.url(), spare.url()]) });
         assert_eq!(
-            (client.version().await.is_ok(), spare.asked().len()),
-            (is_asked, usize::from(is_asked)),
+            (client.version().await.is_ok(), spare.request_lines().len()),
+            (is_requested, usize::from(is_requested)),
             "{status}"
         );
     }
@@ -94,7 +94,7 @@ async fn a_heavy_request_is_at_two_endpoints_at_most_and_a_light_one_at_all() {
     tokio::select! {
         biased;
         heavy = client.proposer_duties(Epoch(1)) => panic!("two endpoints hang: {heavy:?}"),
-        () = light => assert!(third.asked().iter().all(|line| line.ends_with(VERSION)), "{:?}", third.asked()),
+        () = light => assert!(third.request_lines().iter().all(|line| line.ends_with(VERSION)), "{:?}", third.request_lines()),
     }
 }
 
@@ -140,7 +140,7 @@ async fn the_fullest_aggregate_of_the_preferred_endpoints_wins() {
     let nodes = [with_votes(1).await, with_votes(3).await, with_votes(2).await, with_votes(4).await];
     let client = client_with(ClientConfig { spares: 1, ..config(nodes.iter().map(Node::url)) });
     assert_eq!(votes(&client).await, 3);
-    assert_eq!(nodes[3].asked(), [""; 0]);
+    assert_eq!(nodes[3].request_lines(), [""; 0]);
 }
 
 #[tokio::test]
@@ -210,7 +210,7 @@ async fn a_contradicted_endpoint_gets_only_the_queries_that_name_it() {
     client.head_root().await.expect_err("the preferred one fails");
     let api = crate::backend::Api::start(client.clone()).await;
     assert_eq!(api.get("/eth/v1/beacon/states/head/finality_checkpoints").await.status(), 502);
-    assert_eq!(forked.asked(), [""; 0]);
+    assert_eq!(forked.request_lines(), [""; 0]);
     assert_eq!(client.at(1).version().await.expect("an answer"), "forked");
     assert_eq!(client.positions(), [0, 1], "it still gets fee recipients");
 }
@@ -226,13 +226,13 @@ async fn duties_come_from_an_endpoint_with_the_head_also_if_it_announces_that_du
     crate::server_heads::announce(&client, 1, "head", 1, "");
     client.follow_head(1, eth::Root([1; 32]), false);
     let announce = async {
-        while hung.asked().is_empty() {
+        while hung.request_lines().is_empty() {
             tokio::task::yield_now().await;
         }
         crate::server_heads::announce(&client, 2, "head", 1, "");
     };
     soon(async { tokio::join!(client.proposer_duties(Epoch(1)), announce) }).await.0.expect("duties");
-    assert_eq!((stale.asked().len(), late.asked().len()), (0, 1));
+    assert_eq!((stale.request_lines().len(), late.request_lines().len()), (0, 1));
 }
 
 #[tokio::test]
@@ -242,13 +242,13 @@ async fn the_heads_header_is_requested_first_from_an_endpoint_with_the_followed_
     let client = client_with(ClientConfig { hedge_delay: NEVER, timeout: NEVER, ..endpoints });
     crate::server_heads::announce(&client, 1, "head", 1, "");
     client.follow_head(1, eth::Root([1; 32]), false);
-    let asked = async {
-        while stale.asked().is_empty() && fresh.asked().is_empty() {
+    let requested = async {
+        while stale.request_lines().is_empty() && fresh.request_lines().is_empty() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::select! { _ = client.head() => {}, () = asked => {} }
-    assert_eq!((stale.asked().len(), fresh.asked().len()), (0, 1));
+    tokio::select! { _ = client.head() => {}, () = requested => {} }
+    assert_eq!((stale.request_lines().len(), fresh.request_lines().len()), (0, 1));
 }
 
 #[tokio::test]
@@ -273,6 +273,6 @@ async fn attestation_data_is_requested_with_a_committee_only_while_the_endpoint_
     for (is_demanded, requests_so_far) in [(true, 2), (true, 3), (false, 5), (false, 6)] {
         demand.send_replace(is_demanded);
         client.attestation_data_at(0, Slot(0), None).await.expect("one of the forms is answered");
-        assert_eq!(node.asked().len(), requests_so_far);
+        assert_eq!(node.request_lines().len(), requests_so_far);
     }
 }

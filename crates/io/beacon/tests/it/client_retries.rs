@@ -64,7 +64,7 @@ async fn an_endpoint_that_answers_nothing_gets_two_requests_until_the_deadline()
     let client = retrying(config([hung.url()])).until(Instant::now() + Duration::from_millis(600));
     let error = client.version().await.expect_err("the deadline ends the request");
     assert!(error.to_string().contains("did not respond within"), "{error}");
-    assert!(hung.asked().len() <= 2, "{:?}", hung.asked());
+    assert!(hung.request_lines().len() <= 2, "{:?}", hung.request_lines());
 }
 
 #[tokio::test]
@@ -94,6 +94,6 @@ async fn a_block_whose_headers_are_dropped_is_requested_in_json_from_then_on() {
     for requests in [2, 3] {
         let produced = client.produce_block(Preset::Minimal, Slot(9), SignatureBytes([1; 96]), None, 0).await;
         assert_eq!(produced.expect("a block").proposal.block_root(), block.block_root());
-        assert_eq!(node.asked().len(), requests);
+        assert_eq!(node.request_lines().len(), requests);
     }
 }

@@ -37,11 +37,11 @@ async fn a_submission_succeeds_if_one_endpoint_accepts_it() {
     let (first, second) = (Node::start(accepting()).await, Node::start(accepting()).await);
     let client = client([unused_address().await, first.url(), second.url()]);
     client.submit_attestations(Fork::Fulu, &attestations()).await.expect("one took it");
-    let asked = [first.requests(), second.requests()].concat();
-    assert!(!asked.is_empty());
-    for asked in asked {
-        assert_eq!(asked.headers["eth-consensus-version"], "fulu");
-        let body: Value = serde_json::from_slice(&asked.body).expect("JSON");
+    let requests = [first.requests(), second.requests()].concat();
+    assert!(!requests.is_empty());
+    for request in requests {
+        assert_eq!(request.headers["eth-consensus-version"], "fulu");
+        let body: Value = serde_json::from_slice(&request.body).expect("JSON");
         assert_eq!(body[2]["attester_index"], "2");
     }
 }
@@ -52,12 +52,12 @@ async fn all_endpoints_are_tried_even_after_a_success() {
     let client = client([first.url(), second.url()]);
     client.submit_attestations(Fork::Fulu, &attestations()).await.expect("one took it");
     // The other one gets it in the background.
-    let both_asked = async {
-        while first.asked().is_empty() || second.asked().is_empty() {
+    let both_requested = async {
+        while first.request_lines().is_empty() || second.request_lines().is_empty() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(10), both_asked).await.expect("both were asked");
+    tokio::time::timeout(std::time::Duration::from_secs(10), both_requested).await.expect("both were asked");
 }
 
 #[tokio::test]
@@ -120,7 +120,7 @@ async fn subscriptions_are_sent_as_the_api_defines_and_never_as_an_empty_list() 
         client.subscribe_at(0, &list).await.expect("it takes it");
     }
     let paths = ["beacon_committee_subscriptions", "sync_committee_subscriptions"];
-    assert_eq!(node.asked(), paths.map(|list| format!("POST /eth/v1/validator/{list}")));
+    assert_eq!(node.request_lines(), paths.map(|list| format!("POST /eth/v1/validator/{list}")));
     let sent =
         |request: usize| serde_json::from_slice::<Value>(&node.requests()[request].body).expect("JSON");
     let expected = json!([{

@@ -23,7 +23,7 @@ async fn answering(data: &SyncCommitteeContribution) -> Node {
     Node::start(Router::new().route(GET, get(|| async { axum::Json(answer) }))).await
 }
 
-async fn ask(client: &Client) -> Result<SyncCommitteeContribution, Error> {
+async fn send_request(client: &Client) -> Result<SyncCommitteeContribution, Error> {
     client.contribution(Preset::Minimal, Slot(5), SubcommitteeIndex(3), BLOCK, |_| 0).await
 }
 
@@ -46,8 +46,11 @@ async fn positions_in_the_sync_committee_are_decoded() {
 async fn the_requested_contribution_is_accepted() {
     let expected = contribution(Slot(5), SubcommitteeIndex(3), BLOCK);
     let node = answering(&expected).await;
-    assert_eq!(ask(&client([node.url()])).await.expect("an answer"), expected);
-    assert_eq!(node.asked(), [format!("GET {GET}?slot=5&subcommittee_index=3&beacon_block_root={BLOCK}")]);
+    assert_eq!(send_request(&client([node.url()])).await.expect("an answer"), expected);
+    assert_eq!(
+        node.request_lines(),
+        [format!("GET {GET}?slot=5&subcommittee_index=3&beacon_block_root={BLOCK}")]
+    );
 }
 
 #[tokio::test]
@@ -68,8 +71,12 @@ async fn another_contribution_is_refused_and_the_next_node_is_asked() {
         (without_participants.expect("of the preset"), "without messages"),
     ] {
         let (wrong, right) = (answering(&other).await, answering(&expected).await);
-        assert_eq!(ask(&client([wrong.url(), right.url()])).await.expect("the second one's"), expected);
-        let text = ask(&client([wrong.url()])).await.expect_err("there is no other endpoint").to_string();
+        assert_eq!(
+            send_request(&client([wrong.url(), right.url()])).await.expect("the second one's"),
+            expected
+        );
+        let text =
+            send_request(&client([wrong.url()])).await.expect_err("there is no other endpoint").to_string();
         assert!(text.contains(word), "{text}");
     }
 }
@@ -96,7 +103,7 @@ async fn messages_and_contributions_are_submitted_as_lists() {
     client.submit_sync_messages(&[]).await.expect("nothing to do");
     client.submit_contributions(&[]).await.expect("nothing to do");
     let bodies: Vec<Value> =
-        node.requests().iter().map(|asked| serde_json::from_slice(&asked.body).expect("JSON")).collect();
+        node.requests().iter().map(|request| serde_json::from_slice(&request.body).expect("JSON")).collect();
     assert_eq!(bodies, [json!(messages), json!([signed])]);
 }
 

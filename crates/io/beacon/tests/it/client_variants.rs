@@ -42,7 +42,7 @@ impl Lighthouse {
         response
     }
 
-    async fn ask(&self, path: &str, body: Value) -> Value {
+    async fn request(&self, path: &str, body: Value) -> Value {
         self.post(path, body).await.json().await.expect("JSON")
     }
 
@@ -70,7 +70,7 @@ impl Lighthouse {
                     "subcommittee_index": subcommittee.to_string(), "selection_proof": proof })
         };
         let path = "/eth/v1/validator/sync_committee_selections";
-        let answer = self.ask(path, json!([entry(signature(1))])).await;
+        let answer = self.request(path, json!([entry(signature(1))])).await;
         assert_eq!(answer["data"], json!([entry(COMBINED)]));
     }
 
@@ -114,27 +114,30 @@ async fn lighthouse_asks_for_one_key_and_for_one_selection_at_a_time_and_polls()
         lighthouse.poll().await;
         for epoch in [0, 1] {
             let path = format!("/eth/v1/validator/duties/attester/{epoch}");
-            assert_eq!(lighthouse.ask(&path, json!(indices)).await["data"][0]["pubkey"], json!(keys[0]));
+            assert_eq!(lighthouse.request(&path, json!(indices)).await["data"][0]["pubkey"], json!(keys[0]));
         }
         let preparations = json!([{ "validator_index": "12", "fee_recipient": eth::Address::default() }]);
         lighthouse.post("/eth/v1/validator/prepare_beacon_proposer", preparations).await;
         lighthouse.post("/eth/v1/validator/register_validator", json!([])).await;
         let places = [(12, 0), (12, 1), (13, 2), (14, 2), (15, 0), (15, 3)];
-        let asked = places.map(|(index, place)| lighthouse.selection(ValidatorIndex(index), slot, place));
-        tokio::time::timeout(std::time::Duration::from_secs(20), join_all(asked))
+        let requested = places.map(|(index, place)| lighthouse.selection(ValidatorIndex(index), slot, place));
+        tokio::time::timeout(std::time::Duration::from_secs(20), join_all(requested))
             .await
             .expect("no question waits for another's answer");
         lighthouse.publish(lighthouse.block(slot).await).await;
     }
     assert_eq!(script.taken("sync selections"), 6 * SLOTS as usize);
     assert_eq!(script.taken("blocks"), SLOTS as usize);
-    let mut asked: BTreeMap<String, usize> = BTreeMap::new();
-    for line in node.asked() {
-        *asked.entry(line).or_default() += 1;
+    let mut requested: BTreeMap<String, usize> = BTreeMap::new();
+    for line in node.request_lines() {
+        *requested.entry(line).or_default() += 1;
     }
-    assert_eq!(asked["GET /eth/v1/config/spec"], 1, "thirty polls cost one question: {asked:?}");
-    assert!(asked["GET /eth/v1/node/syncing"] <= 3 * SLOTS as usize);
-    assert!(!asked.keys().any(|line| line.contains("register") || line.contains("prepare")), "{asked:?}");
+    assert_eq!(requested["GET /eth/v1/config/spec"], 1, "thirty polls cost one question: {requested:?}");
+    assert!(requested["GET /eth/v1/node/syncing"] <= 3 * SLOTS as usize);
+    assert!(
+        !requested.keys().any(|line| line.contains("register") || line.contains("prepare")),
+        "{requested:?}"
+    );
 }
 
 /// Vero: one connection, kept for long; a content type also where there is no content.
@@ -244,7 +247,7 @@ async fn veros_four_kinds_of_events_are_one_stream() {
     assert_eq!(response.headers()["content-type"], "text/event-stream");
     let event = response.chunk().await.expect("no error").expect("an event");
     assert!(event.starts_with(b"event: head\ndata: {"), "{event:?}");
-    assert_eq!(node.asked(), [format!("GET {path}")]);
+    assert_eq!(node.request_lines(), [format!("GET {path}")]);
 }
 
 #[tokio::test]

@@ -20,13 +20,13 @@ use url::Url;
 
 /// What the mock was asked.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ReceivedRequest {
     pub(crate) line: String,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
 }
 
-type Log = Arc<Mutex<Vec<Asked>>>;
+type Log = Arc<Mutex<Vec<ReceivedRequest>>>;
 
 /// Stops when dropped.
 pub(crate) struct Node {
@@ -68,8 +68,8 @@ impl Node {
     }
 
     /// Everything asked but for the genesis, as `GET /path?query`.
-    pub(crate) fn asked(&self) -> Vec<String> {
-        self.requests().into_iter().map(|asked| asked.line).collect()
+    pub(crate) fn request_lines(&self) -> Vec<String> {
+        self.requests().into_iter().map(|request| request.line).collect()
     }
 
     /// How often it was asked for its genesis.
@@ -78,9 +78,9 @@ impl Node {
         all - self.requests().len()
     }
 
-    pub(crate) fn requests(&self) -> Vec<Asked> {
+    pub(crate) fn requests(&self) -> Vec<ReceivedRequest> {
         let log = self.log.lock().expect("no panic while recording");
-        log.iter().filter(|asked| !asked.line.ends_with("/beacon/genesis")).cloned().collect()
+        log.iter().filter(|requested| !requested.line.ends_with("/beacon/genesis")).cloned().collect()
     }
 }
 
@@ -88,7 +88,7 @@ async fn record(State(log): State<Log>, request: Request, next: Next) -> Respons
     let (head, body) = request.into_parts();
     let body = to_bytes(body, 64 << 20).await.expect("the body arrives");
     let line = format!("{} {}", head.method, head.uri);
-    log.lock().expect("no panic while recording").push(Asked {
+    log.lock().expect("no panic while recording").push(ReceivedRequest {
         line,
         headers: head.headers.clone(),
         body: body.clone(),

@@ -39,7 +39,7 @@ async fn no_request_of_a_web_page_is_answered_or_forwarded() {
             assert_eq!(status(&api, request, &headers).await, 403, "{request} {headers:?}");
         }
     }
-    assert_eq!(node.asked(), [""; 0]);
+    assert_eq!(node.request_lines(), [""; 0]);
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn clients_use_any_host_name_and_an_operator_may_type_the_address_into_a_b
     ] {
         assert_eq!(status(&api, QUERY, headers).await, 200, "{headers:?}");
     }
-    assert_eq!(node.asked(), [QUERY; 5]);
+    assert_eq!(node.request_lines(), [QUERY; 5]);
 }
 
 #[tokio::test]
@@ -78,7 +78,7 @@ async fn no_other_spelling_of_a_path_gets_past_the_routes() {
             assert_eq!(status(&api, &format!("{method} {path}"), &[LOCAL]).await, 400, "{method} {path}");
         }
     }
-    assert_eq!(node.asked(), [""; 0]);
+    assert_eq!(node.request_lines(), [""; 0]);
 }
 
 #[tokio::test]
@@ -99,7 +99,7 @@ async fn other_methods_and_unlisted_posts_are_not_forwarded() {
     ] {
         assert_eq!(status(&api, &format!("POST {path}"), &[LOCAL]).await, 404, "{path}");
     }
-    assert_eq!(node.asked(), [""; 0]);
+    assert_eq!(node.request_lines(), [""; 0]);
 }
 
 #[tokio::test]
@@ -126,5 +126,5 @@ async fn queries_and_messages_that_no_share_signs_are_forwarded() {
     for request in requests {
         assert_eq!(status(&api, request, &[LOCAL]).await, 200, "{request}");
     }
-    assert_eq!(node.asked(), requests);
+    assert_eq!(node.request_lines(), requests);
 }

@@ -18,7 +18,7 @@ async fn api() -> (Node, Api) {
     (node, api)
 }
 
-async fn asked(api: &Api, slot: u64, accept: &str) -> reqwest::Response {
+async fn requested(api: &Api, slot: u64, accept: &str) -> reqwest::Response {
     let query = format!("attestation_data_root={VOTE}&slot={slot}&committee_index=3");
     let url = api.url(&format!("/eth/v2/validator/aggregate_attestation?{query}"));
     api.http.get(url).header("accept", accept).send().await.expect("an answer")
@@ -40,27 +40,27 @@ async fn an_aggregate_comes_in_the_preferred_encoding_with_its_fork() {
     let (_node, api) = api().await;
     let expected = aggregate(Slot(5), CommitteeIndex(3));
     for accept in ["application/octet-stream;q=1,application/json;q=0.9", "application/octet-stream"] {
-        let response = asked(&api, 5, accept).await;
+        let response = requested(&api, 5, accept).await;
         assert_eq!(response.headers()["content-type"], "application/octet-stream");
         assert_eq!(response.headers()["eth-consensus-version"], "fulu");
         let body = response.bytes().await.expect("a body");
         assert_eq!(Attestation::from_ssz(Preset::Minimal, &body).as_ref(), Ok(&expected));
     }
     for accept in ["application/json", "*/*"] {
-        let response = asked(&api, 5, accept).await;
+        let response = requested(&api, 5, accept).await;
         assert_eq!(response.headers()["content-type"], "application/json");
         assert_eq!(response.headers()["eth-consensus-version"], "fulu");
         let answer: Value = response.json().await.expect("JSON");
         assert_eq!(answer, json!({ "version": "fulu", "data": expected }));
     }
-    assert_eq!(rejection(asked(&api, 5, "text/html").await).await.0, 406);
+    assert_eq!(rejection(requested(&api, 5, "text/html").await).await.0, 406);
     assert_eq!(api.backend.given.lock().expect("no panic").votes, [VOTE; 4]);
 }
 
 #[tokio::test]
 async fn an_aggregate_that_is_not_decided_ends_in_an_error() {
     let (_node, api) = api().await;
-    assert_eq!(rejection(asked(&api, 404, "*/*").await).await.0, 504);
+    assert_eq!(rejection(requested(&api, 404, "*/*").await).await.0, 504);
     for (query, word) in [
         ("slot=5&committee_index=3", "attestation_data_root"),
         ("slot=5&committee_index=3&attestation_data_root=0x12", "attestation_data_root"),
@@ -114,8 +114,8 @@ async fn an_aggregate_of_an_unknown_fork_is_refused_at_once() {
     let newer = NewerFork { epoch: Epoch(7), name: "heze".to_owned() };
     let spec = Spec { newer_fork: Some(newer), ..spec() };
     let api = Api::start_for(client([node.url()]), ServerConfig::default(), Shares::default(), spec).await;
-    assert_eq!(asked(&api, 55, "*/*").await.status(), 200, "the last slot before");
-    let (status, body) = rejection(asked(&api, 56, "*/*").await).await;
+    assert_eq!(requested(&api, 55, "*/*").await.status(), 200, "the last slot before");
+    let (status, body) = rejection(requested(&api, 56, "*/*").await).await;
     assert_eq!(status, 400);
     assert!(body.message.contains("heze") && body.message.contains("upgrade"), "{}", body.message);
     assert_eq!(api.backend.given.lock().expect("no panic").votes, [VOTE]);

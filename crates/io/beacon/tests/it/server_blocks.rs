@@ -129,7 +129,7 @@ async fn the_requested_validation_is_forwarded_to_the_beacon_node() {
     let request = api.post(path, "application/octet-stream").body(signed.to_ssz());
     assert_eq!(request.send().await.expect("an answer").status(), 200);
     client.submit_block(&signed, Instant::now()).await.expect("taken");
-    assert_eq!(node.asked(), [format!("POST {path}")]);
+    assert_eq!(node.request_lines(), [format!("POST {path}")]);
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ async fn an_exit_goes_to_the_backend_and_not_to_the_beacon_node() {
         assert_eq!(posted(&api, encoding, body).await.status(), 200);
         assert_eq!(std::mem::take(&mut api.backend.given.lock().expect("no panic").exits), [exit(4)]);
     }
-    assert_eq!(node.asked(), [""; 0]);
+    assert_eq!(node.request_lines(), [""; 0]);
 }
 
 #[tokio::test]

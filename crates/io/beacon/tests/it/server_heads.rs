@@ -51,7 +51,11 @@ async fn only_followed_heads_are_sent_each_once_and_in_the_words_of_their_announ
         ("head", "last"),
     ];
     assert_eq!(text, expected.map(|(topic, data)| format!("event: {topic}\ndata: {data}\n\n")).concat());
-    assert_eq!([first.asked(), second.asked()].concat(), [""; 0], "the client has no stream of its own");
+    assert_eq!(
+        [first.request_lines(), second.request_lines()].concat(),
+        [""; 0],
+        "the client has no stream of its own"
+    );
 }
 
 #[tokio::test]
@@ -85,5 +89,5 @@ async fn the_head_root_comes_from_a_beacon_node_that_has_the_followed_head() {
         assert_eq!(client.head_root().await.expect("an answer"), Root([2; 32]));
         assert_eq!(api.get(PATH).await.json::<Value>().await.expect("JSON")["of"], 2);
     }
-    assert_eq!(stale.asked(), [""; 0]);
+    assert_eq!(stale.request_lines(), [""; 0]);
 }

@@ -54,8 +54,8 @@ async fn validators_are_asked_by_share_key_and_answered_with_it() {
     for answer in [by_body, by_query] {
         assert_eq!(answer, of_keys(&[SHARE, STRANGER]));
     }
-    for asked in node.requests() {
-        let body: Value = serde_json::from_slice(&asked.body).expect("JSON");
+    for request in node.requests() {
+        let body: Value = serde_json::from_slice(&request.body).expect("JSON");
         assert_eq!(body, json!({ "ids": [GROUP, "8"], "statuses": ["active"] }));
     }
 }
@@ -91,7 +91,7 @@ async fn one_validator_is_found_by_share_key_and_by_index() {
         let answer = json_of(api.get(&format!("{VALIDATORS}/{id}")).await).await;
         assert_eq!(answer, json!({ "finalized": true, "data": validator(SHARE) }));
     }
-    assert_eq!(node.asked(), [format!("GET {VALIDATORS}/{GROUP}"), format!("GET {VALIDATORS}/7")]);
+    assert_eq!(node.request_lines(), [format!("GET {VALIDATORS}/{GROUP}"), format!("GET {VALIDATORS}/7")]);
 }
 
 #[tokio::test]
@@ -116,8 +116,8 @@ async fn duties_carry_share_keys_and_everything_else_as_it_was() {
     assert!(
         node.requests()
             .iter()
-            .filter(|asked| asked.line.starts_with("POST"))
-            .all(|asked| asked.body == r#"["7","8"]"#)
+            .filter(|requested| requested.line.starts_with("POST"))
+            .all(|query| query.body == r#"["7","8"]"#)
     );
 }
 

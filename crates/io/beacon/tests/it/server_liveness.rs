@@ -28,9 +28,9 @@ fn shares() -> Shares {
 fn chain() -> Router {
     let entry = |index: &str, key| json!({ "index": index, "balance": "1", "status": "active_ongoing", "validator": { "pubkey": key } });
     let known = json!({ "data": [entry("10", group(1)), entry("20", group(2))] });
-    let alive = |Json(asked): Json<Vec<String>>| async move {
+    let alive = |Json(requests): Json<Vec<String>>| async move {
         let entry = |index: &String| json!({ "index": index, "is_live": index != "8" });
-        Json(json!({ "data": asked.iter().map(entry).collect::<Vec<_>>() }))
+        Json(json!({ "data": requests.iter().map(entry).collect::<Vec<_>>() }))
     };
     Router::new().route(VALIDATORS, post(|| async { Json(known) })).route(LIVENESS, post(alive))
 }
@@ -39,13 +39,13 @@ async fn api(node: &Node) -> Api {
     Api::start_for(client([node.url()]), ServerConfig::default(), shares(), spec()).await
 }
 
-async fn ask(api: &Api, indices: Value) -> reqwest::Response {
+async fn send_request(api: &Api, indices: Value) -> reqwest::Response {
     let request = api.post("/eth/v1/validator/liveness/7", "application/json");
     request.body(indices.to_string()).send().await.expect("an answer")
 }
 
 async fn answer(api: &Api, indices: Value) -> Value {
-    let response = ask(api, indices).await;
+    let response = send_request(api, indices).await;
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()["content-type"], "application/json");
     response.json().await.expect("JSON")
@@ -76,7 +76,7 @@ async fn for_own_validators_the_chain_is_asked_for_indices_but_not_for_liveness(
             answer["data"].as_array().expect("a list").iter().filter(|entry| entry["is_live"] == true);
         assert_eq!((answer["data"].as_array().map(Vec::len), alive.count()), (Some(3), 0));
     }
-    assert_eq!(node.asked(), [format!("POST {VALIDATORS}")]);
+    assert_eq!(node.request_lines(), [format!("POST {VALIDATORS}")]);
 }
 
 #[tokio::test]
@@ -96,13 +96,17 @@ async fn a_validator_left_out_by_the_beacon_node_is_left_out() {
 async fn without_a_beacon_node_no_validator_is_reported_as_live() {
     let api =
         Api::start_for(client([unused_address().await]), ServerConfig::default(), shares(), spec()).await;
-    assert_eq!(rejection(ask(&api, json!(["10"])).await).await.0, 502, "the cluster's indices are unknown");
+    assert_eq!(
+        rejection(send_request(&api, json!(["10"])).await).await.0,
+        502,
+        "the cluster's indices are unknown"
+    );
 
     let nonsense = || async { Json(json!({ "data": "yes" })) };
     let routes = Router::new().route("/eth/v1/validator/liveness/7", post(nonsense)).merge(chain());
     let node = Node::start(routes).await;
     let api = self::api(&node).await;
-    let (status, body) = rejection(ask(&api, json!(["7", "10"])).await).await;
+    let (status, body) = rejection(send_request(&api, json!(["7", "10"])).await).await;
     assert_eq!(status, 502);
     assert!(body.message.contains("liveness"), "{}", body.message);
 }

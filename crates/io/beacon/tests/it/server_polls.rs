@@ -51,9 +51,9 @@ async fn many_polling_clients_cause_one_request_to_the_beacon_node() {
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["content-type"], "application/json");
     }
-    let mut asked = node.asked();
-    asked.sort();
-    assert_eq!(asked, ["GET /eth/v1/config/spec", "GET /eth/v1/node/syncing"]);
+    let mut requests = node.request_lines();
+    requests.sort();
+    assert_eq!(requests, ["GET /eth/v1/config/spec", "GET /eth/v1/node/syncing"]);
     let answer: Value = api.get("/eth/v1/node/syncing").await.json().await.expect("JSON");
     assert_eq!(answer, syncing());
 }
@@ -67,7 +67,7 @@ async fn the_head_root_is_never_cached_and_keeps_all_fields() {
         assert_eq!(answer["execution_optimistic"], true);
         assert_eq!(answer["data"]["root"], "0x11");
     }
-    assert_eq!(node.asked().len(), 3);
+    assert_eq!(node.request_lines().len(), 3);
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn clients_that_ask_for_the_head_at_the_same_time_share_an_answer() {
     let api = api(&node).await;
     let answers = join_all((0..200).map(|_| api.get(HEAD_ROOT))).await;
     assert!(answers.iter().all(|answer| answer.status() == 200));
-    assert!(node.asked().len() < answers.len(), "one question for each of {}", answers.len());
+    assert!(node.request_lines().len() < answers.len(), "one question for each of {}", answers.len());
 }
 
 #[tokio::test]

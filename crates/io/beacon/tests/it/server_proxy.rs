@@ -43,10 +43,10 @@ async fn requests_and_answers_are_forwarded_without_connection_headers() {
     );
     assert!(!response.headers().contains_key("keep-alive"));
     assert_eq!(response.text().await.expect("a body"), "[\"1\"]");
-    let asked = node.requests().remove(0);
-    assert_eq!(asked.line, format!("POST {REWARDS}?a=%2F&b"));
-    assert!(!asked.headers.contains_key("authorization"), "credentials meant for us stay here");
-    assert_eq!(asked.headers["host"].to_str().expect("text"), node.address.to_string());
+    let query = node.requests().remove(0);
+    assert_eq!(query.line, format!("POST {REWARDS}?a=%2F&b"));
+    assert!(!query.headers.contains_key("authorization"), "credentials meant for us stay here");
+    assert_eq!(query.headers["host"].to_str().expect("text"), node.address.to_string());
 }
 
 #[tokio::test]
@@ -218,7 +218,7 @@ async fn a_path_that_leaves_the_endpoints_base_path_is_not_forwarded() {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.expect("it answers");
     assert!(answer.starts_with("HTTP/1.1 400"), "{answer}");
-    assert!(node.asked().iter().all(|line| !line.contains("admin")), "{:?}", node.asked());
+    assert!(node.request_lines().iter().all(|line| !line.contains("admin")), "{:?}", node.request_lines());
 }
 
 #[tokio::test]
@@ -235,7 +235,7 @@ async fn the_event_stream_continues_at_another_node() {
         text.push_str(&String::from_utf8_lossy(&chunk.expect("it goes on").expect("no error")));
     }
     assert_eq!(text, "event: block\ndata: {\"slot\":\"1\"}\n\nevent: block\ndata: {\"slot\":\"2\"}\n\n");
-    assert_eq!(second.asked(), ["GET /eth/v1/events?topics=block"]);
+    assert_eq!(second.request_lines(), ["GET /eth/v1/events?topics=block"]);
 }
 
 #[tokio::test]

@@ -29,7 +29,7 @@ async fn the_node_names_itself() {
     let version = answer["data"]["version"].as_str().expect("text");
     assert!(version.starts_with("phalanx/") && version.matches('/').count() == 2, "{version}");
     assert!(version.contains("charon"), "Vouch takes no block otherwise: {version}");
-    assert_eq!(node.asked(), [""; 0]);
+    assert_eq!(node.request_lines(), [""; 0]);
 }
 
 #[tokio::test]
@@ -44,7 +44,7 @@ async fn genesis_and_configuration_come_from_the_beacon_node_and_are_cached() {
         let genesis: Value = api.get("/eth/v1/beacon/genesis").await.json().await.expect("JSON");
         assert_eq!(genesis["data"]["genesis_time"], "1700000000");
     }
-    assert_eq!(node.asked(), ["GET /eth/v1/config/spec"], "asked once");
+    assert_eq!(node.request_lines(), ["GET /eth/v1/config/spec"], "asked once");
 }
 
 #[tokio::test]
@@ -64,7 +64,7 @@ async fn older_endpoint_versions_are_not_found() {
     ] {
         assert_eq!(rejection(api.get(path).await).await.0, 404, "{path}");
     }
-    assert_eq!(node.asked(), [""; 0], "none of them reached the beacon node");
+    assert_eq!(node.request_lines(), [""; 0], "none of them reached the beacon node");
     assert_eq!(
         api.get("/eth/v1/beacon/pool/attestations").await.status(),
         200,
@@ -98,7 +98,7 @@ async fn unsupported_duties_are_never_forwarded() {
     ] {
         assert_eq!(rejection(api.get(path).await).await.0, 404, "{path}");
     }
-    assert_eq!(node.asked(), [""; 0], "none of them reached the beacon node");
+    assert_eq!(node.request_lines(), [""; 0], "none of them reached the beacon node");
     for path in
         ["/eth/v1/beacon/execution_payload_envelopes/head", "/eth/v1/beacon/pool/payload_attestations"]
     {
@@ -116,7 +116,7 @@ async fn registrations_and_preparations_are_discarded_in_any_encoding() {
             assert_eq!(response.status(), 200);
         }
     }
-    assert_eq!(node.asked(), [""; 0], "a share's signature is invalid there");
+    assert_eq!(node.request_lines(), [""; 0], "a share's signature is invalid there");
 }
 
 #[tokio::test]

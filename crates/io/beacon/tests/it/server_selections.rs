@@ -74,18 +74,18 @@ async fn partial_proofs_are_answered_with_complete_ones() {
 #[tokio::test]
 async fn items_that_cannot_be_combined_or_decoded_are_left_out() {
     let (_node, api) = api().await;
-    let asked = json!([beacon(2, PARTIAL), beacon(3, PARTIAL), { "slot": "x" }, beacon(4, PARTIAL)]);
-    let answer = answered(&api, BEACON, &asked).await;
+    let requested = json!([beacon(2, PARTIAL), beacon(3, PARTIAL), { "slot": "x" }, beacon(4, PARTIAL)]);
+    let answer = answered(&api, BEACON, &requested).await;
     assert_eq!(answer, json!({ "data": [beacon(2, COMBINED), beacon(4, COMBINED)] }));
-    let asked = json!([sync(3, 1, PARTIAL), null, sync(4, 1, PARTIAL)]);
-    assert_eq!(answered(&api, SYNC, &asked).await, json!({ "data": [sync(4, 1, COMBINED)] }));
+    let requested = json!([sync(3, 1, PARTIAL), null, sync(4, 1, PARTIAL)]);
+    assert_eq!(answered(&api, SYNC, &requested).await, json!({ "data": [sync(4, 1, COMBINED)] }));
 }
 
 #[tokio::test]
 async fn is_aggregator_returns_a_boolean_for_each_item() {
     let (_node, api) = api().await;
-    let asked = json!([query(3), query(2), { "slot": "x" }, query(4)]);
-    assert_eq!(answered(&api, IS_AGGREGATOR, &asked).await, json!([false, true, false, true]));
+    let requested = json!([query(3), query(2), { "slot": "x" }, query(4)]);
+    assert_eq!(answered(&api, IS_AGGREGATOR, &requested).await, json!([false, true, false, true]));
 }
 
 #[tokio::test]
@@ -134,8 +134,8 @@ async fn an_error_of_the_backend_is_returned_with_its_message() {
 #[tokio::test]
 async fn selections_come_in_chunks_without_a_length() {
     let (_node, api) = api().await;
-    let asked: Vec<Value> = (0..50).map(|validator| beacon(2 * validator, PARTIAL)).collect();
-    let text = Bytes::from(json!(asked).to_string());
+    let requested: Vec<Value> = (0..50).map(|validator| beacon(2 * validator, PARTIAL)).collect();
+    let text = Bytes::from(json!(requested).to_string());
     let chunks: Vec<_> =
         text.chunks(1000).map(|chunk| Ok::<_, std::io::Error>(text.slice_ref(chunk))).collect();
     let request = api.http.post(api.url(BEACON)).header("content-type", "application/json");

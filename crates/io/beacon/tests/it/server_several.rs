@@ -26,8 +26,8 @@ fn share(index: u8) -> PublicKeyBytes {
 /// Validators 1 to 4, each with a duty in every epoch.
 async fn chain() -> Node {
     let indices: BTreeMap<String, u8> = (1..=4).map(|index| (group(index).to_string(), index)).collect();
-    let validators = |Json(asked): Json<Value>| async move {
-        let ids = asked["ids"].as_array().expect("a list").iter().filter_map(Value::as_str);
+    let validators = |Json(requested): Json<Value>| async move {
+        let ids = requested["ids"].as_array().expect("a list").iter().filter_map(Value::as_str);
         let known = ids.filter_map(|id| Some((id, indices.get(id)?)));
         let entry = |(key, index): (&str, &u8)| {
             json!({ "index": index.to_string(), "balance": "1", "status": "active_ongoing",
@@ -35,9 +35,9 @@ async fn chain() -> Node {
         };
         Json(json!({ "data": known.map(entry).collect::<Vec<_>>() }))
     };
-    let duties = |Path(_epoch): Path<String>, Json(asked): Json<Vec<String>>| async move {
+    let duties = |Path(_epoch): Path<String>, Json(requests): Json<Vec<String>>| async move {
         let duty = |index: &String| json!({ "pubkey": group(index.parse().expect("a number")), "validator_index": index, "slot": "3" });
-        Json(json!({ "dependent_root": "0x11", "data": asked.iter().map(duty).collect::<Vec<_>>() }))
+        Json(json!({ "dependent_root": "0x11", "data": requests.iter().map(duty).collect::<Vec<_>>() }))
     };
     let routes = Router::new()
         .route(VALIDATORS, post(validators))
@@ -47,15 +47,15 @@ async fn chain() -> Node {
 
 /// What one client learns at its start: indices of its keys, and its duties.
 async fn start(api: &Api, keys: &[u8]) -> (Vec<Value>, Vec<Value>) {
-    let ask = async |path: &str, body: Value| -> Value {
+    let send = async |path: &str, body: Value| -> Value {
         let response = api.post(path, "application/json").body(body.to_string()).send().await;
         response.expect("an answer").json().await.expect("JSON")
     };
     let ids: Vec<PublicKeyBytes> = keys.iter().map(|index| share(*index)).collect();
-    let validators = ask(VALIDATORS, json!({ "ids": ids })).await;
+    let validators = send(VALIDATORS, json!({ "ids": ids })).await;
     let list = |answer: &Value| answer["data"].as_array().expect("a list").clone();
     let indices: Vec<Value> = list(&validators).iter().map(|entry| entry["index"].clone()).collect();
-    let duties = ask("/eth/v1/validator/duties/attester/2", json!(indices)).await;
+    let duties = send("/eth/v1/validator/duties/attester/2", json!(indices)).await;
     let of = |list: Vec<Value>, pointer: &str| {
         list.iter().filter_map(|one| one.pointer(pointer).cloned()).collect()
     };

@@ -32,18 +32,18 @@ async fn every_beacon_node_gets_the_subscriptions() {
         assert_eq!((response.status().as_u16(), response.content_length()), (200, Some(0)));
         // The others get them in the background.
         let all_reported = async {
-            while nodes.iter().any(|node| node.asked().len() <= reported) {
+            while nodes.iter().any(|node| node.request_lines().len() <= reported) {
                 tokio::task::yield_now().await;
             }
         };
         tokio::time::timeout(Duration::from_secs(20), all_reported).await.expect("all were told");
         for node in &nodes {
-            let asked = &node.requests()[reported];
+            let request = &node.requests()[reported];
             assert_eq!(
-                (asked.line.as_str(), &asked.body[..]),
+                (request.line.as_str(), &request.body[..]),
                 (format!("POST {path}").as_str(), BODY.as_bytes())
             );
-            assert_eq!(asked.headers["content-type"], "application/json");
+            assert_eq!(request.headers["content-type"], "application/json");
         }
     }
 }

@@ -103,7 +103,7 @@ async fn api_with(files: TlsFiles, config: ServerConfig) -> (Node, Api) {
     (node, api)
 }
 
-async fn ask(client: &reqwest::Client, api: &Api) -> Result<u16, reqwest::Error> {
+async fn send_request(client: &reqwest::Client, api: &Api) -> Result<u16, reqwest::Error> {
     let url = format!("https://{}{VERSION}", api.address);
     Ok(client.get(url).send().await?.status().as_u16())
 }
@@ -113,8 +113,10 @@ async fn a_client_that_trusts_the_certificate_is_served() {
     let authority = Authority::new();
     let files = Files::of(&authority.signs());
     let (_node, api) = api(files.tls()).await;
-    assert_eq!(ask(&authority.client(None), &api).await.expect("served"), 200);
-    ask(&Authority::new().client(None), &api).await.expect_err("a client of another authority refuses it");
+    assert_eq!(send_request(&authority.client(None), &api).await.expect("served"), 200);
+    send_request(&Authority::new().client(None), &api)
+        .await
+        .expect_err("a client of another authority refuses it");
 }
 
 #[tokio::test]
@@ -126,7 +128,7 @@ async fn files_saved_by_windows_programs_are_read() {
     utf16.extend(key.encode_utf16().flat_map(u16::to_le_bytes));
     std::fs::write(files.path("key.pem"), utf16).expect("the directory is writable");
     let (_node, api) = api(files.tls()).await;
-    assert_eq!(ask(&authority.client(None), &api).await.expect("an answer"), 200);
+    assert_eq!(send_request(&authority.client(None), &api).await.expect("an answer"), 200);
 }
 
 #[tokio::test]
@@ -135,11 +137,11 @@ async fn with_a_client_authority_only_its_clients_are_accepted() {
     let files = Files::of(&servers.signs());
     let (_node, api) = api(files.for_clients_of(&clients)).await;
     let known = servers.client(Some(clients.signs()));
-    assert_eq!(ask(&known, &api).await.expect("served"), 200);
-    ask(&servers.client(None), &api).await.expect_err("without a certificate");
+    assert_eq!(send_request(&known, &api).await.expect("served"), 200);
+    send_request(&servers.client(None), &api).await.expect_err("without a certificate");
     let stranger = servers.client(Some(Authority::new().signs()));
-    ask(&stranger, &api).await.expect_err("with another authority's certificate");
-    assert_eq!(ask(&known, &api).await.expect("still served"), 200);
+    send_request(&stranger, &api).await.expect_err("with another authority's certificate");
+    assert_eq!(send_request(&known, &api).await.expect("still served"), 200);
 }
 
 #[tokio::test]
@@ -194,13 +196,13 @@ async fn a_renewed_certificate_is_served_without_a_restart() {
     let (old, new) = (Authority::new(), Authority::new());
     let files = Files::of(&old.signs());
     let (_node, api) = api(files.tls()).await;
-    assert_eq!(ask(&old.client(None), &api).await.expect("served"), 200);
+    assert_eq!(send_request(&old.client(None), &api).await.expect("served"), 200);
     let (certificate, key) = new.signs();
     files.write("certificate.pem", &format!("{certificate}\n"));
-    assert_eq!(ask(&old.client(None), &api).await.expect("half a renewal is none"), 200);
+    assert_eq!(send_request(&old.client(None), &api).await.expect("half a renewal is none"), 200);
     files.write("key.pem", &format!("{key}\n\n"));
-    assert_eq!(ask(&new.client(None), &api).await.expect("served with the new one"), 200);
-    ask(&old.client(None), &api).await.expect_err("and no longer with the old one");
+    assert_eq!(send_request(&new.client(None), &api).await.expect("served with the new one"), 200);
+    send_request(&old.client(None), &api).await.expect_err("and no longer with the old one");
 }
 
 #[test]

@@ -132,9 +132,10 @@ async fn replayed(name: &str, expected: &str) {
 fn script_of(requests: &[Request]) -> Script {
     let mut seen = BTreeSet::new();
     let keys: Vec<_> = requests.iter().flat_map(expect::keys).filter(|key| seen.insert(*key)).collect();
-    let asks = requests.iter().filter(|request| request.kind == "attester duties");
-    let indices: BTreeSet<ValidatorIndex> =
-        asks.flat_map(|request| serde_json::from_slice::<Vec<_>>(&request.body).expect("indices")).collect();
+    let received = requests.iter().filter(|request| request.kind == "attester duties");
+    let indices: BTreeSet<ValidatorIndex> = received
+        .flat_map(|request| serde_json::from_slice::<Vec<_>>(&request.body).expect("indices"))
+        .collect();
     assert_eq!(indices.len(), keys.len(), "as many keys as validators");
     Script::of(indices.into_iter().zip(keys))
 }

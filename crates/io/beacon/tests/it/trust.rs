@@ -21,7 +21,7 @@ fn own(name: &str, key: &KeyPair, last_year: i32) -> Certificate {
 const FAR: i32 = 3000;
 
 /// Asks a server that shows the first certificate, trusting the others.
-async fn ask(shown: &Certificate, key: &KeyPair, trusted: &[&Certificate]) -> Result<(), String> {
+async fn send_request(shown: &Certificate, key: &KeyPair, trusted: &[&Certificate]) -> Result<(), String> {
     let files = Files::of(&(shown.pem(), key.serialize_pem()));
     let node = Node::start(Router::new()).await;
     let tls = Some(Tls::load(files.tls()).expect("sound files"));
@@ -38,32 +38,35 @@ async fn ask(shown: &Certificate, key: &KeyPair, trusted: &[&Certificate]) -> Re
 async fn a_trusted_self_signed_certificate_is_valid_for_its_name_and_time_only() {
     let (key, other_key) = (KeyPair::generate().expect("a key"), KeyPair::generate().expect("a key"));
     let good = own("127.0.0.1", &key, FAR);
-    assert_eq!(ask(&good, &key, &[&good]).await, Ok(()));
+    assert_eq!(send_request(&good, &key, &[&good]).await, Ok(()));
 
     let other = own("127.0.0.1", &other_key, FAR);
-    let refused = ask(&good, &key, &[&other]).await.expect_err("another one is trusted");
+    let refused = send_request(&good, &key, &[&other]).await.expect_err("another one is trusted");
     assert!(refused.contains("trust"), "{refused}");
     let again = own("127.0.0.1", &key, FAR + 1);
-    ask(&again, &key, &[&good]).await.expect_err("the same key and name, but not the trusted certificate");
+    send_request(&again, &key, &[&good])
+        .await
+        .expect_err("the same key and name, but not the trusted certificate");
     let elsewhere = own("192.0.2.1", &key, FAR);
-    let refused = ask(&elsewhere, &key, &[&elsewhere]).await.expect_err("for another address");
+    let refused = send_request(&elsewhere, &key, &[&elsewhere]).await.expect_err("for another address");
     assert!(refused.contains("192.0.2.1"), "{refused}");
     let old = own("127.0.0.1", &key, 2000);
-    assert_eq!(ask(&old, &key, &[&old]).await.expect_err("out of date"), "it has expired");
+    assert_eq!(send_request(&old, &key, &[&old]).await.expect_err("out of date"), "it has expired");
 }
 
 #[tokio::test]
 async fn a_trusted_authority_must_have_signed_other_certificates() {
     let authority = Authority::new();
     let (signed, key) = authority.signs_for("127.0.0.1");
-    assert_eq!(ask(&signed, &key, &[&authority.certificate]).await, Ok(()));
-    let refused = ask(&signed, &key, &[&Authority::new().certificate]).await.expect_err("a namesake's");
+    assert_eq!(send_request(&signed, &key, &[&authority.certificate]).await, Ok(()));
+    let refused =
+        send_request(&signed, &key, &[&Authority::new().certificate]).await.expect_err("a namesake's");
     assert!(refused.starts_with("its signature does not match the trusted CA"), "{refused}");
     let stranger = own("192.0.2.1", &KeyPair::generate().expect("a key"), FAR);
     let mut named = CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("a name");
     named.distinguished_name.push(rcgen::DnType::CommonName, "of its own");
     let unknown = named.self_signed(&key).expect("a certificate");
-    let refused = ask(&unknown, &key, &[&stranger]).await.expect_err("a stranger's");
+    let refused = send_request(&unknown, &key, &[&stranger]).await.expect_err("a stranger's");
     assert_eq!(refused, "this machine does not trust the CA that signed it");
 }
 

@@ -80,7 +80,7 @@ impl LedgerStore for Disk {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ask {
+enum Operation {
     Check,
     Permit,
     FastForward,
@@ -91,8 +91,8 @@ enum Ask {
     Compact,
 }
 
-const ASKS: [Ask; 8] = {
-    use Ask::*;
+const OPERATIONS: [Operation; 8] = {
+    use Operation::*;
     [Check, Permit, FastForward, SetSlashed, Expire, Promise, Release, Compact]
 };
 
@@ -112,47 +112,48 @@ async fn permits(custody: &Custody, request: Request) -> bool {
 
 /// The requests that the custody has confirmed, or that have no way to fail.
 #[derive(Debug, Default)]
-struct Binding(Vec<Ask>);
+struct Binding(Vec<Operation>);
 
 impl Binding {
-    async fn ask(&mut self, custody: &Custody, ask: Ask) {
+    async fn operation(&mut self, custody: &Custody, operation: Operation) {
         let seen =
             Watermark { vote: Some(AttestationEpochs { source: Epoch(0), target: Epoch(7) }), block: None };
-        let is_binding = match ask {
-            Ask::Check => custody.check(vote(1, 5, 1)).await.is_empty(),
-            Ask::Permit => permits(custody, vote(1, 5, 1)).await,
-            Ask::FastForward => custody.fast_forward(vec![(key(2), seen)]).await.is_ok(),
-            Ask::SetSlashed => custody.set_slashed([key(3)].into()).map(|()| true).await,
-            Ask::Expire => custody.expire(Epoch(EXPIRED)).map(|()| true).await,
-            Ask::Promise => {
+        let is_binding = match operation {
+            Operation::Check => custody.check(vote(1, 5, 1)).await.is_empty(),
+            Operation::Permit => permits(custody, vote(1, 5, 1)).await,
+            Operation::FastForward => custody.fast_forward(vec![(key(2), seen)]).await.is_ok(),
+            Operation::SetSlashed => custody.set_slashed([key(3)].into()).map(|()| true).await,
+            Operation::Expire => custody.expire(Epoch(EXPIRED)).map(|()| true).await,
+            Operation::Promise => {
                 // A promise that is reported as failed may have reached the disk.
-                self.0.retain(|ask| *ask != Ask::Release);
+                self.0.retain(|operation| *operation != Operation::Release);
                 custody.execute(Command::Promise(Epoch(PROMISED)), CLOCK).await == Reply::Done
             }
-            Ask::Release => {
+            Operation::Release => {
                 // A withdrawal that is reported as failed may have reached the disk.
-                self.0.retain(|ask| *ask != Ask::Promise);
+                self.0.retain(|operation| *operation != Operation::Promise);
                 custody.execute(Command::Release, CLOCK).await == Reply::Done
             }
-            Ask::Compact => custody.compact().map(|()| true).await,
+            Operation::Compact => custody.compact().map(|()| true).await,
         };
         // Some requests are only queued. This one returns when they are served.
         let _ = custody.promised_handover().await;
-        self.0.extend(is_binding.then_some(ask));
+        self.0.extend(is_binding.then_some(operation));
     }
 
     async fn require_kept(&self, custody: &Custody, what: &str) {
         let forbidden = [
-            (Ask::Permit, vote(1, 5, 2)),
-            (Ask::FastForward, vote(2, 7, 2)),
-            (Ask::SetSlashed, vote(3, 9, 2)),
-            (Ask::Expire, vote(4, EXPIRED + 1, 2)),
-            (Ask::Promise, vote(4, PROMISED + 1, 2)),
+            (Operation::Permit, vote(1, 5, 2)),
+            (Operation::FastForward, vote(2, 7, 2)),
+            (Operation::SetSlashed, vote(3, 9, 2)),
+            (Operation::Expire, vote(4, EXPIRED + 1, 2)),
+            (Operation::Promise, vote(4, PROMISED + 1, 2)),
         ];
-        for (ask, request) in forbidden.into_iter().filter(|(ask, _)| self.0.contains(ask)) {
-            assert!(!permits(custody, request).await, "{what}: {ask:?} is forgotten");
+        for (operation, request) in forbidden.into_iter().filter(|(operation, _)| self.0.contains(operation))
+        {
+            assert!(!permits(custody, request).await, "{what}: {operation:?} is forgotten");
         }
-        if self.0.contains(&Ask::Release) && !self.0.contains(&Ask::Expire) {
+        if self.0.contains(&Operation::Release) && !self.0.contains(&Operation::Expire) {
             assert_eq!(custody.promised_handover().await, Ok(None), "{what}: the withdrawal is forgotten");
         }
     }
@@ -164,19 +165,19 @@ async fn what_a_custody_was_told_or_has_confirmed_holds_through_every_failure_of
     empty.register((1..=5).map(key)).expect("it takes the keys");
     let empty = empty.into_store();
     let states = [State::Sound, State::Full, State::Unsynced, State::Away];
-    let steps = || ASKS.into_iter().flat_map(|ask| states.map(|state| (ask, state)));
+    let steps = || OPERATIONS.into_iter().flat_map(|operation| states.map(|state| (operation, state)));
     for (first, second) in steps().flat_map(|first| steps().map(move |second| (first, second))) {
         for is_replaced in [false, true] {
             let what = format!("{first:?}, {second:?}, an older copy comes back: {is_replaced}");
             let disk = Disk(Arc::new(Mutex::new((empty.clone(), State::Sound))));
             let (custody, mut binding) = (disk.start(), Binding::default());
-            for (target, (ask, state)) in (1..).zip([first, second]) {
+            for (target, (operation, state)) in (1..).zip([first, second]) {
                 disk.with(|_, present| *present = state);
                 // With a disk that is away, the request finds the ledger closed.
                 if state == State::Away {
                     assert!(!permits(&custody, vote(5, target, 1)).await, "{what}");
                 }
-                binding.ask(&custody, ask).await;
+                binding.operation(&custody, operation).await;
             }
             if is_replaced {
                 disk.with(|_, state| *state = State::Away);
@@ -188,7 +189,7 @@ async fn what_a_custody_was_told_or_has_confirmed_holds_through_every_failure_of
             assert!(permits(&custody, vote(5, 10, 1)).await, "{what}: signing does not resume");
             custody.close().await;
             // The next process is told anew which validators are slashed.
-            binding.0.retain(|ask| *ask != Ask::SetSlashed);
+            binding.0.retain(|operation| *operation != Operation::SetSlashed);
             binding.require_kept(&disk.start(), &format!("{what}, after a restart")).await;
         }
     }

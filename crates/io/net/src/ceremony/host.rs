@@ -174,7 +174,7 @@ impl Host {
         peer: PeerIndex,
         most: usize,
     ) -> Option<Vec<SignedValidatorRegistration>> {
-        self.0.registrations.ask(peer, most).await
+        self.0.registrations.request(peer, most).await
     }
 
     /// Aborts the ceremony for all operators: from now on this node answers every report with the reason.

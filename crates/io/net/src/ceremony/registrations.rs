@@ -49,7 +49,11 @@ impl RegistrationExchange {
         stream.close().await.ok()
     }
 
-    pub(crate) async fn ask(&self, peer: PeerIndex, most: usize) -> Option<Vec<SignedValidatorRegistration>> {
+    pub(crate) async fn request(
+        &self,
+        peer: PeerIndex,
+        most: usize,
+    ) -> Option<Vec<SignedValidatorRegistration>> {
         let attempts = async {
             for _ in 0..ATTEMPTS {
                 let mut states = self.peers.watch();
@@ -57,7 +61,7 @@ impl RegistrationExchange {
                     .wait_for(|all| all.get(&peer).is_some_and(|peer| peer.session().is_some()))
                     .await
                     .ok()?;
-                if let Some(answer) = self.ask_once(peer, most.saturating_mul(BYTES)).await {
+                if let Some(answer) = self.request_once(peer, most.saturating_mul(BYTES)).await {
                     return Some(answer);
                 }
                 tokio::time::sleep(RETRY_DELAY).await;
@@ -67,7 +71,11 @@ impl RegistrationExchange {
         timeout(TIMEOUT, attempts).await.ok()?
     }
 
-    async fn ask_once(&self, peer: PeerIndex, max_bytes: usize) -> Option<Vec<SignedValidatorRegistration>> {
+    async fn request_once(
+        &self,
+        peer: PeerIndex,
+        max_bytes: usize,
+    ) -> Option<Vec<SignedValidatorRegistration>> {
         let (_, mut stream) = self.control.open(self.peer_map.id(peer)?, vec![PROTOCOL]).await.ok()?;
         Frame::new(&[]).write(&mut stream).await.ok()?;
         stream.close().await.ok()?;

@@ -103,7 +103,7 @@ impl Pmp {
                 ([&[2, 0, 0, 0, 0, 0, 0, 0][..], &gateway.local.to_ipv6_mapped().octets()].concat(), 8)
             }
         };
-        let Some(answer) = ask(gateway, &request).await else { return false };
+        let Some(answer) = send_request(gateway, &request).await else { return false };
         let is_success = answer[..2] == [request[0], 128] && answer[3] == 0;
         let has_same_address = matches!(self, Pmp::Pcp) || answer[8..12] == lease.outer.ip().octets();
         let router_time_s = u32::from_be_bytes([0, 1, 2, 3].map(|byte| answer[clock_at + byte]));
@@ -137,7 +137,7 @@ impl Pmp {
 }
 
 /// The first twelve bytes of the router's answer.
-async fn ask(gateway: Gateway, request: &[u8]) -> Option<[u8; 12]> {
+async fn send_request(gateway: Gateway, request: &[u8]) -> Option<[u8; 12]> {
     let socket = UdpSocket::bind((gateway.local, 0)).await.ok()?;
     socket.connect((gateway.ip, crab_nat::GATEWAY_PORT)).await.ok()?;
     socket.send(request).await.ok()?;

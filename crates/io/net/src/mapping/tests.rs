@@ -87,8 +87,8 @@ impl Home {
         let floating = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let sender = if habits.is_floating { floating } else { search.try_clone().expect("a copy") };
         let wanted = habits.search_target.unwrap_or_default();
-        answer_packets_from(search, sender, move |asked| {
-            if !String::from_utf8_lossy(asked).contains(wanted) {
+        answer_packets_from(search, sender, move |requested| {
+            if !String::from_utf8_lossy(requested).contains(wanted) {
                 return Vec::new();
             }
             format!(
@@ -122,25 +122,25 @@ impl Home {
         };
         answer_packets(
             UdpSocket::bind((home.gateway.ip, crab_nat::GATEWAY_PORT)).expect("the port"),
-            move |asked| {
-                let head = [version, 128 | asked[1], 0, u8::from(asked[0] != version)];
+            move |requested| {
+                let head = [version, 128 | requested[1], 0, u8::from(requested[0] != version)];
                 let clock = uptime_s.load(Ordering::SeqCst).to_be_bytes();
-                match (asked[0] == version, version, asked[1]) {
+                match (requested[0] == version, version, requested[1]) {
                     (false, ..) => [&head[..], &[0; 20]].concat(),
                     (_, 0, 0) => [&head[..], &clock, &PUBLIC.octets()].concat(),
                     (_, _, 0) => [&head[..], &[0; 4], &clock, &[0; 12]].concat(),
                     (_, 0, opcode) => {
-                        put(opcode == 2, &asked[4..], &asked[8..12]);
-                        [&head[..], &clock, &asked[4..12]].concat()
+                        put(opcode == 2, &requested[4..], &requested[8..12]);
+                        [&head[..], &clock, &requested[4..12]].concat()
                     }
                     _ => {
-                        put(asked[36] == 6, &asked[40..], &asked[4..8]);
+                        put(requested[36] == 6, &requested[40..], &requested[4..8]);
                         [
                             &head[..],
-                            &asked[4..8],
+                            &requested[4..8],
                             &clock,
                             &[0; 12],
-                            &asked[24..44],
+                            &requested[24..44],
                             &PUBLIC.to_ipv6_mapped().octets(),
                         ]
                         .concat()

@@ -114,7 +114,7 @@ impl Exchange {
         max_wait: Duration,
     ) -> Vec<SignedPriorities> {
         let own = self.own(slot);
-        let ask = |peer| self.ask(peer, codec, &own);
+        let send = |peer| self.query(peer, codec, &own);
         let all = async {
             loop {
                 let arrived = self.arrived.notified();
@@ -125,13 +125,13 @@ impl Exchange {
             }
         };
         // Whoever is late is left out.
-        let _ = timeout(max_wait, join(join_all(peers.values().map(ask)), all)).await;
+        let _ = timeout(max_wait, join(join_all(peers.values().map(send)), all)).await;
         let mut received = self.of(slot);
         received.push(own);
         received
     }
 
-    async fn ask(&self, peer: &Requester, codec: &Codec, own: &SignedPriorities) {
+    async fn query(&self, peer: &Requester, codec: &Codec, own: &SignedPriorities) {
         match self.request(peer, codec, own).await {
             Ok(received) => self.keep(peer.peer, received),
             Err(RequestError::Peer(fault)) => peer.event_queues.report(peer.peer, fault),
@@ -155,7 +155,7 @@ impl Exchange {
         if name == old {
             (_, stream) = peer.open(vec![old]).await?;
         }
-        let answer = peer.ask(stream, || Frame::new(&encode_priorities(own))).await?;
+        let answer = peer.send(stream, || Frame::new(&encode_priorities(own))).await?;
         let refused = |reject| RequestError::Peer(PeerFault::Message { class, reject });
         let received = decode_answer(class, || codec.priorities(&answer, peer.peer))?;
         if received.preferences.duty == own.preferences.duty {

@@ -62,7 +62,7 @@ impl Requester {
     /// Sends the request and reads the answer. `request` is called when the stream is open, as it may hold the time.
     pub(crate) async fn request(&self, request: impl FnOnce() -> Frame) -> Result<Bytes, RequestError> {
         let (_, stream) = self.open(vec![self.class.protocol()]).await?;
-        self.ask(stream, request).await
+        self.send(stream, request).await
     }
 
     /// Opens a stream to the peer with the first of the protocols that it speaks.
@@ -74,7 +74,7 @@ impl Requester {
     }
 
     /// Sends the request on an open stream and reads the answer.
-    pub(crate) async fn ask(
+    pub(crate) async fn send(
         &self,
         mut stream: Stream,
         request: impl FnOnce() -> Frame,

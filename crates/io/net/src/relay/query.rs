@@ -55,9 +55,9 @@ impl Queries {
                         Some(client) => Client::clone(client),
                         None => client.insert(http_client(config)?).clone(),
                     };
-                    let asking = poll_relay(client, url.clone(), position, sender.clone());
+                    let requesting = poll_relay(client, url.clone(), position, sender.clone());
                     let shutdown = shutdown.clone();
-                    tasks.spawn(async move { shutdown.run_until_cancelled(asking).await });
+                    tasks.spawn(async move { shutdown.run_until_cancelled(requesting).await });
                 }
             }
         }

@@ -53,9 +53,9 @@ async fn phalanx_nodes_exchange_signatures_of_payloads() {
 async fn another_program_gets_no_signatures_of_payloads_and_is_not_blamed_for_its_own() {
     let mut node = start(with_host(config(0, 2), |host| host.limits.parallel_sends = 1)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    let mut asked = peer.accept(Class::PeerInfo.id()).await;
-    asked.write_all(&frame(INFORMATION)).await.expect("the connection is open");
-    asked.close().await.expect("the connection is open");
+    let mut requested = peer.accept(Class::PeerInfo.id()).await;
+    requested.write_all(&frame(INFORMATION)).await.expect("the connection is open");
+    requested.close().await.expect("the connection is open");
     until_reported(&mut node).await;
 
     for set in [payloads(0), partials(0, 9)] {

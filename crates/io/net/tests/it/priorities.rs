@@ -83,9 +83,9 @@ async fn an_older_charon_is_understood_and_asked_by_the_former_name() {
     let exchange = tokio::spawn(async move { host.common_priorities(later, 2, TIMEOUT).await });
     peer.refuse(NAME).await;
     let mut stream = peer.accept(LEGACY_NAME).await;
-    let mut asked = Vec::new();
-    stream.read_to_end(&mut asked).await.expect("the stream stays whole");
-    assert!(!asked.is_empty());
+    let mut requested = Vec::new();
+    stream.read_to_end(&mut requested).await.expect("the stream stays whole");
+    assert!(!requested.is_empty());
     let mut its_own = priorities_of(1, &[(VERSIONS, &["v1.10"])]);
     its_own.duty.slot = later;
     let answer = charon::encode_priorities(&charon::sign_priorities(&key(1), its_own));

@@ -53,15 +53,15 @@ async fn echo(config: HostConfig) -> Host {
 }
 
 async fn answer(host: &Host, peer: u8) -> Vec<u8> {
-    let asking = async {
+    let requesting = async {
         loop {
             wait_until(|| host.connected().contains(&PeerIndex(peer))).await;
-            if let Ok(answer) = host.ask(PeerIndex(peer), b"?").await {
+            if let Ok(answer) = host.query(PeerIndex(peer), b"?").await {
                 return answer.to_vec();
             }
         }
     };
-    timeout(TIMEOUT, asking).await.expect("the peer answers in time")
+    timeout(TIMEOUT, requesting).await.expect("the peer answers in time")
 }
 
 /// The next line that the host sends in a stream's negotiation.
@@ -95,14 +95,14 @@ async fn partials_arrive(node: &mut Node) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
     let nodes = pair_with_one_connection().await;
-    let (asking, _queries) = open(subprotocol("changes", 0, &[1, 0], Some(&nodes[0]))).await;
-    assert_eq!(asking.connected(), [PeerIndex(0)].into(), "the lane has its own indices");
+    let (requester, _queries) = open(subprotocol("changes", 0, &[1, 0], Some(&nodes[0]))).await;
+    assert_eq!(requester.connected(), [PeerIndex(0)].into(), "the lane has its own indices");
     let _other = echo(subprotocol("other", 1, &[1, 0], Some(&nodes[1]))).await;
     for _ in 0..3 {
-        assert!(asking.ask(PeerIndex(0), b"?").await.is_err(), "the peer has no such lane");
+        assert!(requester.query(PeerIndex(0), b"?").await.is_err(), "the peer has no such lane");
         let answering = echo(subprotocol("changes", 1, &[1, 0], Some(&nodes[1]))).await;
-        assert_eq!(asking.ask(PeerIndex(0), b"?").await.as_deref(), Ok(&b"\x01?"[..]));
-        assert!(asking.ask(PeerIndex(0), &[0; 101]).await.is_err(), "the question is too large");
+        assert_eq!(requester.query(PeerIndex(0), b"?").await.as_deref(), Ok(&b"\x01?"[..]));
+        assert!(requester.query(PeerIndex(0), &[0; 101]).await.is_err(), "the question is too large");
         drop(answering);
     }
     assert_eq!(nodes[0].metric("p2p_peer_connection_total", ""), 1.0);
@@ -118,9 +118,9 @@ async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
 async fn a_peer_of_an_earlier_release_leaves_a_question_unanswered_and_is_not_blamed() {
     let node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
-    let (asking, _queries) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;
-    wait_until(|| !asking.connected().is_empty()).await;
-    let (answer, ()) = tokio::join!(asking.ask(PeerIndex(1), b"?"), peer.refuse(SUBPROTOCOLS));
+    let (requester, _queries) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;
+    wait_until(|| !requester.connected().is_empty()).await;
+    let (answer, ()) = tokio::join!(requester.query(PeerIndex(1), b"?"), peer.refuse(SUBPROTOCOLS));
     assert!(answer.is_err());
     assert_eq!(node.metric("p2p_peer_faults", ""), 0.0);
 }

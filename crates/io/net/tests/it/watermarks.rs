@@ -12,15 +12,15 @@ fn query() -> WatermarkQuery {
     WatermarkQuery {
         instance: InstanceId { began: Time(1), nonce: [7; 16] },
         echo: Some(Time(2)),
-        asks: true,
+        wants_watermarks: true,
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_query_is_answered_on_its_own_stream() {
     let mut nodes = connected(2).await;
-    let asking = nodes[0].host.clone();
-    let answer = tokio::spawn(async move { asking.query_watermarks(PeerIndex(1), &query()).await });
+    let requester = nodes[0].host.clone();
+    let answer = tokio::spawn(async move { requester.query_watermarks(PeerIndex(1), &query()).await });
     let (from, received, responder) = nodes[1]
         .wait_for(|event| match event {
             Event::WatermarkQuery { from, query, responder } => Some((from, query, responder)),

@@ -136,7 +136,7 @@ unsafe fn emulate_call(call: c_long, arguments: [usize; 4], mask: &mut u64) -> R
     let is_descriptor = |argument: usize| argument as c_int >= 0;
     // Asks the broker to carry out an operation on behalf of this confined process.
     let forward = |operation, numbers: [usize; 2], paths, descriptor| {
-        ask_broker(operation, numbers, paths, descriptor).map(|_| 0)
+        call_broker(operation, numbers, paths, descriptor).map(|_| 0)
     };
     // If a match guard fails, the call falls through to the last arm, which refuses it.
     match (call, arguments) {
@@ -232,7 +232,7 @@ fn open(path: &CStr, flags: usize, mode: usize) -> Result<OwnedFd, Errno> {
         }
     }
     // An answer without a descriptor means that this process has reached its limit of open files.
-    ask_broker(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
+    call_broker(OPEN, [flags, mode], [path, c""], None)?.ok_or(Errno::MFILE)
 }
 
 /// Creates a Unix socket whose other end is closed. [`connect`] later replaces this socket with a real connection. Refuses every `kind`
@@ -260,7 +260,7 @@ fn connect(socket: &mut OwnedFd, address: &[u8]) -> Result<(), Errno> {
     terminated[..length].copy_from_slice(&path[..length]);
     let path = CStr::from_bytes_until_nul(&terminated).map_err(|_| Errno::INVAL)?;
     // An answer without a descriptor means that this process has reached its limit of open files.
-    let connected = ask_broker(CONNECT, [0, 0], [path, c""], None)?.ok_or(Errno::MFILE)?;
+    let connected = call_broker(CONNECT, [0, 0], [path, c""], None)?.ok_or(Errno::MFILE)?;
     // `socket` is only a placeholder from `placeholder_socket`. Replace it with the broker's connection, and keep its flags.
     rustix::fs::fcntl_setfl(&connected, rustix::fs::fcntl_getfl(&*socket)?)?;
     let closes_on_exec = rustix::io::fcntl_getfd(&*socket)?.contains(FdFlags::CLOEXEC);
@@ -285,7 +285,7 @@ fn connect_to_internet(socket: BorrowedFd<'_>, address: &[u8]) -> Result<(), Err
 }
 
 /// Sends a request to the broker and waits for the answer. Returns the descriptor that the answer carries, if any.
-fn ask_broker(
+fn call_broker(
     operation: u32,
     numbers: [usize; 2],
     paths: [&CStr; 2],

@@ -109,7 +109,7 @@ impl Connection {
 
     /// Asks for a path below `/api/v1/eth2/`.
     pub(super) async fn get(&self, path: &str, max_bytes: usize) -> Result<Answer, SignerError> {
-        self.ask(self.http(Reuse::Kept).get(self.address(path)), max_bytes, Reuse::Kept).await
+        self.send(self.http(Reuse::Kept).get(self.address(path)), max_bytes, Reuse::Kept).await
     }
 
     /// Sends JSON to a path below `/api/v1/eth2/`.
@@ -121,10 +121,10 @@ impl Connection {
         reuse: Reuse,
     ) -> Result<Answer, SignerError> {
         let request = self.http(reuse).post(self.address(path)).header(CONTENT_TYPE, JSON).body(json);
-        self.ask(request, max_bytes, reuse).await
+        self.send(request, max_bytes, reuse).await
     }
 
-    async fn ask(
+    async fn send(
         &self,
         request: RequestBuilder,
         max_bytes: usize,

@@ -124,7 +124,7 @@ impl RemoteSigner {
         let mut lacking = BTreeSet::new();
         for message in &messages {
             let request = Request::new(message, Some(spec)).expect("each sample has a request");
-            match (self.ask_nobody(request.to_json()).await, request.gloas_kind()) {
+            match (self.request_for_unknown_key(request.to_json()).await, request.gloas_kind()) {
                 (Some(404), _) => {}
                 (Some(400 | 422 | 500 | 501), Some(kind)) => _ = lacking.insert(kind),
                 (status, _) if lacking.is_empty() => return GloasSupport::Unknown { status },
@@ -149,7 +149,7 @@ impl RemoteSigner {
         }
 
         json.append(&mut vec![b' '; PAYLOAD_REQUEST_BYTES]);
-        match self.ask_nobody(json).await {
+        match self.request_for_unknown_key(json).await {
             Some(404) => {
                 self.gloas.lock().took_padding_at = Some(Instant::now());
                 GloasSupport::Complete
@@ -161,7 +161,7 @@ impl RemoteSigner {
     }
 
     /// Returns the status of the answer, if one comes in time.
-    async fn ask_nobody(&self, json: Vec<u8>) -> Option<u16> {
+    async fn request_for_unknown_key(&self, json: Vec<u8>) -> Option<u16> {
         let path = format!("sign/{NOBODY}");
         let answer = timeout(TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
         Some(answer.await.ok()?.ok()?.status.as_u16())

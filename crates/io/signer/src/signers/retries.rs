@@ -76,7 +76,7 @@ impl WatchedSigner {
             let hedge = || async { self.signer.sign_again(copy_order(order)).await.remove(0) };
             let result = tokio::select! {
                 biased;
-                result = retried.ask(self.request_signature(order), hedge, SignerError::is_rejection) => result,
+                result = retried.send(self.request_signature(order), hedge, SignerError::is_rejection) => result,
                 never = self.report_when_overdue(delays) => match never {},
             };
             let why = match result {
@@ -102,18 +102,18 @@ impl WatchedSigner {
     }
 
     async fn request_signature(&self, order: &SigningOrder) -> Result<SignatureBytes, SignerError> {
-        let asked_at = Instant::now();
+        let requested_at = Instant::now();
         let signature = self.signer.sign(copy_order(order)).await.remove(0)?;
-        self.health.lock().latency = asked_at.elapsed();
+        self.health.lock().latency = requested_at.elapsed();
         Ok(signature)
     }
 
     async fn report_when_overdue(&self, delays: &Delays) -> Infallible {
-        let asked_at = Instant::now();
+        let requested_at = Instant::now();
         let timeout = HEDGE_AFTER.max(self.health.lock().latency * 3 / 2);
         sleep(timeout).await;
 
-        self.note_failure(asked_at, "overdue");
+        self.note_failure(requested_at, "overdue");
         delays.overdue.notify_one();
         std::future::pending().await
     }
@@ -128,9 +128,9 @@ impl WatchedSigner {
     }
 
     /// Ranks the signer last for a while, unless it has answered another message since this one was first asked for.
-    fn note_failure(&self, asked_at: Instant, reason: &str) {
+    fn note_failure(&self, requested_at: Instant, reason: &str) {
         let mut health = self.health.lock();
-        if health.answered_at >= Some(asked_at) {
+        if health.answered_at >= Some(requested_at) {
             return;
         }
         let is_first_failure = health.rests_until.is_none();

@@ -55,7 +55,7 @@ pub(crate) fn order(message: Message) -> SigningOrder {
 }
 
 /// The bodies that a signer gets which answers them with these statuses.
-async fn asked(message: impl Into<Message>, statuses: &'static [u16]) -> Vec<Value> {
+async fn requested(message: impl Into<Message>, statuses: &'static [u16]) -> Vec<Value> {
     let statuses = Mutex::new(statuses.iter());
     let next = move || statuses.lock().expect("no panic").next().copied().expect("no more requests");
     let server = Server::start(move |_| answer(next(), &PROOF.to_string())).await;
@@ -79,7 +79,7 @@ async fn expect(message: impl Into<Message>, kind: &str, field: &str, value: Val
         },
         field: value,
     });
-    assert_eq!(asked(message, &[200]).await, [expected]);
+    assert_eq!(requested(message, &[200]).await, [expected]);
 }
 
 pub(crate) fn data() -> AttestationData {
@@ -176,7 +176,7 @@ async fn messages_of_the_sync_committee_are_sent_whole() {
 #[tokio::test]
 async fn exits_name_capella() {
     let exit = VoluntaryExit { epoch: Epoch(2), validator_index: ValidatorIndex(7) };
-    let request = asked(Signed::Exit(exit), &[200]).await.remove(0);
+    let request = requested(Signed::Exit(exit), &[200]).await.remove(0);
     assert_eq!(request["type"], "VOLUNTARY_EXIT");
     assert_eq!(request["voluntary_exit"], json!({ "epoch": "2", "validator_index": "7" }));
     let fork = json!({ "previous_version": "0x03000001", "current_version": "0x03000001", "epoch": "0" });
@@ -193,7 +193,7 @@ async fn registrations_have_no_fork() {
         "signingRoot": message.signing_root(&spec()),
         "validator_registration": registration,
     });
-    assert_eq!(asked(message, &[200]).await, [expected]);
+    assert_eq!(requested(message, &[200]).await, [expected]);
 }
 
 #[tokio::test]
@@ -208,12 +208,12 @@ async fn requests_to_builders_have_no_fork() {
             "data": { "data": "0x6275696c6465722e6578616d706c65", "slot": "17" },
         },
     });
-    assert_eq!(asked(message, &[200]).await, [expected]);
+    assert_eq!(requested(message, &[200]).await, [expected]);
 }
 
 #[tokio::test]
 async fn a_signer_that_lacks_the_newer_type_of_aggregates_is_asked_for_the_older() {
-    let requests = asked(Signed::Aggregate(Arc::new(aggregate())), &[400, 200]).await;
+    let requests = requested(Signed::Aggregate(Arc::new(aggregate())), &[400, 200]).await;
     let (newer, older) = (&requests[0], &requests[1]);
     assert_eq!([&newer["type"], &older["type"]], ["AGGREGATE_AND_PROOF_V2", "AGGREGATE_AND_PROOF"]);
     assert_eq!(older["aggregate_and_proof"], newer["aggregate_and_proof"]["data"]);

@@ -89,7 +89,7 @@ impl Files {
 }
 
 /// Asks a signer for its keys, trusting only this authority.
-async fn ask(
+async fn send_request(
     server: &Server,
     trusted: &Identity,
     shown: Option<&Identity>,
@@ -116,22 +116,22 @@ fn is_refused(result: Result<RemoteKeys, SignerError>, part: &str) {
 async fn a_certificate_of_the_named_authority_is_accepted_while_it_is_valid() {
     let (authority, other) = (authority(), authority());
     let server = authority.signs("127.0.0.1", 3000).serve(None).await;
-    assert_eq!(ask(&server, &authority, None).await.expect("accepted").found.len(), 1);
-    is_refused(ask(&server, &other, None).await, "the signer's certificate is not trusted");
+    assert_eq!(send_request(&server, &authority, None).await.expect("accepted").found.len(), 1);
+    is_refused(send_request(&server, &other, None).await, "the signer's certificate is not trusted");
     let expired = authority.signs("127.0.0.1", 2000).serve(None).await;
-    is_refused(ask(&expired, &authority, None).await, "has expired: renew it");
+    is_refused(send_request(&expired, &authority, None).await, "has expired: renew it");
     let elsewhere = authority.signs("192.0.2.1", 3000).serve(None).await;
-    is_refused(ask(&elsewhere, &authority, None).await, "192.0.2.1");
+    is_refused(send_request(&elsewhere, &authority, None).await, "192.0.2.1");
 }
 
 #[tokio::test]
 async fn a_signers_own_certificate_is_accepted_if_it_is_the_very_one() {
     let (own, another) = (of_its_own("127.0.0.1"), of_its_own("127.0.0.1"));
     let server = own.serve(None).await;
-    ask(&server, &own, None).await.expect("accepted");
-    is_refused(ask(&server, &another, None).await, "the signer's certificate is not trusted");
+    send_request(&server, &own, None).await.expect("accepted");
+    is_refused(send_request(&server, &another, None).await, "the signer's certificate is not trusted");
     let elsewhere = of_its_own("192.0.2.1");
-    is_refused(ask(&elsewhere.serve(None).await, &elsewhere, None).await, "192.0.2.1");
+    is_refused(send_request(&elsewhere.serve(None).await, &elsewhere, None).await, "192.0.2.1");
 }
 
 #[tokio::test]
@@ -139,10 +139,10 @@ async fn a_signer_may_ask_for_the_nodes_certificate() {
     let (authority, clients) = (authority(), authority());
     let server = authority.signs("127.0.0.1", 3000).serve(Some(&clients)).await;
     let node = clients.signs("node", 3000);
-    ask(&server, &authority, Some(&node)).await.expect("accepted");
-    is_refused(ask(&server, &authority, None).await, "rejected this node's certificate");
+    send_request(&server, &authority, Some(&node)).await.expect("accepted");
+    is_refused(send_request(&server, &authority, None).await, "rejected this node's certificate");
     is_refused(
-        ask(&server, &authority, Some(&authority.signs("node", 3000))).await,
+        send_request(&server, &authority, Some(&authority.signs("node", 3000))).await,
         "rejected this node's certificate",
     );
 }

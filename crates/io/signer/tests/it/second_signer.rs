@@ -57,9 +57,9 @@ async fn the_second_takes_over_however_the_first_fails_and_is_then_asked_first()
         let (first, second) = (serve(move |_| failure()).await, serve(|_| signature(2)).await);
         let signers = pair([&first, &second]).await;
         assert_eq!(sign(&signers).await, [Ok(2), Ok(2)]);
-        let asked = requests_for(&first, 1);
+        let requested = requests_for(&first, 1);
         assert_eq!(sign(&signers).await, [Ok(2), Ok(2)]);
-        assert!(asked > 0 && requests_for(&first, 1) == asked);
+        assert!(requested > 0 && requests_for(&first, 1) == requested);
     }
 }
 

@@ -97,7 +97,7 @@ async fn keystores_and_remote_signers_make_the_same_signatures() {
         );
         assert_eq!(signer.index().number(), 3);
     }
-    let asked =
+    let requested =
         honest.received().into_iter().find(|request| request.body.contains("DEPOSIT")).expect("it was asked");
     let fields = json!({
         "pubkey": keys[1].0,
@@ -106,7 +106,7 @@ async fn keystores_and_remote_signers_make_the_same_signatures() {
         "genesis_fork_version": "0x10000910",
     });
     let expected = json!({ "type": "DEPOSIT", "signingRoot": roots[1], "deposit": fields });
-    assert_eq!(serde_json::from_str::<Value>(&asked.body).expect("JSON"), expected);
+    assert_eq!(serde_json::from_str::<Value>(&requested.body).expect("JSON"), expected);
 
     let signer =
         ShareSigner::open(&remote(&[&wrong]), &cluster.lock, &keys).await.expect("it lists the shares");

@@ -22,7 +22,7 @@ use store::clock::unix_now;
 use store::exits::ExitStore;
 use store::lock_rotation::NodePaths;
 
-use self::confirmation::ask_for_confirmation;
+use self::confirmation::prompt_for_confirmation;
 pub(in crate::command) use self::confirmation::{print_for_decision, warn_if_short};
 pub(super) use self::texts::describe_next_steps;
 use self::texts::{describe_group, describe_notice_period};
@@ -101,7 +101,7 @@ pub(super) fn chain(pending_changes: &PendingChanges<'_>, approver: &Approver) -
     ensure!(!endpoints.urls.is_empty(), texts::NO_SAVED_BEACON_NODE);
     let data = pending_changes.node.data();
     let fetch = ChainView::fetch(endpoints, &pending_changes.lock, &data);
-    Ok(pending_changes.runtime.block_on(terminal::asking_chain(fetch))?)
+    Ok(pending_changes.runtime.block_on(terminal::waiting_for_chain(fetch))?)
 }
 
 impl CheckedChange {
@@ -341,7 +341,7 @@ impl CheckedChange {
         Ok([lines.join("\n"), self.notes.join("\n"), warnings.join("\n")])
     }
 
-    /// Prints the full description of a suggested change. `will_ask` says whether the user will be asked to confirm it.
+    /// Prints the full description of a suggested change. `will_prompt` says whether the user will be asked to confirm it.
     ///
     /// If the change adds an operator, also prints and returns the verification number. The operators compare this number to detect a
     /// misused invitation.
@@ -349,14 +349,14 @@ impl CheckedChange {
         &self,
         pending_changes: &PendingChanges<'_>,
         entry: &Entry,
-        will_ask: bool,
+        will_prompt: bool,
     ) -> anyhow::Result<Option<String>> {
         let number = screen::number(&pending_changes.lock, entry);
         let mut parts = vec![screen::head(pending_changes.pool(), entry, &self.operators)];
         parts.extend(self.paragraphs(pending_changes, entry)?);
         parts.extend(number.as_deref().map(screen::comparison));
         parts.retain(|part| !part.is_empty());
-        print_for_decision(&pending_changes.with_nicknames(&parts.join("\n\n")), will_ask)?;
+        print_for_decision(&pending_changes.with_nicknames(&parts.join("\n\n")), will_prompt)?;
         Ok(number)
     }
 
@@ -370,12 +370,16 @@ impl CheckedChange {
         (entry, new_suggestion): (&Entry, Option<SignedMessage>),
         answers: FlagAnswers<'_>,
     ) -> anyhow::Result<()> {
-        let will_ask = !answers.yes;
-        let verification_number = self.show(pending_changes, entry, will_ask)?;
+        let will_prompt = !answers.yes;
+        let verification_number = self.show(pending_changes, entry, will_prompt)?;
         let needs_our_approval = entry.needed.operators.contains(&pending_changes.pool().me());
         let word_to_type = self.word(entry.content());
-        let confirmation =
-            ask_for_confirmation(word_to_type, verification_number.as_deref(), answers, needs_our_approval);
+        let confirmation = prompt_for_confirmation(
+            word_to_type,
+            verification_number.as_deref(),
+            answers,
+            needs_our_approval,
+        );
         if let Err(error) = confirmation {
             let is_already_on_disk = new_suggestion.is_none();
             if is_already_on_disk && error.is::<terminal::Declined>() {

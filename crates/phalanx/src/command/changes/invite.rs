@@ -46,8 +46,8 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
     }
     let entry = joined(&mut pending_changes, &pending, &example)?;
     let checked = CheckedChange::of(&pending_changes, &flags.common.approver, entry.content())?;
-    let can_ask = std::io::stdin().is_terminal() && !flags.no_wait;
-    if can_ask && pending_changes.pool().waits_for_me(&entry, unix_now()) {
+    let can_prompt = std::io::stdin().is_terminal() && !flags.no_wait;
+    if can_prompt && pending_changes.pool().waits_for_me(&entry, unix_now()) {
         return checked.approve(&mut pending_changes, (&entry, None), FlagAnswers::default());
     }
     checked.show(&pending_changes, &entry, false)?;
@@ -105,7 +105,7 @@ impl<'a> Invited<'a> {
         if earlier.is_none() {
             fresh.public_ip = pending_changes
                 .runtime
-                .block_on(terminal::asking_chain(BeaconNodes::ask(&approver.beacon.endpoints())))?
+                .block_on(terminal::waiting_for_chain(BeaconNodes::query(&approver.beacon.endpoints())))?
                 .public_ip;
             let _claim = pending_changes.claim()?;
             if waiting(&pending_changes, replaces)?.is_none() {

@@ -89,7 +89,7 @@ impl<'a> PendingChanges<'a> {
 
     /// The operators with their nicknames, which only the running node knows. Empty if it does not answer.
     pub(super) fn operators(&self, running: &RunningNode) -> Vec<String> {
-        self.operators.get_or_init(|| self.ask_operators(running)).clone()
+        self.operators.get_or_init(|| self.operators_to_contact(running)).clone()
     }
 
     /// The text with the nicknames that [`PendingChanges::operators`] has learned.
@@ -97,15 +97,15 @@ impl<'a> PendingChanges<'a> {
         diagnosis::with_nicknames(text, self.operators.get().map_or(&[], Vec::as_slice))
     }
 
-    fn ask_operators(&self, running: &RunningNode) -> Vec<String> {
+    fn operators_to_contact(&self, running: &RunningNode) -> Vec<String> {
         if !self.is_node_running() {
             return Vec::new();
         }
-        let asked = async {
+        let requested = async {
             tokio::time::timeout(NAMES, setup::monitoring::fetch_status(running.monitoring_address)).await
         };
         let status: diagnosis::NodeStatus =
-            self.runtime.block_on(asked).ok().and_then(Result::ok).unwrap_or_default();
+            self.runtime.block_on(requested).ok().and_then(Result::ok).unwrap_or_default();
         if !status.runs_lock(self.lock.lock_hash) {
             return Vec::new();
         }

@@ -31,7 +31,7 @@ pub(in crate::command) enum Reader {
     /// One of its other operators, who must not pay too.
     OtherOperator,
     /// Somebody who has asked.
-    Asker,
+    Requester,
 }
 
 /// What a command that writes deposit files says about them.
@@ -82,7 +82,7 @@ pub(in crate::command) fn advice_text(
         )
     }));
     lines.extend(other_credentials(advice));
-    if !advice.asks_for_payment() {
+    if !advice.needs_payment() {
         if nodes.iter().all(|node| matches!(node, NodeState::Able | NodeState::Unreported)) {
             lines.push("All deposits have been made. No action needed.".to_owned());
         } else {
@@ -97,11 +97,8 @@ pub(in crate::command) fn advice_text(
     let split = Split::of(advice, lock);
     lines.extend(stranded(&split));
     if split.has_next_step() && reader == Reader::OtherOperator {
-        let task = if split.own.asks_for_payment() {
-            "will make the deposits"
-        } else {
-            "will upload the keys to Lido"
-        };
+        let task =
+            if split.own.needs_payment() { "will make the deposits" } else { "will upload the keys to Lido" };
         lines.push(format!("Operator 0 {task}. You only need to keep this node running."));
     } else if split.has_next_step() {
         lines.extend(unreported_nodes(nodes, &split));
@@ -166,7 +163,7 @@ fn no_file_for_lido(split: &Split) -> String {
 }
 
 fn allows_payment(advised: &Result<Advice, Blocker>) -> bool {
-    advised.as_ref().is_ok_and(Advice::asks_for_payment) || matches!(advised, Err(Blocker::NoDeposit(_)))
+    advised.as_ref().is_ok_and(Advice::needs_payment) || matches!(advised, Err(Blocker::NoDeposit(_)))
 }
 
 /// What stands in place of any text that allows a payment, while the nodes of these operators report that they have no backup.
@@ -226,7 +223,7 @@ fn other_credentials(advice: &Advice) -> Vec<String> {
 }
 
 fn unreported_nodes(nodes: &[NodeState], split: &Split) -> Vec<String> {
-    let act = if split.own.asks_for_payment() { "Deposit" } else { "Upload the keys" };
+    let act = if split.own.needs_payment() { "Deposit" } else { "Upload the keys" };
     let line = |(operator, _): (usize, &NodeState)| {
         format!(
             "The node run by operator {operator} does not report whether it is ready to sign. {act} only after that operator confirms \
@@ -250,7 +247,7 @@ fn problems_text(problems: &[String]) -> Option<String> {
 /// What to do if all is in order except for the deposits of the lock.
 fn no_deposit_text(split: &Split, nodes: &[NodeState], problems: &[String]) -> String {
     let advice = &split.own;
-    let allowed = if advice.asks_for_payment() {
+    let allowed = if advice.needs_payment() {
         " The chain and the nodes are otherwise ready for a deposit."
     } else {
         ""

@@ -48,8 +48,8 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         ))?;
         return Ok(ExitCode::FAILURE);
     }
-    let chain =
-        runtime.block_on(terminal::asking_chain(view.observe_chain(&arguments.beacon.endpoints(), &lock)));
+    let chain = runtime
+        .block_on(terminal::waiting_for_chain(view.observe_chain(&arguments.beacon.endpoints(), &lock)));
     let nodes = view.nodes(&lock);
     let advised = funding::advise(&lock, &nodes, &chain.observations);
     let withheld = advice::backups_first(&advised, &nodes, &view.with_backup(&lock, Some(false)));
@@ -60,7 +60,7 @@ pub(crate) fn check(arguments: &DepositCheck) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::FAILURE);
     }
     let text = match &advised {
-        Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Asker, data)?,
+        Ok(advice) => advice::advice_text(advice, &lock, &nodes, &chain.problems, Reader::Requester, data)?,
         Err(blocker) => advice::blocker_text(blocker, &lock, &nodes, &chain.problems),
     };
     say(&(advice::unreported_backups(&advised, &view.with_backup(&lock, None)) + &text))?;

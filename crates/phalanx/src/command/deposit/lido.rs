@@ -56,6 +56,6 @@ impl Split {
 
     /// Whether there is a deposit to make, or a key to upload.
     pub(super) fn has_next_step(&self) -> bool {
-        self.own.asks_for_payment() || self.to_upload > 0
+        self.own.needs_payment() || self.to_upload > 0
     }
 }

@@ -68,7 +68,7 @@ pub(crate) fn broadcast(arguments: ExitBroadcast) -> anyhow::Result<ExitCode> {
     }
     let runtime = runtime()?;
     runtime.block_on(async {
-        let chain = terminal::asking_chain(ChainView::fetch(
+        let chain = terminal::waiting_for_chain(ChainView::fetch(
             arguments.beacon.endpoints(),
             &lock,
             &arguments.node.data(),

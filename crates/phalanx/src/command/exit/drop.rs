@@ -116,7 +116,7 @@ fn named(
     let endpoints = arguments.beacon.endpoints();
     ensure!(!endpoints.urls.is_empty(), unknown());
     let data = arguments.node.data();
-    let fetch = terminal::asking_chain(ChainView::fetch(endpoints, lock, &data));
+    let fetch = terminal::waiting_for_chain(ChainView::fetch(endpoints, lock, &data));
     let chain = runtime()?.block_on(fetch).with_context(unknown)?;
     let key = chain.validators.iter().find(|(_, validator)| validator.index == index).map(|(key, _)| *key);
     Ok([key.with_context(|| format!("nothing was dropped: validator {index} is not in this cluster"))?]

@@ -7,7 +7,7 @@ use staking::chain_view::ChainView;
 /// money arrives. What the beacon node does not tell is named as unknown.
 pub(crate) async fn forecast(chain: &ChainView, keys: &[GroupKey]) -> Vec<String> {
     staking::validator_status::exit_forecast(
-        &crate::terminal::asking_chain(chain.facts_for_exits()).await,
+        &crate::terminal::waiting_for_chain(chain.facts_for_exits()).await,
         keys,
     )
 }

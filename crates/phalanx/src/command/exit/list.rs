@@ -63,7 +63,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         let signers = &mut exits.entry(GroupKey(partial.public_key)).or_default().signers;
         signers.entry(partial.signed_exit.message.epoch).or_default().insert(partial.share_index);
     }
-    let chain = runtime.block_on(terminal::asking_chain(ChainView::fetch(
+    let chain = runtime.block_on(terminal::waiting_for_chain(ChainView::fetch(
         arguments.beacon.endpoints(),
         &lock,
         &arguments.node.data(),
@@ -78,7 +78,7 @@ pub(crate) fn list(arguments: ExitList) -> anyhow::Result<ExitCode> {
         }
     }
     let facts = if chain.validators.len() < lock.validators.len() {
-        runtime.block_on(terminal::asking_chain(chain.facts_for_stages(&lock)))
+        runtime.block_on(terminal::waiting_for_chain(chain.facts_for_stages(&lock)))
     } else {
         chain.facts()
     };

@@ -112,7 +112,8 @@ struct Planned {
 /// Plans the exits of the selected validators. Fetches each validator's index and state from a beacon node.
 async fn plan(arguments: &ExitSign, lock: &Lock) -> anyhow::Result<Planned> {
     let data = arguments.node.data();
-    let chain = terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &data)).await;
+    let chain =
+        terminal::waiting_for_chain(ChainView::fetch(arguments.beacon.endpoints(), lock, &data)).await;
     let chain = chain.context("nothing was signed (on an offline machine, add --offline)")?;
     let matches_filters = |key: &GroupKey| {
         let matches_key = arguments.validator_public_key.is_none_or(|named| named == key.0);

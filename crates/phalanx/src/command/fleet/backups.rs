@@ -230,7 +230,7 @@ fn unlock(
     if let Some(file) = password_file {
         return Ok(open(&Passphrase::read(file)?)?);
     }
-    let opened = passphrase::ask_until("the backups", PASSWORD_FLAG, |typed| match open(typed) {
+    let opened = passphrase::prompt_until("the backups", PASSWORD_FLAG, |typed| match open(typed) {
         Err(backup::Error::WrongPassphrase) => None,
         opened => Some(opened),
     })?;

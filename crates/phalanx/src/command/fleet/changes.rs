@@ -239,7 +239,7 @@ fn invite(choice: &FleetChoice, leaving: &Operator, file: &Path, no_wait: bool) 
         file.display(),
         count(invited.len(), "invitation")
     ))?;
-    if no_wait || !crate::passphrase::can_ask() {
+    if no_wait || !crate::passphrase::can_prompt() {
         return Ok(outcome.code());
     }
     eprintln!("Waiting for the joining operator. If you press Ctrl-C, the invitations stay valid.");

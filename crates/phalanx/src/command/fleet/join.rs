@@ -67,7 +67,7 @@ pub(super) fn join(fleet_dir: &Path, file: &Path, given: Option<&str>) -> anyhow
     if let Some(number) = newcomers::number(numbers.values().flatten().cloned()) {
         terminal::say(&newcomers::comparison(&number, numbers.values().flatten().count()))?;
         ensure!(
-            given.is_some() || crate::passphrase::can_ask(),
+            given.is_some() || crate::passphrase::can_prompt(),
             Explanation::new("the verification code has not been confirmed yet").help(format!(
                 "If all operators see this verification code, run the same command with --number {}",
                 number.replace(' ', "-")

@@ -67,7 +67,7 @@ fn may_stop(
     // A node that the operator has stopped may run elsewhere by now.
     let unreachable = |row: Row| Row { text: NOT_RESTARTED.to_owned(), ..row };
     let node = node.map_err(unreachable)?;
-    runtime.block_on(node.ask()).map_err(unreachable)?;
+    runtime.block_on(node.query()).map_err(unreachable)?;
     if checks_start && let Err(error) = try_start(member) {
         let error = crate::errors::in_full(&error);
         return Err(left_alone(format!(
@@ -75,7 +75,7 @@ fn may_stop(
         )));
     }
     // The trial may have taken minutes, so the cluster's margin is asked for after it.
-    let (status, _) = runtime.block_on(node.ask()).map_err(unreachable)?;
+    let (status, _) = runtime.block_on(node.query()).map_err(unreachable)?;
     if !status.is_working() || !node.can_be_spared(&status) {
         return Err(left_alone(
             "This node is unhealthy, or its cluster cannot afford to have it offline. Check `phalanx fleet status` and try again later.",
@@ -121,7 +121,7 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
     let began = Instant::now();
     let mut answered = Instant::now();
     loop {
-        match runtime.block_on(node.ask()) {
+        match runtime.block_on(node.query()) {
             Ok((status, _)) if status.is_working() => return Ok(()),
             Ok(_) => answered = Instant::now(),
             Err(_) => {}

@@ -100,8 +100,8 @@ impl Node {
     }
 
     /// The node's status, if the node that answers has this directory's lock. The JSON is as it came.
-    pub(super) async fn ask(self) -> Answer {
-        let asked = async {
+    pub(super) async fn query(self) -> Answer {
+        let requested = async {
             match setup::monitoring::fetch_status(self.address).await {
                 Ok(json) => Ok(json),
                 Err(setup::monitoring::Error::Waiting { .. }) => {
@@ -122,7 +122,7 @@ impl Node {
                 "The request timed out. Check the machine's load and the node's log",
             )
         };
-        let json = tokio::time::timeout(TIMEOUT, asked).await.map_err(hangs)??;
+        let json = tokio::time::timeout(TIMEOUT, requested).await.map_err(hangs)??;
         let status = NodeStatus::deserialize(&json).unwrap_or_default();
         if status.runs_lock(self.lock.lock_hash) {
             Ok((status, json))
@@ -145,14 +145,14 @@ impl Node {
 /// What a node has told, or why it has not.
 pub(super) type Answer = Result<(NodeStatus, serde_json::Value), Row>;
 
-fn ask_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, Answer)>> {
+fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, Answer)>> {
     let runtime = runtime()?;
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     for (member, node) in Node::all(choice)? {
-        asked.push((member.name, runtime.spawn(async move { node?.ask().await })));
+        requested.push((member.name, runtime.spawn(async move { node?.query().await })));
     }
     let mut answers = Vec::new();
-    for (name, task) in asked {
+    for (name, task) in requested {
         answers.push((name, runtime.block_on(task)?));
     }
     Ok(answers)
@@ -161,7 +161,7 @@ fn ask_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, Answer)>> {
 /// The operators of each cluster whose node answers.
 pub(super) fn nicknames(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Nicknames>> {
     let mut all = BTreeMap::new();
-    for (name, answer) in ask_all(choice)? {
+    for (name, answer) in query_all(choice)? {
         if let Ok((status, _)) = answer {
             all.insert(name, Nicknames::of_status(&status));
         }
@@ -171,7 +171,7 @@ pub(super) fn nicknames(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String,
 
 pub(super) fn status(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
     let mut rows = Vec::new();
-    for (name, answer) in ask_all(&flags.choice)? {
+    for (name, answer) in query_all(&flags.choice)? {
         match answer {
             Ok((status, details)) => rows.push((name, row(&status, details))),
             Err(failure) => rows.push((name, failure)),

@@ -38,7 +38,7 @@ fn end_with_this_process(command: &mut Command) {
     use std::os::unix::process::{CommandExt, parent_id};
 
     let parent = std::process::id();
-    let ask = move || {
+    let send = move || {
         // SAFETY: this operation takes one number and touches no memory.
         if unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong) } != 0 {
             return Err(Error::last_os_error());
@@ -47,7 +47,7 @@ fn end_with_this_process(command: &mut Command) {
         if parent_id() == parent { Ok(()) } else { Err(ErrorKind::Interrupted.into()) }
     };
     // SAFETY: the closure only makes system calls, which is allowed between fork and exec.
-    unsafe { command.pre_exec(ask) };
+    unsafe { command.pre_exec(send) };
 }
 
 #[cfg(not(target_os = "linux"))]

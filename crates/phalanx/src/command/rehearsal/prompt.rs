@@ -85,7 +85,7 @@ impl Prompt {
     }
 
     fn serve(&mut self) -> anyhow::Result<()> {
-        while let Some(typed) = self.ask()? {
+        while let Some(typed) = self.prompt()? {
             let chain: Vec<_> = self.scene.machines.iter().map(|machine| machine.beacon_node).collect();
             match Line::parse(&typed, &chain) {
                 Ok(Line::Quit) => break,
@@ -100,7 +100,7 @@ impl Prompt {
     }
 
     /// The next line, or `None` if the reader leaves. News wait for the prompt, so that they do not cut into what is being typed.
-    fn ask(&mut self) -> anyhow::Result<Option<String>> {
+    fn prompt(&mut self) -> anyhow::Result<Option<String>> {
         self.print_updates()?;
         let mut output = std::io::stdout();
         write!(output, "\n{PROMPT}")

@@ -149,7 +149,7 @@ async fn meet(
         .objection(&ceremony::network_of_chain(version, 0))
         .map_or(Ok(()), |why| Err(anyhow::Error::msg(why)))?;
     let chain =
-        terminal::asking_chain(ChainView::fetch(run.beacon.endpoints(), &lock, &run.node.data())).await;
+        terminal::waiting_for_chain(ChainView::fetch(run.beacon.endpoints(), &lock, &run.node.data())).await;
     let spec = chain
         .context("the key ceremony needs the chain configuration from a beacon node")
         .help("Run the same command again once the beacon node is reachable")?
@@ -171,7 +171,7 @@ async fn confirm(arguments: &Up, admission: &mut Admission) -> anyhow::Result<()
         comparison(&number)
     ))?;
     let decision = tokio::select! {
-        decision = person::ask_newcomer(arguments, number) => decision,
+        decision = person::confirm_newcomer(arguments, number) => decision,
         Err(ended) = admission.follow(|_| false) => return Err(ended.into()),
     };
     match decision.ok() {

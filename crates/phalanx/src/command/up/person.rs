@@ -20,7 +20,7 @@ use crate::terminal::{self, plain};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Consent {
     /// Nothing.
-    Ask,
+    Prompt,
     /// The terms with this hash, or the definition with this hash or number.
     To(String),
     /// Everything: all machines have the same owner.
@@ -32,14 +32,14 @@ impl Consent {
         match &arguments.accept_terms {
             _ if arguments.seat.is_some() || arguments.cluster.seats.is_some() => Consent::OwnMachines,
             Some(hash) => Consent::To(hash.clone()),
-            None => Consent::Ask,
+            None => Consent::Prompt,
         }
     }
 
     /// Whether it was given without knowing the nodes. `terms` is the hash of the terms.
     fn accepts_any_nodes(&self, params: &str) -> bool {
         match self {
-            Consent::Ask => false,
+            Consent::Prompt => false,
             Consent::To(given) => plain(given) == plain(params),
             Consent::OwnMachines => true,
         }
@@ -147,7 +147,7 @@ impl Operator for Person {
         self.machine.objection(network)
     }
 
-    fn ask(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
+    fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
         let (decision, receiver) = oneshot::channel();
         let definition = definition.clone();
         let consent = self.consent.clone();
@@ -176,7 +176,7 @@ impl Operator for Person {
 }
 
 /// Asks a newcomer, who has seen this number. The receiver gets nothing if there is nobody to ask.
-pub(super) fn ask_newcomer(arguments: &Up, number: String) -> oneshot::Receiver<bool> {
+pub(super) fn confirm_newcomer(arguments: &Up, number: String) -> oneshot::Receiver<bool> {
     let consent = Consent::of(arguments);
     let (decision, receiver) = oneshot::channel();
     // The suggestion may have ended meanwhile.
@@ -198,7 +198,7 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
             }
             return Some(true);
         }
-        Consent::Ask => {}
+        Consent::Prompt => {}
     }
     let Some(keyboard) = keyboard() else {
         let number = names.last().copied().unwrap_or_default().replace(' ', "-");
@@ -213,7 +213,7 @@ fn decide(consent: &Consent, names: &[&str]) -> Option<bool> {
     }
     loop {
         let prompt = "Do all operators see this verification code, and is the configuration correct? Type \"yes\" or \"no\": ";
-        match terminal::ask(&keyboard, prompt).ok()??.as_str() {
+        match terminal::prompt(&keyboard, prompt).ok()??.as_str() {
             "yes" => return Some(true),
             "no" => return Some(false),
             _ => {}
@@ -250,6 +250,6 @@ mod tests {
     fn only_consent_to_the_number_covers_the_nodes() {
         let to = |given: &str| Consent::To(given.to_owned()).accepts_any_nodes("0xab01");
         assert!(to("AB01") && Consent::OwnMachines.accepts_any_nodes("0xab01"));
-        assert!(!to("12345-67890") && !Consent::Ask.accepts_any_nodes("0xab01"));
+        assert!(!to("12345-67890") && !Consent::Prompt.accepts_any_nodes("0xab01"));
     }
 }

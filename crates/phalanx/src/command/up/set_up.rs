@@ -48,7 +48,7 @@ pub(super) fn prepare(
     place.require_usable(&named_files(arguments))?;
     require_free_ports(run)?;
     let beacon_nodes =
-        runtime()?.block_on(terminal::asking_chain(BeaconNodes::ask(&run.beacon.endpoints())))?;
+        runtime()?.block_on(terminal::waiting_for_chain(BeaconNodes::query(&run.beacon.endpoints())))?;
     for warning in &beacon_nodes.warnings {
         eprintln!("WARNING: {}", terminal::one_line(warning));
     }

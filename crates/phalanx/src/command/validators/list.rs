@@ -26,9 +26,9 @@ pub(super) fn list(arguments: &ValidatorsList) -> anyhow::Result<()> {
     registrations.extend(changed.into_iter().map(|(key, changed)| (key, changed.message)));
     let facts = runtime()?.block_on(async {
         let chain =
-            terminal::asking_chain(ChainView::fetch(arguments.beacon.endpoints(), &lock, &node.data()))
+            terminal::waiting_for_chain(ChainView::fetch(arguments.beacon.endpoints(), &lock, &node.data()))
                 .await?;
-        Ok::<_, anyhow::Error>(terminal::asking_chain(chain.facts_for_stages(&lock)).await)
+        Ok::<_, anyhow::Error>(terminal::waiting_for_chain(chain.facts_for_stages(&lock)).await)
     })?;
     let summaries = summaries(&lock, &facts, |key| {
         registrations.get(key).map(|one| one.fee_recipient).unwrap_or_default()

@@ -40,7 +40,7 @@ pub(super) fn print(
     let lock = arguments.node.lock()?;
     let runtime = runtime()?;
     let request = Request { action, validators: arguments.validators.clone(), stake_goes_to };
-    let checked = runtime.block_on(terminal::asking_chain(request.check_on_chain(
+    let checked = runtime.block_on(terminal::waiting_for_chain(request.check_on_chain(
         &arguments.beacon.endpoints(),
         &lock,
         &arguments.node.data(),

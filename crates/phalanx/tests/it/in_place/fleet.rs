@@ -42,13 +42,14 @@ fn one_command_suggests_approves_examines_and_restarts_at_many_nodes() {
     let status = cluster.status_with(1, "phalanx approve");
     assert!(id.len() == 32 && status.contains(&id[..8]), "{status}");
     cluster.in_fleet("approve --yes").refused(&["--yes requires"]);
-    let unasked = cluster.in_fleet("approve");
+    let unqueried = cluster.in_fleet("approve");
     assert!(
-        unasked.stdout.starts_with("In 3 clusters: ") && unasked.stdout.matches(OTHER_ADDRESS).count() == 1,
+        unqueried.stdout.starts_with("In 3 clusters: ")
+            && unqueried.stdout.matches(OTHER_ADDRESS).count() == 1,
         "{}",
-        unasked.stdout
+        unqueried.stdout
     );
-    assert_eq!((unasked.code, &cluster.changes(1)[0]["waits_for_me"]), (Some(1), &Value::Bool(true)));
+    assert_eq!((unqueried.code, &cluster.changes(1)[0]["waits_for_me"]), (Some(1), &Value::Bool(true)));
     cluster.at(3, &["suggest", "fee-recipient", &format!("0x{}", "33".repeat(20)), "--yes"]).well();
     wait_until(|| cluster.changes(1).len() == 2);
     cluster.in_fleet("approve --clusters node1").refused(&["skipping node1: 2 suggestions are waiting"]);

@@ -379,9 +379,9 @@ impl Embedded {
     }
 
     fn add_exits(&self, slot: Slot, due: &mut Vec<Due>) {
-        let Some(asked) = self.exits.get(&slot) else { return };
+        let Some(requested) = self.exits.get(&slot) else { return };
         let messages = self.chain.messages();
-        for validator in asked {
+        for validator in requested {
             let exited =
                 messages.exits().find(|(leaving, _)| leaving == validator).map(|(_, exited)| *exited);
             due.push(Due {

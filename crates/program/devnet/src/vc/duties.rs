@@ -168,7 +168,7 @@ async fn prefer(session: &Session, epoch: Epoch) -> Result<(), Failure> {
         let data = || crate::BUILDER.as_bytes().to_vec().try_into().expect("a short name");
         let request =
             |duty: &ProposerDuty| (duty.pubkey, BuilderRequestAuth { data: data(), slot: duty.slot });
-        session.client.ask_builders(duties.iter().map(request).collect()).await;
+        session.client.authorize_builder_requests(duties.iter().map(request).collect()).await;
     }
     let preferences = duties.into_iter().map(|duty| ProposerPreferences {
         dependent_root,

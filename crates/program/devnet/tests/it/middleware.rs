@@ -14,7 +14,7 @@ use url::Url;
 
 /// A request: path with query, and the body where it is JSON.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ReceivedRequest {
     pub(crate) path: String,
     pub(crate) body: Value,
 }
@@ -23,7 +23,7 @@ pub(crate) struct Asked {
 pub(crate) struct Middleware {
     chain: Url,
     http: reqwest::Client,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    requested: Arc<Mutex<Vec<ReceivedRequest>>>,
     address: SocketAddr,
 }
 
@@ -35,7 +35,7 @@ impl Middleware {
         let middleware = Middleware {
             chain: chain.url(),
             http: reqwest::Client::builder().no_proxy().build().expect("a client without options"),
-            asked: Arc::default(),
+            requested: Arc::default(),
             address: listener.local_addr().expect("bound"),
         };
         let router = Router::new().fallback(answer).with_state(middleware.clone());
@@ -48,15 +48,15 @@ impl Middleware {
     }
 
     /// The requests whose path begins so, in order.
-    pub(crate) fn asked(&self, path: &str) -> Vec<Asked> {
-        let asked = self.asked.lock().expect("nothing panics while holding it");
-        asked.iter().filter(|asked| asked.path.starts_with(path)).cloned().collect()
+    pub(crate) fn requests(&self, path: &str) -> Vec<ReceivedRequest> {
+        let requests = self.requested.lock().expect("nothing panics while holding it");
+        requests.iter().filter(|requested| requested.path.starts_with(path)).cloned().collect()
     }
 
     /// The place of the first request whose path begins so.
     pub(crate) fn first(&self, path: &str) -> Option<usize> {
-        let asked = self.asked.lock().expect("nothing panics while holding it");
-        asked.iter().position(|asked| asked.path.starts_with(path))
+        let requests = self.requested.lock().expect("nothing panics while holding it");
+        requests.iter().position(|request| request.path.starts_with(path))
     }
 }
 
@@ -65,8 +65,8 @@ async fn answer(State(middleware): State<Middleware>, request: Request) -> Respo
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
     let body = axum::body::to_bytes(body, 16 << 20).await.expect("a body");
     let json = serde_json::from_slice(&body).unwrap_or(Value::Null);
-    let asked = Asked { path: path.clone(), body: json.clone() };
-    middleware.asked.lock().expect("nothing panics while holding it").push(asked);
+    let query = ReceivedRequest { path: path.clone(), body: json.clone() };
+    middleware.requested.lock().expect("nothing panics while holding it").push(query);
     if path.ends_with("committee_selections") {
         return axum::Json(json!({ "data": json })).into_response();
     }

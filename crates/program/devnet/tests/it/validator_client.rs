@@ -51,9 +51,9 @@ impl Harness {
 
     /// Starts a client and waits until it knows the duties of two epochs.
     async fn client(&self, config: ValidatorClientConfig) -> ValidatorClient {
-        let before = self.middleware.asked(SUBSCRIPTIONS).len();
+        let before = self.middleware.requests(SUBSCRIPTIONS).len();
         let client = ValidatorClient::start(config);
-        let subscribed = || self.middleware.asked(SUBSCRIPTIONS).len() >= before + 2;
+        let subscribed = || self.middleware.requests(SUBSCRIPTIONS).len() >= before + 2;
         self.until("the first subscriptions", subscribed).await;
         assert!(client.is_ready());
         client
@@ -178,26 +178,26 @@ fn values(body: &Value, field: &str) -> Vec<String> {
 #[ignore = "waits for slots"]
 async fn a_distributed_client_has_the_node_complete_its_selections_as_the_recorded_one() {
     let harness = Harness::start(Scenario::default()).await;
-    let asked = |path: &str| harness.middleware.asked(path);
+    let requests = |path: &str| harness.middleware.requests(path);
     let client =
         harness.client(ValidatorClientConfig { distributed: true, ..harness.config(0..VALIDATORS) }).await;
     harness.pass(0..=9).await;
-    harness.until("subscriptions", || asked(SUBSCRIPTIONS).len() == 6).await;
+    harness.until("subscriptions", || requests(SUBSCRIPTIONS).len() == 6).await;
     client.stop().await;
     harness.assert_no_complaint();
 
-    let epochs = asked("/eth/v1/validator/beacon_committee_selections").into_iter().map(|asked| {
+    let epochs = requests("/eth/v1/validator/beacon_committee_selections").into_iter().map(|request| {
         let epoch = |slot: String| slot.parse::<u64>().expect("a number") / 8;
-        let epochs: BTreeSet<u64> = values(&asked.body, "slot").into_iter().map(epoch).collect();
-        assert_eq!(asked.body.as_array().map(Vec::len), Some(VALIDATORS as usize), "all in one request");
+        let epochs: BTreeSet<u64> = values(&request.body, "slot").into_iter().map(epoch).collect();
+        assert_eq!(request.body.as_array().map(Vec::len), Some(VALIDATORS as usize), "all in one request");
         epochs.into_iter().collect::<Vec<_>>()
     });
     let mut epochs: Vec<_> = epochs.collect();
     epochs.sort();
     assert_eq!(epochs, [[0], [0], [1], [1], [1], [2]], "this and the next, at the start and in each epoch");
 
-    let sync = asked("/eth/v1/validator/sync_committee_selections");
-    let slots: Vec<String> = sync.iter().map(|asked| values(&asked.body, "slot")[0].clone()).collect();
+    let sync = requests("/eth/v1/validator/sync_committee_selections");
+    let slots: Vec<String> = sync.iter().map(|request| values(&request.body, "slot")[0].clone()).collect();
     assert_eq!(slots, (1..=9).map(|slot: u64| slot.to_string()).collect::<Vec<_>>());
     let parts: usize = harness.chain.slot(Slot(1)).contributions.len();
     assert_eq!(sync[0].body.as_array().map(Vec::len), Some(parts), "every member in all its subcommittees");
@@ -205,14 +205,14 @@ async fn a_distributed_client_has_the_node_complete_its_selections_as_the_record
     let first = |path| harness.middleware.first(path).expect("it was asked");
     let selections = first("/eth/v1/validator/beacon_committee_selections");
     assert!(first("/eth/v1/validator/duties/attester") < selections && selections < first(SUBSCRIPTIONS));
-    let subscribed = asked(SUBSCRIPTIONS);
-    let mut subscribed = subscribed.iter().flat_map(|asked| asked.body.as_array().expect("a list"));
+    let subscribed = requests(SUBSCRIPTIONS);
+    let mut subscribed = subscribed.iter().flat_map(|request| request.body.as_array().expect("a list"));
     assert!(subscribed.all(|each| each["is_aggregator"] == true), "in so small committees");
 
-    let periods = asked("/eth/v1/validator/duties/sync/");
-    let periods: Vec<&str> = periods.iter().take(2).map(|asked| asked.path.as_str()).collect();
+    let periods = requests("/eth/v1/validator/duties/sync/");
+    let periods: Vec<&str> = periods.iter().take(2).map(|request| request.path.as_str()).collect();
     assert_eq!(periods, ["/eth/v1/validator/duties/sync/0", "/eth/v1/validator/duties/sync/8"]);
-    assert_eq!(asked("/eth/v1/validator/sync_committee_subscriptions")[0].body[0]["until_epoch"], "8");
+    assert_eq!(requests("/eth/v1/validator/sync_committee_subscriptions")[0].body[0]["until_epoch"], "8");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -239,15 +239,15 @@ async fn duties_changed_by_a_reorg_are_fetched_at_once_and_done() {
     let reorg = Some(Reorg { at: Slot(10), depth: 3 });
     let harness = Harness::start(Scenario { reorg, ..Scenario::default() }).await;
     let client = harness.client(harness.config(0..VALIDATORS)).await;
-    let asked = || harness.middleware.asked("/eth/v1/validator/duties/attester/2").len();
+    let requested = || harness.middleware.requests("/eth/v1/validator/duties/attester/2").len();
     harness.pass(0..=9).await;
-    let knows_the_next_epoch = || harness.middleware.asked(SUBSCRIPTIONS).len() == 6;
+    let knows_the_next_epoch = || harness.middleware.requests(SUBSCRIPTIONS).len() == 6;
     harness.until("subscriptions", knows_the_next_epoch).await;
-    assert_eq!(asked(), 1, "when the epoch before began");
+    assert_eq!(requested(), 1, "when the epoch before began");
     harness.pass(10..=10).await;
-    harness.until("the new duties", || asked() == 2).await;
+    harness.until("the new duties", || requested() == 2).await;
     harness.pass(11..=15).await;
-    assert_eq!(asked(), 2, "once is enough");
+    assert_eq!(requested(), 2, "once is enough");
     harness.pass(16..=24).await;
     client.stop().await;
     harness.assert_no_complaint();

@@ -28,7 +28,7 @@ static ENDLESS_CHUNK: [u8; 64 << 10] = [b' '; 64 << 10];
 pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().map_or("unknown", MatchedPath::as_str).to_owned();
     chain.endpoint.count(format!("{} {route}", request.method()));
-    let (behaviour, asked_ns) = (chain.node().behaviour, chain.now_ns());
+    let (behaviour, requested_ns) = (chain.node().behaviour, chain.now_ns());
     if behaviour.is_hung {
         return never_answer(&chain, request).await;
     }
@@ -61,7 +61,7 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
         response = with_body(response, optimistic(&String::from_utf8_lossy(&json)).into());
     }
     if behaviour.slow_ms > 0 {
-        let due = chain.clock.until(asked_ns + i64::from(behaviour.slow_ms) * 1_000_000);
+        let due = chain.clock.until(requested_ns + i64::from(behaviour.slow_ms) * 1_000_000);
         chain.ended.run_until_cancelled(due).await;
     }
     response

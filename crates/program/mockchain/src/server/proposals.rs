@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 use super::body::version;
 use super::reply::{ErrorReply, consensus_version, is_ssz, read_json, ssz, wants_ssz};
 use super::{Api, Served};
-use crate::builders::{Builder, asks_hanging_builder};
+use crate::builders::{Builder, names_hanging_builder};
 use crate::constants::BLOCK_VALUE_GWEI;
 use crate::state::BlockRequest;
 use crate::{Shared, contents, validation};
@@ -124,7 +124,7 @@ pub(super) async fn produce_v4_with_builders(
     };
     let requests = config.builders.iter().map(|builder| builder.auth.clone()).collect();
     validation::messages(&chain, requests).await;
-    if asks_hanging_builder(&config) {
+    if names_hanging_builder(&config) {
         chain.ended.cancelled().await;
     }
     let query = BlockQueryV4 { builder_boost_factor: config.builder_boost_factor, ..query };

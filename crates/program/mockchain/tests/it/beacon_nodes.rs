@@ -23,7 +23,7 @@ async fn beacon_nodes_build_different_blocks_and_take_only_full_ones() {
     driver.at(1, 10);
     let first = driver.produce(1, 0).await;
     assert!((100 << 10..104 << 10).contains(&first.to_ssz().len()) && !first.is_payload_empty());
-    driver.asked = add(&driver, numbered(1)).await;
+    driver.target = add(&driver, numbered(1)).await;
     assert_ne!(driver.produce(1, 0).await.block_root(), first.block_root());
     let blinded = driver.signed(first.blind().expect("a full block"));
     driver.refused(
@@ -40,7 +40,7 @@ async fn only_the_beacon_node_that_built_a_payload_has_it_and_takes_it_without_b
     let mut driver = Driver::with(Preset::Minimal, 16, scenario).await;
     let (builder, other) = (add(&driver, numbered(1)).await, add(&driver, numbered(2)).await);
     driver.at(8, 10);
-    driver.asked = builder.clone();
+    driver.target = builder.clone();
     let proposal = driver.produce(8, 0).await;
     let path = format!("eth/v1/validator/execution_payload_envelopes/8/{}", proposal.block_root());
     assert_eq!(driver.get(&path).await.0, 200);
@@ -48,14 +48,14 @@ async fn only_the_beacon_node_that_built_a_payload_has_it_and_takes_it_without_b
     let bare = SignedExecutionPayloadEnvelopeContents::from_ssz(&whole.to_ssz()).expect("SSZ");
     let bare = bare.signed_execution_payload_envelope.to_ssz();
 
-    driver.asked = other.clone();
+    driver.target = other.clone();
     assert_ne!(driver.produce(8, 0).await.block_root(), proposal.block_root());
     assert_eq!(driver.get(&path).await.0, 404);
     assert_eq!(driver.publish_block(&driver.signed(proposal)).await.0, 200);
     driver.refused(driver.publish_envelope("false", bare.clone()).await, "did not build");
-    driver.asked = builder;
+    driver.target = builder;
     assert_eq!(driver.publish_envelope("false", bare.clone()).await.0, 200);
-    driver.asked = other;
+    driver.target = other;
     assert_eq!(driver.publish_envelope("false", bare).await.0, 400);
     assert_eq!(
         driver.chain.messages().counts().rejected,
@@ -69,7 +69,7 @@ async fn only_the_beacon_node_that_built_a_payload_has_it_and_takes_it_without_b
 async fn all_answers_of_a_beacon_node_change_when_it_sees_the_block() {
     let mut driver = Driver::minimal().await;
     let node = BeaconNode { block_at_ms: 1000, head_spread_ms: 500, ..numbered(1) };
-    driver.asked = add(&driver, node).await;
+    driver.target = add(&driver, node).await;
     let events = driver.http.get(driver.url("eth/v1/events?topics=head")).send().await.expect("a stream");
     let genesis = driver.head().await;
     driver.at(1, 10);
@@ -91,7 +91,7 @@ async fn all_answers_of_a_beacon_node_change_when_it_sees_the_block() {
 #[tokio::test]
 async fn a_block_is_ready_when_its_time_to_build_has_passed() {
     let mut driver = Driver::minimal().await;
-    driver.asked = add(&driver, BeaconNode { build_ms: 600, ..numbered(1) }).await;
+    driver.target = add(&driver, BeaconNode { build_ms: 600, ..numbered(1) }).await;
     driver.at(1, 100);
     let time_passes = async {
         while driver.chain.slot(Slot(1)).built_ns.is_none() {
@@ -106,7 +106,7 @@ async fn a_block_is_ready_when_its_time_to_build_has_passed() {
 #[tokio::test]
 async fn a_faulty_beacon_node_builds_for_another_address_or_on_a_block_that_only_it_knows() {
     let mut driver = Driver::minimal().await;
-    let (wanted, endpoint) = (Address([0xAA; 20]), driver.ask_new(numbered(1)).await);
+    let (wanted, endpoint) = (Address([0xAA; 20]), driver.switch_to_new(numbered(1)).await);
     driver.prepare(driver.proposer(1), wanted).await;
     driver.at(1, 10);
     endpoint.add(Fault::Build(BuildFault::WrongFeeRecipient));
@@ -116,6 +116,6 @@ async fn a_faulty_beacon_node_builds_for_another_address_or_on_a_block_that_only
     assert_eq!(block.fee_recipient(), wanted);
     let parent = format!("eth/v1/beacon/headers/{}", block.parent_root());
     assert_eq!(driver.get(&parent).await.1["data"]["root"], block.parent_root().to_string());
-    driver.asked = driver.chain.url();
+    driver.target = driver.chain.url();
     assert_eq!(driver.get(&parent).await.0, 404);
 }

@@ -112,8 +112,8 @@ async fn a_wrong_randao_reveal_gets_no_block_and_makes_none_valid() {
     let driver = Driver::minimal().await;
     driver.at(1, 10);
     let foreign = driver.randao(ValidatorIndex((driver.proposer(1).0 + 1) % 16), 1);
-    let asked = driver.get(&format!("eth/v3/validator/blocks/1?randao_reveal={foreign}")).await;
-    refused(&driver, asked, "RANDAO");
+    let requested = driver.get(&format!("eth/v3/validator/blocks/1?randao_reveal={foreign}")).await;
+    refused(&driver, requested, "RANDAO");
     let block = altered(&driver, |contents| contents.block.body.randao_reveal = foreign).await;
     refused(&driver, driver.publish_block(&block).await, "RANDAO");
 }

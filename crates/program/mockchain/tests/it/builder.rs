@@ -151,7 +151,7 @@ async fn blobs_that_do_not_match_the_block_are_refused() {
 #[tokio::test]
 async fn teku_answers_a_builders_block_with_202() {
     let mut driver = with_builder(Preset::Minimal, 0).await;
-    crate::habits::ask(&mut driver, "teku").await;
+    crate::habits::switch_to(&mut driver, "teku").await;
     let signed = driver.signed(made(&driver, "").await.0);
     assert_eq!(publish_blinded(&driver, "v2", &signed).await.0, 202);
     assert_eq!(driver.head().await, signed.block_root());

@@ -28,7 +28,7 @@ pub(crate) struct Driver {
     pub(crate) http: reqwest::Client,
     pub(crate) validators: u64,
     /// The beacon node that gets the requests.
-    pub(crate) asked: Url,
+    pub(crate) target: Url,
 }
 
 /// A status and a JSON body.
@@ -49,7 +49,7 @@ impl Driver {
         let (clock, validators) = (Clock::manual(0), config.validators.len() as u64);
         let chain = Chain::start_by(clock.clone(), config).await.expect("loopback has a free port");
         let http = reqwest::Client::builder().no_proxy().build().expect("a client without options");
-        Driver { spec: chain.spec(), asked: chain.url(), chain, clock, http, validators }
+        Driver { spec: chain.spec(), target: chain.url(), chain, clock, http, validators }
     }
 
     pub(crate) async fn minimal() -> Driver {
@@ -57,9 +57,9 @@ impl Driver {
     }
 
     /// Adds a beacon node, which gets the requests from now on.
-    pub(crate) async fn ask_new(&mut self, node: BeaconNode) -> Endpoint {
+    pub(crate) async fn switch_to_new(&mut self, node: BeaconNode) -> Endpoint {
         let endpoint = self.chain.add_beacon_node(node).await.expect("loopback has a free port");
-        self.asked = endpoint.url();
+        self.target = endpoint.url();
         endpoint
     }
 
@@ -74,7 +74,7 @@ impl Driver {
     }
 
     pub(crate) fn url(&self, path: &str) -> String {
-        self.asked.join(path).expect("a path joins").to_string()
+        self.target.join(path).expect("a path joins").to_string()
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {

@@ -16,7 +16,7 @@ const SYNCING: &str = "eth/v1/node/syncing";
 /// A chain after its first two slots, and a beacon node that gets the requests.
 async fn after_two_slots() -> (Driver, Endpoint) {
     let mut driver = Driver::minimal().await;
-    let endpoint = driver.ask_new(BeaconNode { number: 1, ..BeaconNode::default() }).await;
+    let endpoint = driver.switch_to_new(BeaconNode { number: 1, ..BeaconNode::default() }).await;
     driver.slot(1).await;
     driver.slot(2).await;
     (driver, endpoint)
@@ -24,11 +24,11 @@ async fn after_two_slots() -> (Driver, Endpoint) {
 
 /// Complete slots at the chain's own beacon node.
 async fn go_on(driver: &mut Driver, slots: impl IntoIterator<Item = u64>) {
-    let asked = std::mem::replace(&mut driver.asked, driver.chain.url());
+    let requested = std::mem::replace(&mut driver.target, driver.chain.url());
     for slot in slots {
         driver.slot(slot).await;
     }
-    driver.asked = asked;
+    driver.target = requested;
 }
 
 fn from(slot: u64) -> std::ops::Range<Slot> {
@@ -179,7 +179,7 @@ async fn a_beacon_node_on_another_fork_has_blocks_that_the_chain_does_not_know()
     let block = driver.block(5, 0).await;
     assert_eq!(block.proposal().parent_root(), own);
     driver.refused(driver.publish_block(&block).await, "is not known as a block before");
-    driver.asked = driver.chain.url();
+    driver.target = driver.chain.url();
     assert_eq!(
         (header_status(&driver, &json!(own)).await, driver.head().await),
         (404, right_head(&driver, 4))
@@ -208,7 +208,7 @@ async fn a_fork_from_the_start_is_the_same_at_all_its_beacon_nodes_and_goes_on_i
     let mut driver = Driver::with(Preset::Minimal, 16, scenario).await;
     let mut heads = BTreeSet::new();
     for number in [1, 2] {
-        let endpoint = driver.ask_new(BeaconNode { number, ..BeaconNode::default() }).await;
+        let endpoint = driver.switch_to_new(BeaconNode { number, ..BeaconNode::default() }).await;
         endpoint.add_during(Fault::OtherFork, from(0));
         driver.at(1, 340);
         assert_ne!(driver.vote(1).await.target.root, right_head(&driver, 0));
@@ -322,12 +322,12 @@ async fn a_beacon_node_names_its_clients_in_both_forms_and_counts_its_requests()
     let version = concat!("v", env!("CARGO_PKG_VERSION"));
     let client =
         |code, name| json!({ "code": code, "name": name, "version": version, "commit": "0x00000000" });
-    driver.ask_new(with("prysm")).await;
+    driver.switch_to_new(with("prysm")).await;
     assert_eq!(
         driver.get("eth/v2/node/version").await.1,
         json!({ "data": { "beacon_node": client("PM", "Prysm") } })
     );
-    let endpoint = driver.ask_new(with("lighthouse+geth")).await;
+    let endpoint = driver.switch_to_new(with("lighthouse+geth")).await;
     let both =
         json!({ "beacon_node": client("LH", "Lighthouse"), "execution_client": client("GE", "go-ethereum") });
     assert_eq!(driver.get("eth/v2/node/version").await.1["data"], both);

@@ -7,9 +7,9 @@ use serde_json::json;
 use crate::driver::Driver;
 
 /// Sends the driver's requests to a new beacon node with the habits of this client.
-pub(crate) async fn ask(driver: &mut Driver, client: &str) -> Endpoint {
+pub(crate) async fn switch_to(driver: &mut Driver, client: &str) -> Endpoint {
     let clients = Some(client.parse().expect("a client"));
-    let endpoint = driver.ask_new(BeaconNode { clients, ..BeaconNode::default() }).await;
+    let endpoint = driver.switch_to_new(BeaconNode { clients, ..BeaconNode::default() }).await;
     endpoint.add(Fault::Habits);
     endpoint
 }
@@ -31,7 +31,7 @@ async fn each_client_refuses_what_the_real_one_does() {
         ("prysm", [200, 200, 400]),
         ("lodestar", [200, 200, 200]),
     ] {
-        ask(&mut driver, client).await;
+        switch_to(&mut driver, client).await;
         let statuses = [
             driver.get("eth/v1/validator/attestation_data?slot=24").await.0,
             driver.post("eth/v1/validator/liveness/3", &json!(["1"])).await.0,
@@ -47,16 +47,16 @@ async fn each_client_refuses_what_the_real_one_does() {
 async fn nimbus_answers_nothing_while_it_computes_rewards() {
     let mut driver = Driver::minimal().await;
     driver.slot(1).await;
-    let endpoint = ask(&mut driver, "nimbus").await;
-    let asked = async || {
+    let endpoint = switch_to(&mut driver, "nimbus").await;
+    let requested = async || {
         while endpoint.take_requests().is_empty() {
             tokio::task::yield_now().await;
         }
     };
     let later = async {
-        asked().await;
+        requested().await;
         let pass_time = async {
-            asked().await;
+            requested().await;
             driver.at(3, 0);
         };
         tokio::join!(driver.get("eth/v1/node/syncing"), pass_time).0
@@ -70,7 +70,7 @@ async fn nimbus_answers_nothing_while_it_computes_rewards() {
 async fn an_early_request_for_a_block_spoils_that_slot_on_teku() {
     let mut driver = Driver::minimal().await;
     for (slot, client, expected) in [(2, "teku", 500), (4, "lodestar", 200)] {
-        ask(&mut driver, client).await;
+        switch_to(&mut driver, client).await;
         let randao = driver.randao(driver.proposer(slot), slot);
         let path = format!("eth/v3/validator/blocks/{slot}?randao_reveal={randao}");
 

@@ -42,7 +42,7 @@ impl Builders {
     }
 
     /// The builders that get a request directly.
-    pub(crate) fn asked(&self) -> Vec<Builder> {
+    pub(crate) fn direct(&self) -> Vec<Builder> {
         self.list.borrow().with_own(&self.own)
     }
 
@@ -72,7 +72,7 @@ impl ChainClient {
         }
         let now = self.current_slot();
         let all_data: BTreeSet<Vec<u8>> =
-            self.config.builders.asked().into_iter().map(|builder| builder.data).collect();
+            self.config.builders.direct().into_iter().map(|builder| builder.data).collect();
         let mut requests = Vec::new();
         for proposer in resolved.proposers.iter().filter(|proposer| proposer.slot > now) {
             for data in &all_data {
@@ -91,10 +91,10 @@ impl ChainClient {
         requests: &[SignedBuilderRequestAuth],
     ) {
         self.keep_builder_requests(requests);
-        let asked = self.config.builders.asked();
+        let requested = self.config.builders.direct();
         let mut preferences = Vec::new();
         for (assignment, request) in assignments.iter().zip(requests) {
-            for builder in asked.iter().filter(|builder| *builder.data == *request.message.data) {
+            for builder in requested.iter().filter(|builder| *builder.data == *request.message.data) {
                 let Some(url) = url(builder) else { continue };
                 preferences.push(BuilderPreferencesEntry {
                     proposer_pubkey: assignment.key.0,
@@ -118,9 +118,9 @@ impl ChainClient {
 
     /// The names of the builders for which the cluster has not signed a request in this slot.
     pub(super) fn unsigned_builders(&self, slot: Slot) -> Vec<String> {
-        let mut asked = self.config.builders.asked();
-        asked.retain(|builder| self.config.builder_requests.get(slot, &builder.data).is_none());
-        asked.iter().map(Builder::name).collect()
+        let mut requested = self.config.builders.direct();
+        requested.retain(|builder| self.config.builder_requests.get(slot, &builder.data).is_none());
+        requested.iter().map(Builder::name).collect()
     }
 
     /// Which payloads the beacon node may take from builders for the slot's block.
@@ -130,7 +130,7 @@ impl ChainClient {
         if builder_boost_factor == 0 {
             return config;
         }
-        for builder in self.config.builders.asked() {
+        for builder in self.config.builders.direct() {
             let Some(auth) = self.config.builder_requests.get(slot, &builder.data) else {
                 tracing::warn!(
                     topic = "sched", %slot, builder = builder.name(),

@@ -137,7 +137,7 @@ impl ChainClient {
         let epoch = requests.epoch;
         let end_ns = spec.slot_start_ns(spec.first_slot(Epoch(epoch.0.saturating_add(1))));
         let client = self.config.client.until(self.config.clock.instant(duty::Time(end_ns)).into());
-        let ask = async || match kind {
+        let send = async || match kind {
             DutyKind::Proposer => client.proposer_duties(epoch).await.map(Answer::Proposers),
             DutyKind::SyncMessage => client.sync_duties(epoch, validators).await.map(Answer::SyncMembers),
             DutyKind::PayloadAttestation => {
@@ -145,13 +145,13 @@ impl ChainClient {
             }
             _ => client.attester_duties(epoch, validators).await.map(Answer::Attesters),
         };
-        let mut answer = ask().await;
+        let mut answer = send().await;
         if let Ok(first) = &answer
             && self.note_whether_newly_empty(kind, first)
         {
             // A wrongly empty list would cost the duties of a whole epoch. So the first empty answer, after a start or after answers
             // with duties, has to be confirmed.
-            answer = ask().await;
+            answer = send().await;
             if let Ok(second) = &answer {
                 self.note_whether_newly_empty(kind, second);
             }

@@ -350,8 +350,8 @@ mod tests {
             let (epoch, poll) = (8 * slot, slot.min(BETWEEN_POLLS));
             let each = |delay: Duration| epoch.div_duration_f64(delay);
             let (peers, names) = slow_intervals(slot, epoch);
-            let asked = each(poll) + each(slot) + each(peers) + 2.0 * each(names);
-            assert!(asked <= 2.0 * each(poll) + 1.0 + 1e-9, "{asked} requests an epoch at {slot:?}");
+            let requested = each(poll) + each(slot) + each(peers) + 2.0 * each(names);
+            assert!(requested <= 2.0 * each(poll) + 1.0 + 1e-9, "{requested} requests an epoch at {slot:?}");
         }
     }
 

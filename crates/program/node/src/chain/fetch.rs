@@ -189,10 +189,10 @@ impl ChainClient {
         committees: BTreeMap<CommitteeIndex, Vec<GroupKey>>,
     ) -> Result<Content, beacon::Error> {
         let preset = self.config.spec.preset;
-        let ask = |committee| client.aggregate(preset, slot, data_root, committee, aggregate_worth);
+        let send = |committee| client.aggregate(preset, slot, data_root, committee, aggregate_worth);
         let wanted = committees.keys().copied().collect();
         let mut set = BTreeMap::new();
-        for (committee, aggregate) in fetch_parts(wanted, ask).await? {
+        for (committee, aggregate) in fetch_parts(wanted, send).await? {
             set.extend(committees[&committee].iter().map(|key| (*key, aggregate.clone())));
         }
         Ok(Content::Aggregator(Arc::new(set)))
@@ -207,10 +207,10 @@ impl ChainClient {
     ) -> Result<Content, beacon::Error> {
         let preset = self.config.spec.preset;
         let places: BTreeSet<_> = wanted.iter().map(|one| (one.subcommittee, one.block)).collect();
-        let ask = |(subcommittee, block)| {
+        let send = |(subcommittee, block)| {
             client.contribution(preset, slot, subcommittee, block, contribution_worth)
         };
-        let contributions = fetch_parts(Vec::from_iter(places), ask).await?;
+        let contributions = fetch_parts(Vec::from_iter(places), send).await?;
         let mut set: BTreeMap<GroupKey, Vec<SyncCommitteeContribution>> = BTreeMap::new();
         for one in wanted {
             if let Some(contribution) = contributions.get(&(one.subcommittee, one.block)) {

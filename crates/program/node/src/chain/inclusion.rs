@@ -98,7 +98,7 @@ impl ChainClient {
 
     /// The inner error says why the beacon node cannot tell.
     async fn search(&self, slot: Slot, pace: &mut Pace) -> Result<Result<(), String>, Withheld> {
-        let block = match pace.ask(Effort::Block, Box::pin(self.config.client.contents_at(slot))).await? {
+        let block = match pace.request(Effort::Block, Box::pin(self.config.client.contents_at(slot))).await? {
             AtSlot::Block(block) => Some(block),
             AtSlot::Empty => None,
             AtSlot::Unknown(why) => return Ok(Err(why)),
@@ -113,7 +113,7 @@ impl ChainClient {
             let voters = match &block {
                 // A vote that is left out stays awaited for two epochs, and must not use up the pace.
                 Some(block) if lacks_votes_for(block, duty) => Some(Vec::new()),
-                Some(block) => match pace.ask(Effort::Block, Box::pin(self.voters(duty, block))).await? {
+                Some(block) => match pace.request(Effort::Block, Box::pin(self.voters(duty, block))).await? {
                     Ok(voters) => voters,
                     Err(error) => return Ok(Err(error.to_string())),
                 },

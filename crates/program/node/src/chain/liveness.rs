@@ -27,7 +27,7 @@ impl ChainClient {
     /// While the key shares of a restored node are in doubt, an epoch without attestations does not pass the doppelganger check.
     /// A cluster with newer shares may only be offline, and two sets of shares that both sign can get a validator slashed.
     pub(crate) async fn liveness(self, epoch: Epoch) -> Input {
-        let mut live = self.ask_synced_beacon_nodes(epoch).await;
+        let mut live = self.query_synced_beacon_nodes(epoch).await;
         if live.as_ref().is_some_and(BTreeSet::is_empty) && self.state.doubts_shares.load(Ordering::SeqCst) {
             tracing::warn!(
                 topic = "backup", %epoch,
@@ -74,7 +74,7 @@ impl ChainClient {
         }
     }
 
-    async fn ask_synced_beacon_nodes(&self, epoch: Epoch) -> Option<BTreeSet<GroupKey>> {
+    async fn query_synced_beacon_nodes(&self, epoch: Epoch) -> Option<BTreeSet<GroupKey>> {
         let mut failure = None;
         for position in self.synced_since(self.config.spec.first_slot(epoch)) {
             match self.live_validators(&self.config.client.at(position), epoch).await {

@@ -39,8 +39,8 @@ struct OpenEpoch {
     attempt: u64,
     /// The block that fixes the epoch's attesters, if the head had named it when the attempt began.
     dependent_root: Option<Root>,
-    first_asked_in: Slot,
-    last_asked_in: Slot,
+    first_requested_in: Slot,
+    last_requested_in: Slot,
     requests: BTreeMap<DutyKind, Request>,
 }
 
@@ -83,17 +83,17 @@ impl OpenEpochs {
         if self.epochs.get(&epoch).is_some_and(is_reorganised) {
             self.epochs.remove(&epoch);
         }
-        let is_repeated = self.epochs.get(&epoch).is_some_and(|open| open.last_asked_in == slot);
+        let is_repeated = self.epochs.get(&epoch).is_some_and(|open| open.last_requested_in == slot);
         self.attempts += 1;
         let open = self.epochs.entry(epoch).or_insert(OpenEpoch {
             attempt: self.attempts,
             dependent_root,
-            first_asked_in: slot,
-            last_asked_in: slot,
+            first_requested_in: slot,
+            last_requested_in: slot,
             requests: BTreeMap::new(),
         });
         open.dependent_root = open.dependent_root.or(dependent_root);
-        open.last_asked_in = slot;
+        open.last_requested_in = slot;
         let is_due = |kind: &DutyKind| match open.requests.get(kind) {
             None | Some(Request::Failed) => true,
             Some(Request::Running) => false,
@@ -131,7 +131,7 @@ impl OpenEpochs {
 
     /// The slot since which some duties of the epoch have been lacking.
     pub(super) fn lacking_since(&self, epoch: Epoch) -> Option<Slot> {
-        self.epochs.get(&epoch).map(|open| open.first_asked_in)
+        self.epochs.get(&epoch).map(|open| open.first_requested_in)
     }
 }
 

@@ -146,17 +146,17 @@ impl Pace {
     }
 
     /// Makes the request in its turn. A lookup is never withheld, since it may be needed to use an answer that has cost much.
-    pub(crate) async fn ask<T>(
+    pub(crate) async fn request<T>(
         &mut self,
         effort: Effort,
         request: impl Future<Output = T>,
     ) -> Result<T, Withheld> {
-        self.ask_with_probe(effort, request, async { false }).await
+        self.request_with_probe(effort, request, async { false }).await
     }
 
     /// The same, with a cheap request to the same beacon node that is sent if the next slot begins before the answer. Its success in
     /// time shows that the beacon node serves duties beside the slow work.
-    pub(crate) async fn ask_with_probe<T>(
+    pub(crate) async fn request_with_probe<T>(
         &mut self,
         effort: Effort,
         request: impl Future<Output = T>,
@@ -334,7 +334,7 @@ mod tests {
             let chain = changed(chain_of(Fork::Fulu, Router::new()).await, |config| {
                 config.optional_requests = setting
             });
-            assert_eq!(Pace::unlimited(chain).ask(Effort::State(Epoch(0)), async {}).await, expected);
+            assert_eq!(Pace::unlimited(chain).request(Effort::State(Epoch(0)), async {}).await, expected);
         }
     }
 }

@@ -15,7 +15,7 @@ const SECOND_TRY: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// All parts have failed.
-pub(super) async fn fetch_parts<P, T, E, F>(parts: Vec<P>, ask: impl Fn(P) -> F) -> Result<BTreeMap<P, T>, E>
+pub(super) async fn fetch_parts<P, T, E, F>(parts: Vec<P>, send: impl Fn(P) -> F) -> Result<BTreeMap<P, T>, E>
 where
     P: Copy + Ord,
     F: Future<Output = Result<T, E>>,
@@ -23,7 +23,7 @@ where
     let mut fetched = BTreeMap::new();
     let mut failed = Vec::new();
     let mut last_error = None;
-    let answers = join_all(parts.clone().into_iter().map(&ask)).await;
+    let answers = join_all(parts.clone().into_iter().map(&send)).await;
     for (part, answer) in parts.into_iter().zip(answers) {
         match answer {
             Ok(value) => {
@@ -41,7 +41,7 @@ where
         return Err(error);
     }
     let second_tries: Vec<_> =
-        failed.iter().map(|part| tokio::time::timeout(SECOND_TRY, ask(*part))).collect();
+        failed.iter().map(|part| tokio::time::timeout(SECOND_TRY, send(*part))).collect();
     for (part, answer) in failed.into_iter().zip(join_all(second_tries).await) {
         if let Ok(Ok(value)) = answer {
             fetched.insert(part, value);
@@ -58,10 +58,10 @@ mod tests {
 
     /// Returns the parts that have come, and the number of requests.
     async fn fetch(parts: &[&'static str]) -> (Result<Vec<&'static str>, ()>, usize) {
-        let asked = RefCell::new(Vec::new());
-        let ask = |part| {
-            let is_repeated = asked.borrow().contains(&part);
-            asked.borrow_mut().push(part);
+        let requested = RefCell::new(Vec::new());
+        let send = |part| {
+            let is_repeated = requested.borrow().contains(&part);
+            requested.borrow_mut().push(part);
             async move {
                 match (part, is_repeated) {
                     ("healthy", _) | ("refused once", true) => Ok(()),
@@ -70,8 +70,8 @@ mod tests {
                 }
             }
         };
-        let fetched = fetch_parts(parts.to_vec(), ask).await;
-        (fetched.map(|parts| parts.into_keys().collect()), asked.into_inner().len())
+        let fetched = fetch_parts(parts.to_vec(), send).await;
+        (fetched.map(|parts| parts.into_keys().collect()), requested.into_inner().len())
     }
 
     #[tokio::test]

@@ -100,11 +100,11 @@ impl ChainClient {
         };
         tokio::select! {
             () = report_slashed => {}
-            () = self.ask_for_suspects() => {}
+            () = self.query_suspects() => {}
         }
     }
 
-    async fn ask_for_suspects(&self) {
+    async fn query_suspects(&self) {
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
         loop {
             let keys = self.suspects();

@@ -49,10 +49,10 @@ pub(crate) fn local_spec(fork: Fork) -> Spec {
 
 /// The beacon node gives these answers for the attestation pool in this order, and repeats the last one.
 async fn chain(pool: Vec<(u16, Value)>) -> ChainClient {
-    let asked = AtomicUsize::new(0);
+    let requested = AtomicUsize::new(0);
     chain_answering(move |path| match path {
         "/eth/v2/beacon/pool/attestations" => {
-            let turn = asked.fetch_add(1, Ordering::SeqCst).min(pool.len() - 1);
+            let turn = requested.fetch_add(1, Ordering::SeqCst).min(pool.len() - 1);
             pool[turn].clone()
         }
         _ => starting(),
@@ -277,21 +277,21 @@ async fn a_refused_kind_of_duties_affects_no_other_kind_and_then_the_readiness()
     });
     let spec = chain.config.spec.clone();
     let now = spec.epoch_of(spec.slot_at_ns(chain.config.clock.now().0));
-    let ask = || async {
+    let send = || async {
         let Input::Resolved(duties) = chain.clone().resolved(now).await else { panic!("some are told") };
         assert_eq!(duties.attesters.len(), 1);
         let readiness = chain.config.status.read(|state| state.readiness(chain.config.clock.now(), &spec));
         (duties.unknown.into_iter().collect::<Vec<_>>(), readiness == Readiness::DutiesUnknown)
     };
-    assert_eq!(ask().await, (vec![DutyKind::Proposer], false));
-    assert_eq!(ask().await, (vec![DutyKind::Proposer], false), "the slot is not over");
+    assert_eq!(send().await, (vec![DutyKind::Proposer], false));
+    assert_eq!(send().await, (vec![DutyKind::Proposer], false), "the slot is not over");
     // The same lack has now lasted since the slot before.
     *chain.state.open_epochs.lock() = Default::default();
     let begun = chain.state.open_epochs.lock().begin(now, &[DutyKind::Proposer], spec.first_slot(now), None);
     chain.state.open_epochs.lock().end(&begun, vec![(DutyKind::Proposer, None)], spec.first_slot(now));
-    assert_eq!(ask().await, (vec![DutyKind::Proposer], true));
+    assert_eq!(send().await, (vec![DutyKind::Proposer], true));
     refuses.store(false, Ordering::SeqCst);
-    assert_eq!(ask().await, (vec![], false));
+    assert_eq!(send().await, (vec![], false));
 }
 
 #[tokio::test]

@@ -129,7 +129,7 @@ impl ChainClient {
                 due.departures = Epoch(epoch.0 + MAX_READ_INTERVAL);
             }
         };
-        if let Err(why) = pace.ask(Effort::State(epoch), read).await {
+        if let Err(why) = pace.request(Effort::State(epoch), read).await {
             facts.problems.push(why.to_string());
         }
         for problem in facts.problems.drain(..) {

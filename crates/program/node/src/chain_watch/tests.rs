@@ -60,7 +60,7 @@ struct Mock {
     spec: Arc<Mutex<Option<Spec>>>,
     finalized: Arc<Mutex<Epoch>>,
     /// How often it was asked for its genesis.
-    asked: watch::Sender<u32>,
+    requested: watch::Sender<u32>,
 }
 
 impl Mock {
@@ -68,7 +68,7 @@ impl Mock {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");
         let (spec, finalized) = (Arc::new(Mutex::new(spec)), Arc::new(Mutex::new(Epoch(500))));
-        let mock = Mock { url, spec, finalized, asked: watch::Sender::new(0) };
+        let mock = Mock { url, spec, finalized, requested: watch::Sender::new(0) };
         let router = Router::new().fallback(answer).with_state(mock.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         mock
@@ -80,8 +80,8 @@ impl Mock {
 
     /// Waits until the node has had more answers than a restart needs, or has asked for one.
     async fn until_polled(&self, shutdown: &CancellationToken) {
-        let (before, mut asked) = (*self.asked.borrow(), self.asked.subscribe());
-        shutdown.run_until_cancelled(asked.wait_for(|asked| *asked > before + 3 * ANSWERS)).await;
+        let (before, mut requested) = (*self.requested.borrow(), self.requested.subscribe());
+        shutdown.run_until_cancelled(requested.wait_for(|requested| *requested > before + 3 * ANSWERS)).await;
     }
 }
 
@@ -89,7 +89,7 @@ async fn answer(State(mock): State<Mock>, uri: Uri) -> Result<Json<Value>, Statu
     let spec = mock.spec.lock().expect("nothing panics").clone().ok_or(StatusCode::BAD_GATEWAY)?;
     let data = match uri.path().rsplit('/').next() {
         Some("genesis") => {
-            mock.asked.send_modify(|asked| *asked += 1);
+            mock.requested.send_modify(|requested| *requested += 1);
             json!(spec.genesis)
         }
         Some("spec") => json!(spec.to_api()),

@@ -31,7 +31,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(15);
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
-    Asked(joining::Query),
+    Query(joining::Query),
     Answered(PeerIndex, Option<Vec<SignedMessage>>),
 }
 
@@ -39,9 +39,9 @@ pub(super) struct Exchange {
     host: Arc<joining::Host>,
     cluster: net::Host,
     queries: mpsc::Receiver<joining::Query>,
-    asking: JoinSet<Event>,
+    in_flight: JoinSet<Event>,
     peers: BTreeMap<PeerIndex, Peer>,
-    /// This node's question to its peers, from the last call of `ask_if_due`. A question lists the node's statements, so any new statement
+    /// This node's question to its peers, from the last call of `query_if_due`. A question lists the node's statements, so any new statement
     /// changes the question.
     previous_query: Option<Query>,
     /// The builders that the peers have reported in their questions.
@@ -50,8 +50,8 @@ pub(super) struct Exchange {
 
 /// When a connected peer was last asked, and when to ask it again.
 struct Peer {
-    asked_at: Option<Instant>,
-    is_asking: bool,
+    last_query_at: Option<Instant>,
+    is_in_flight: bool,
     /// The time from the last question to the next.
     interval: Duration,
 }
@@ -67,7 +67,7 @@ impl Exchange {
             host,
             cluster,
             queries,
-            asking: JoinSet::new(),
+            in_flight: JoinSet::new(),
             peers: BTreeMap::new(),
             previous_query: None,
             builder_reports: PeerReports::default(),
@@ -81,9 +81,9 @@ impl Exchange {
     /// Waits for a peer's question, or for the answer to one of this node's questions.
     pub(super) async fn next(&mut self) -> Event {
         tokio::select! {
-            Some(query) = self.queries.recv() => Event::Asked(query),
+            Some(query) = self.queries.recv() => Event::Query(query),
             // A panicked request task is ignored.
-            Some(Ok(answer)) = self.asking.join_next() => answer,
+            Some(Ok(answer)) = self.in_flight.join_next() => answer,
             // The host has shut down and no answer is ready, so there is no event to return.
             else => std::future::pending().await,
         }
@@ -92,8 +92,8 @@ impl Exchange {
     /// Handles a question or an answer from a peer. For a question, sends an answer. For an answer, adds its statements to the board.
     pub(super) fn handle(&mut self, event: Event, stored: &mut StoredPool) -> Result<(), store::Error> {
         match event {
-            Event::Asked(asked) => {
-                self.respond_to_query(asked, &stored.pool);
+            Event::Query(query) => {
+                self.respond_to_query(query, &stored.pool);
                 Ok(())
             }
             Event::Answered(from, answer) => self.store_answer(from, answer, stored),
@@ -121,7 +121,7 @@ impl Exchange {
         stored: &mut StoredPool,
     ) -> Result<(), store::Error> {
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.is_asking = false;
+            peer.is_in_flight = false;
             if answer.is_none() {
                 // The peer did not answer. It might still be starting up, so retry soon.
                 peer.interval = peer.interval.min(RETRY_DELAY);
@@ -148,27 +148,28 @@ impl Exchange {
     ///
     /// A question lists this node's statements, so the peer can tell which statements each side lacks. The pause is shorter if this node
     /// has a new statement.
-    pub(super) fn ask_if_due(&mut self, pool: &SuggestionPool, builders: BuilderReport) {
+    pub(super) fn query_if_due(&mut self, pool: &SuggestionPool, builders: BuilderReport) {
         let mut query = Query::of(pool);
         query.builders = Some(builders);
         let connected = self.cluster.connected();
         let now = Instant::now();
         let has_query_changed = self.previous_query.as_ref() != Some(&query);
-        self.peers.retain(|index, peer| connected.contains(index) || peer.is_asking);
+        self.peers.retain(|index, peer| connected.contains(index) || peer.is_in_flight);
         for index in connected {
             let peer = self.peers.entry(index).or_insert(Peer {
-                asked_at: None,
-                is_asking: false,
+                last_query_at: None,
+                is_in_flight: false,
                 interval: MIN_INTERVAL,
             });
             if has_query_changed {
                 peer.interval = MIN_INTERVAL;
             }
-            let is_backoff_over = peer.asked_at.is_none_or(|asked_at| now >= asked_at + peer.interval);
-            if is_backoff_over && !peer.is_asking {
+            let is_backoff_over =
+                peer.last_query_at.is_none_or(|last_query_at| now >= last_query_at + peer.interval);
+            if is_backoff_over && !peer.is_in_flight {
                 // This question will bring both nodes up to date. So the next question can wait for the long `IDLE_INTERVAL`, unless
                 // something changes.
-                *peer = Peer { asked_at: Some(now), is_asking: true, interval: IDLE_INTERVAL };
+                *peer = Peer { last_query_at: Some(now), is_in_flight: true, interval: IDLE_INTERVAL };
                 self.send_query(index, &query);
             }
         }
@@ -179,8 +180,8 @@ impl Exchange {
     fn send_query(&mut self, peer: PeerIndex, query: &Query) {
         let host = Arc::clone(&self.host);
         let request = serde_json::to_vec(query).expect("a list always makes JSON");
-        self.asking.spawn(async move {
-            let response = host.ask(peer, &request).await.ok();
+        self.in_flight.spawn(async move {
+            let response = host.query(peer, &request).await.ok();
             Event::Answered(peer, response.and_then(|json| parse_messages(&json)))
         });
     }

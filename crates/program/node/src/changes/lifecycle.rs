@@ -121,7 +121,7 @@ async fn sleep_until_wake(context: &Context, wake: Option<qbft::Time>) {
 /// Carries out a quick action at once, and starts a background job for a slow action.
 async fn carry_out(action: Action, context: &Context, jobs: &mut Jobs, engine: &mpsc::Sender<Input>) {
     match action {
-        Action::AskPeers => context.host.refresh_peer_info(),
+        Action::QueryPeers => context.host.refresh_peer_info(),
         Action::PassBrake(StoredBrake { slashed, acknowledged }) => {
             let _ = engine.send(Input::Brake(BrakeRecord { slashed, acknowledged })).await;
         }

@@ -27,7 +27,7 @@ use tokio::task::block_in_place;
 use tokio::time::sleep;
 
 use self::catch_up::CatchUp;
-use self::messages::{Asked, LIMITS, RecoveryState, Request, SUBPROTOCOL};
+use self::messages::{LIMITS, Recipient, RecoveryState, Request, SUBPROTOCOL};
 use self::share_bundles::ShareBundles;
 use super::context::Context;
 use super::locks::Locks;
@@ -67,10 +67,11 @@ pub(super) async fn run(recovery: Arc<RecoveryProtocol>) {
             return;
         }
     };
-    let asking = join_all(recovery.peers().map(|peer| recovery.keep_asking(Asked { host: &host, peer })));
+    let requesting =
+        join_all(recovery.peers().map(|peer| recovery.keep_syncing(Recipient { host: &host, peer })));
     tokio::join!(
         recovery.serve(queries, node_keys),
-        asking,
+        requesting,
         recovery.keep_visiting(),
         recovery.keep_informing_removed()
     );
@@ -160,18 +161,18 @@ impl RecoveryProtocol {
     /// Exchanges *proofs* and *parcels* with one peer. A proof shows that a cluster lock was replaced. A parcel is an encrypted backup of
     /// key shares. An exchange starts on each new connection. It also starts when this node has a new proof, or a new parcel of its own key
     /// shares. Otherwise, the exchange is repeated at growing intervals.
-    async fn keep_asking(&self, asked: Asked<'_>) {
+    async fn keep_syncing(&self, recipient: Recipient<'_>) {
         let mut proofs = self.context.proofs.watch();
         let mut own_bundles = self.share_bundles.sealed.subscribe();
         let mut backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
         loop {
             // This waits until the peer is connected.
-            let connection = asked.host.session(asked.peer, None).await;
-            self.exchange_state(asked).await;
+            let connection = recipient.host.session(recipient.peer, None).await;
+            self.exchange_state(recipient).await;
             // Sleep at least `INITIAL_BACKOFF`. After that, a new connection, proof or parcel ends the pause early.
             sleep(INITIAL_BACKOFF).await;
             let remaining_backoff = backoff.next_delay() - INITIAL_BACKOFF;
-            let reconnected = asked.host.session(asked.peer, Some(connection));
+            let reconnected = recipient.host.session(recipient.peer, Some(connection));
             tokio::select! {
                 _ = reconnected => backoff.reset(),
                 _ = proofs.changed() => backoff.reset(),
@@ -183,20 +184,20 @@ impl RecoveryProtocol {
 
     /// Runs one round of the recovery protocol with a peer. The two nodes first exchange proofs of which cluster locks have been replaced.
     /// Then this node fetches or sends parcels, depending on which parcels the peer stores.
-    async fn exchange_state(&self, asked: Asked<'_>) {
-        let node = self.context.peers[usize::from(asked.peer.0)].public_key;
-        let Some(response) = self.exchange_proofs(asked, &node).await else { return };
-        self.catch_up.adopt_offered_bundle(asked, &response.share_bundles).await;
-        self.share_bundles.detect_own_bundle(asked, &response).await;
-        self.share_bundles.send_bundles(asked, &response).await;
+    async fn exchange_state(&self, recipient: Recipient<'_>) {
+        let node = self.context.peers[usize::from(recipient.peer.0)].public_key;
+        let Some(response) = self.exchange_proofs(recipient, &node).await else { return };
+        self.catch_up.adopt_offered_bundle(recipient, &response.share_bundles).await;
+        self.share_bundles.detect_own_bundle(recipient, &response).await;
+        self.share_bundles.send_bundles(recipient, &response).await;
     }
 
     /// Exchanges proofs that cluster locks were replaced. Asks the peer for the proofs that we lack, then sends the proofs that the peer
     /// lacks. Returns the peer's response to the first request.
-    async fn exchange_proofs(&self, peer: Asked<'_>, node: &NodePublicKey) -> Option<RecoveryState> {
+    async fn exchange_proofs(&self, peer: Recipient<'_>, node: &NodePublicKey) -> Option<RecoveryState> {
         let locks_without_proof = self.context.proofs.watch().borrow().locks_to_query();
         let request_for_proofs = Request::State(locks_without_proof);
-        let json = peer.ask(&request_for_proofs).await?;
+        let json = peer.send(&request_for_proofs).await?;
         let response: RecoveryState = serde_json::from_slice(&json).ok()?;
         block_in_place(|| self.store_evidence(node, &response.evidence));
         let wanted_by_peer = &response.unsettled;
@@ -204,7 +205,7 @@ impl RecoveryProtocol {
         if let Some(proofs) = requested_proofs {
             // `Request::Proofs` delivers the proofs. A failure can be ignored. If the peer still lacks the proofs, the next exchange sends
             // them again.
-            peer.ask(&Request::Proofs(proofs)).await;
+            peer.send(&Request::Proofs(proofs)).await;
         }
         Some(response)
     }

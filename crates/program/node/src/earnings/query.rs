@@ -42,7 +42,7 @@ impl RewardsQuery<'_> {
     pub(super) async fn anchor(&mut self, epoch: Epoch) -> Result<Root, Unreported> {
         let next = self.spec.first_slot(Epoch(epoch.0 + 1)).0;
         for slot in (next..=self.head.0).take(64) {
-            if let Some(block) = self.ask(Effort::Lookup, self.source.block(slot)).await? {
+            if let Some(block) = self.request(Effort::Lookup, self.source.block(slot)).await? {
                 return Ok(block.parent_root);
             }
         }
@@ -68,7 +68,7 @@ impl RewardsQuery<'_> {
         // Some beacon nodes never tell the proposers of a past epoch. That leaves a gap, but must not keep the rewards from being asked.
         let mut of_proposers = Vec::new();
         if payments.lacks_proposers(self.spec) {
-            let answer = self.ask(Effort::State(epoch), source.proposers(epoch)).await;
+            let answer = self.request(Effort::State(epoch), source.proposers(epoch)).await;
             let mut proposers = reported(answer, &mut of_proposers).unwrap_or_default();
             proposers.retain(|slot, _| self.spec.epoch_of(*slot) == epoch);
             payments.proposers = if proposers.is_empty() { None } else { Some(proposers) };
@@ -91,7 +91,7 @@ impl RewardsQuery<'_> {
             let is_wanted = validators.contains_key(&block.proposer) || samples.contains(slot);
             if is_wanted && block.reward.is_none() && rejections.len() < REJECTIONS {
                 block.reward = reported(
-                    self.ask(Effort::State(epoch), source.block_reward(block.root)).await,
+                    self.request(Effort::State(epoch), source.block_reward(block.root)).await,
                     &mut rejections,
                 );
             }
@@ -107,7 +107,7 @@ impl RewardsQuery<'_> {
             let attested = Epoch(epoch.0.saturating_sub(1));
             let attesters = attesters(validators, epoch);
             let rewards =
-                self.ask(Effort::State(epoch), source.attestation_rewards(attested, &attesters)).await;
+                self.request(Effort::State(epoch), source.attestation_rewards(attested, &attesters)).await;
             // Only this answer does not name its block.
             if rewards.is_ok() && self.anchor(epoch).await? != anchor {
                 return Err(Unreported::Reorganised);
@@ -125,25 +125,26 @@ impl RewardsQuery<'_> {
         committee: &[ValidatorIndex],
         position_gwei: &mut Option<i64>,
     ) -> Result<BTreeMap<ValidatorIndex, i64>, Unreported> {
-        let bits = self.ask(Effort::Block, self.source.sync_bits(block.root)).await.ok();
+        let bits = self.request(Effort::Block, self.source.sync_bits(block.root)).await.ok();
         let positions = bits.and_then(|bits| NetParticipation::of(members, committee, &bits));
         if let Some((positions, gwei)) = positions.as_ref().zip(*position_gwei) {
             return Ok(positions.rewards(gwei));
         }
-        let reported = self.ask(Effort::State(epoch), self.source.sync_rewards(block.root, members)).await?;
+        let reported =
+            self.request(Effort::State(epoch), self.source.sync_rewards(block.root, members)).await?;
         *position_gwei = position_gwei
             .or(positions.and_then(|positions| positions.position_gwei(&reported, block.proposer)));
         Ok(reported)
     }
 
-    async fn ask<T>(
+    async fn request<T>(
         &mut self,
         effort: Effort,
         request: impl Future<Output = Result<T, beacon::Error>>,
     ) -> Result<T, Unreported> {
         let source = self.source;
         let probe = Box::pin(async { source.block("head").await.is_ok() });
-        Ok(self.pace.ask_with_probe(effort, Box::pin(request), probe).await??)
+        Ok(self.pace.request_with_probe(effort, Box::pin(request), probe).await??)
     }
 
     /// The blocks of the epoch, from its last one back by their parents.
@@ -154,7 +155,7 @@ impl RewardsQuery<'_> {
         let mut root = anchor;
         let mut after = self.spec.first_slot(Epoch(epoch.0 + 1));
         while after > first {
-            let block = self.ask(Effort::Lookup, self.source.block(root)).await?;
+            let block = self.request(Effort::Lookup, self.source.block(root)).await?;
             let block = block.filter(|block| block.slot < after).ok_or(Unreported::Blocks(epoch))?;
             if block.slot >= first {
                 blocks.insert(
@@ -182,7 +183,7 @@ impl RewardsQuery<'_> {
                 let is_current = period == period_of(self.spec.epoch_of(self.head));
                 let last = self.spec.first_slot(Epoch(epoch.0 + 1)).0 - 1;
                 let state = if is_current { "head".to_owned() } else { last.to_string() };
-                self.ask(Effort::State(epoch), self.source.sync_committee(state, epoch)).await?
+                self.request(Effort::State(epoch), self.source.sync_committee(state, epoch)).await?
             }
         };
         Ok(&known.insert((period, members)).1)

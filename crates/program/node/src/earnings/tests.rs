@@ -28,12 +28,12 @@ struct BeaconNode {
     lacks_proposers: bool,
     /// Whether it serves whole blocks, and sync rewards only for the newest. In the last one of an epoch validator 11 has not signed.
     has_blocks: bool,
-    asked: Vec<String>,
+    requested: Vec<String>,
 }
 
 impl BeaconNode {
     fn answer(&mut self, path: &str) -> Option<Value> {
-        self.asked.push(path.to_owned());
+        self.requested.push(path.to_owned());
         let (route, id) = path.trim_start_matches("/eth/v1/").rsplit_once('/')?;
         Some(match (route, id) {
             ("beacon", "genesis") => json!(genesis()),
@@ -211,10 +211,10 @@ async fn a_missing_route_leaves_a_gap_with_a_note_and_only_it_is_asked_again() {
     let summary = scene.summary();
     assert_eq!((summary.all.totals.earned_gwei, summary.all.known_epochs), (1_070, 0));
     assert!(summary.note.as_ref().is_some_and(|note| note.contains("attestation_rewards")), "{summary:?}");
-    let asked =
-        |route: &str| scene.beacon_node.lock().asked.iter().filter(|path| path.contains(route)).count();
+    let requested =
+        |route: &str| scene.beacon_node.lock().requested.iter().filter(|path| path.contains(route)).count();
     assert_eq!(
-        (asked("rewards/attestations"), asked("rewards/sync_committee"), asked("rewards/blocks")),
+        (requested("rewards/attestations"), requested("rewards/sync_committee"), requested("rewards/blocks")),
         (TRIES, 7, 2)
     );
 }
@@ -296,5 +296,8 @@ async fn sync_rewards_are_requested_for_one_block_and_follow_from_the_bits_of_th
     scene.beacon_node.lock().has_blocks = true;
     assert_eq!(scene.catch_up(&mut scene.started(1).await).await, 1);
     assert_eq!(scene.summary().all.totals.earned_gwei, EARNED - 2 * 10);
-    assert_eq!(scene.beacon_node.lock().asked.iter().filter(|path| path.contains("rewards/sync")).count(), 1);
+    assert_eq!(
+        scene.beacon_node.lock().requested.iter().filter(|path| path.contains("rewards/sync")).count(),
+        1
+    );
 }

@@ -8,7 +8,7 @@ use diagnosis::gloas::{self, Gap};
 use diagnosis::observations::GloasTest;
 use earnings::{Fee, Reader};
 use futures::future::join_all;
-use setup::gloas::{BuilderKeys, ask_builder};
+use setup::gloas::{BuilderKeys, query_builder};
 use store::clock::unix_now;
 use url::{Host, Url};
 
@@ -41,10 +41,10 @@ pub(super) async fn test_keys(chain: &ChainClient) -> Vec<Gap> {
 pub(super) type Reachable = parking_lot::Mutex<std::collections::BTreeSet<String>>;
 
 pub(super) async fn test_answers(chain: &ChainClient, reachable: &Reachable) -> Vec<Gap> {
-    let asked = chain.config.builders.asked();
-    reachable.lock().retain(|url| asked.iter().any(|builder| builder.url == *url));
+    let requested = chain.config.builders.direct();
+    reachable.lock().retain(|url| requested.iter().any(|builder| builder.url == *url));
 
-    let tests: Vec<_> = asked.into_iter().map(|builder| test_answer(chain, builder, reachable)).collect();
+    let tests: Vec<_> = requested.into_iter().map(|builder| test_answer(chain, builder, reachable)).collect();
     join_all(tests).await.into_iter().flatten().collect()
 }
 
@@ -62,7 +62,7 @@ async fn test_answer(chain: &ChainClient, builder: Builder, reachable: &Reachabl
     if is_loopback(&address) && !has_local_beacon_node {
         return None;
     }
-    if ask_builder(&address).await.is_ok() {
+    if query_builder(&address).await.is_ok() {
         reachable.lock().insert(builder.url);
         return None;
     }

@@ -34,7 +34,7 @@ pub(super) async fn watch(chain: &ChainClient) {
         if status.read(|state| state.validators.iter().any(|validator| validator.stage == Stage::Active)) {
             active_slots += 1;
         }
-        let builders = chain.config.builders.asked();
+        let builders = chain.config.builders.direct();
         let mut evidence = chain.state.client_evidence.lock();
         let has_client = evidence.has_sent_settings || status.read(|state| state.signers.is_none());
         let proposal = evidence.close_proposals(now, &builders, |slot, key| {

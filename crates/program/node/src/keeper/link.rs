@@ -64,14 +64,14 @@ impl Link {
             let number = numbers.fetch_add(1, Ordering::Relaxed);
             let sender = sender.clone();
             let waiting = Arc::clone(&waiting);
-            let ask = async move {
+            let send = async move {
                 let (reply_sender, reply) = oneshot::channel();
                 let queue_slot = sender.reserve().await.ok()?;
                 waiting.lock().as_mut()?.insert(number, reply_sender);
                 queue_slot.send(encode(&(number, request)));
                 reply.await.ok()
             };
-            ask.map(|reply| reply.unwrap_or_else(|| Err(Failure::new("the key process has exited")))).boxed()
+            send.map(|reply| reply.unwrap_or_else(|| Err(Failure::new("the key process has exited")))).boxed()
         })
     }
 
@@ -92,7 +92,7 @@ impl Link {
             if tasks.len() >= MAX_CONCURRENT_REQUESTS {
                 tasks.join_next().await;
             }
-            let reply = self.ask(request);
+            let reply = self.request(request);
             let sender = sender.clone();
             tasks.spawn(async move {
                 let message = encode(&(number, reply.await));
@@ -101,13 +101,13 @@ impl Link {
         }
     }
 
-    pub(crate) fn ask(&self, request: Request) -> BoxFuture<'static, Reply> {
+    pub(crate) fn request(&self, request: Request) -> BoxFuture<'static, Reply> {
         self.0(request)
     }
 
     /// Sends a request, and returns only whether the request succeeded.
     pub(crate) async fn notify(&self, request: Request) -> Result<(), Failure> {
-        self.ask(request).await.map(drop)
+        self.request(request).await.map(drop)
     }
 
     /// Returns a handle that reaches the keeper's ledger and key shares through this link.
@@ -117,8 +117,8 @@ impl Link {
             Ok(Answer::Custody(answer)) => answer,
             _ => None,
         };
-        let ask_keeper = move |request| link.ask(Request::Custody(request)).map(custody_answer).boxed();
-        CustodyHandle::new(ask_keeper, spec)
+        let call_keeper = move |request| link.request(Request::Custody(request)).map(custody_answer).boxed();
+        CustodyHandle::new(call_keeper, spec)
     }
 }
 

@@ -73,7 +73,7 @@ impl Runtime {
         }
         let id = self.new_request();
         let (input, answer) = match request {
-            EngineRequest::Query(query, answer) => (Input::Ask { request: id, query }, answer),
+            EngineRequest::Query(query, answer) => (Input::Query { request: id, query }, answer),
             EngineRequest::Submission(submission, answer) => {
                 (Input::Submit { request: id, submission }, answer)
             }

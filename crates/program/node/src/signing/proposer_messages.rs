@@ -89,7 +89,7 @@ fn slot_now(client: &Client<EngineBackend>, chain: &ChainClient) -> Slot {
 /// recipient or with the gas limit that peers sign, and nodes that signed at different moments have to sign again.
 async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainClient, resolved: EpochDuties) {
     let mut submitted = Vec::new();
-    let mut are_builders_asked = false;
+    let mut are_builders_queried = false;
     let mut since = None;
     let mut backoff = Backoff::new(1, MAX_BACKOFF);
     loop {
@@ -101,12 +101,13 @@ async fn sign_until_published(client: Arc<Client<EngineBackend>>, chain: ChainCl
         }
         let new: Vec<_> = wanted.iter().filter(|one| !submitted.contains(*one)).copied().collect();
         let preferring = async { new.is_empty() || client.prefer(new).await };
-        let asking = async {
-            are_builders_asked || client.ask_builders(chain.wanted_builder_requests(&resolved)).await
+        let requesting = async {
+            are_builders_queried
+                || client.authorize_builder_requests(chain.wanted_builder_requests(&resolved)).await
         };
-        let (are_accepted, are_asked) = tokio::join!(biased; preferring, asking);
-        are_builders_asked = are_asked;
-        let has_failed = !are_accepted || !are_builders_asked;
+        let (are_accepted, are_requested) = tokio::join!(biased; preferring, requesting);
+        are_builders_queried = are_requested;
+        let has_failed = !are_accepted || !are_builders_queried;
         if are_accepted {
             submitted = wanted;
         }
@@ -143,7 +144,7 @@ mod tests {
     #[derive(Debug, Default)]
     struct LateSigner {
         is_ready: AtomicBool,
-        is_asked: AtomicBool,
+        is_requested: AtomicBool,
     }
 
     impl Signer for LateSigner {
@@ -152,7 +153,7 @@ mod tests {
         }
 
         fn validators(&self) -> BTreeSet<GroupKey> {
-            self.is_asked.store(true, Ordering::Relaxed);
+            self.is_requested.store(true, Ordering::Relaxed);
             KEYS.into_iter().filter(|_| self.is_ready.load(Ordering::Relaxed)).collect()
         }
 
@@ -164,11 +165,11 @@ mod tests {
     #[tokio::test]
     async fn proposers_whose_key_share_comes_late_have_preferences_too() {
         let chain = chain_of(Fork::Gloas, Router::new()).await;
-        let (asks, mut asked) = mpsc::channel(4);
+        let (to_engine, mut requests) = mpsc::channel(4);
         let (spec, clock, signer) = (chain.spec(), Clock::new(0), Arc::new(LateSigner::default()));
         let next = Slot(spec.slot_at_ns(clock.now().0).0 + 5);
         let client = Client::new(validator_client::Parts {
-            node: EngineBackend::new(asks, chain.beacon_client(), Arc::clone(&chain.state.progress)),
+            node: EngineBackend::new(to_engine, chain.beacon_client(), Arc::clone(&chain.state.progress)),
             signer: Arc::<LateSigner>::clone(&signer),
             permits: Arc::new(crate::signing::ClientPermits {
                 ledger: crate::testing::in_memory(&KEYS).handle(),
@@ -188,7 +189,7 @@ mod tests {
         };
         let mut signed = async || {
             let Some(EngineRequest::Submission(Submission::ProposerPreferences(items), answer)) =
-                asked.recv().await
+                requests.recv().await
             else {
                 panic!("no preferences")
             };
@@ -200,7 +201,7 @@ mod tests {
         };
         let proposer_messages = ProposerMessages::new(client, chain);
         proposer_messages.request(reported(Root([1; 32]), &[]));
-        while !signer.is_asked.load(Ordering::Relaxed) {
+        while !signer.is_requested.load(Ordering::Relaxed) {
             tokio::task::yield_now().await;
         }
         signer.is_ready.store(true, Ordering::Relaxed);

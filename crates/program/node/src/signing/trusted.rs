@@ -95,7 +95,7 @@ impl OwnShares {
     }
 
     async fn update(&self, known: Option<Decryption>) -> Result<Decryption, Failure> {
-        let Answer::Shares(latest, held) = self.keeper.ask(Request::Shares(known)).await? else {
+        let Answer::Shares(latest, held) = self.keeper.request(Request::Shares(known)).await? else {
             return Err(Failure::new("the key process did not list its key shares"));
         };
         *self.held.lock() = held;

@@ -97,7 +97,7 @@ impl Node {
             has_new_shares,
             is_unused: unused_since.is_some(),
         };
-        let Answer::StartupChecks(startup_checks) = keeper.ask(opening).await? else {
+        let Answer::StartupChecks(startup_checks) = keeper.request(opening).await? else {
             return Err(Failure::new("the key process did not open the slashing DB").into());
         };
         let ledger = keeper.custody(Arc::clone(&spec));
@@ -250,7 +250,7 @@ impl Node {
         let part = tokio::select! {
             biased;
             _ = &mut running => "the network or the duty engine",
-            _ = self.keeper.ask(Request::AwaitClosed) => "the slashing DB thread",
+            _ = self.keeper.request(Request::AwaitClosed) => "the slashing DB thread",
             name = self.tasks.ended() => name,
             name = self.servers.ended() => name,
             name = self.writers.ended() => name,
@@ -261,7 +261,7 @@ impl Node {
             let _ = running.await;
         }
         self.tasks.abort();
-        let _ = self.keeper.ask(Request::Close).await;
+        let _ = self.keeper.request(Request::Close).await;
         self.host.shutdown().await;
         // Answers on open connections are useless now, so they do not delay the end for long. The switch waits for none of them, since
         // the whole cluster is away meanwhile.

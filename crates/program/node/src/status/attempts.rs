@@ -49,8 +49,8 @@ async fn restore(chain: &ChainClient, data: DataDirectory) {
 }
 
 fn note_builders(chain: &ChainClient) {
-    let asked = chain.config.builders.asked().iter().map(Builder::name).collect();
-    chain.config.status.update(|state| state.builders.asked = asked);
+    let requests = chain.config.builders.direct().iter().map(Builder::name).collect();
+    chain.config.status.update(|state| state.builders.configured = requests);
 }
 
 async fn review_each_slot(chain: &ChainClient, identity: &Identity, me: PeerIndex) {

@@ -19,7 +19,7 @@ pub(crate) async fn follow(status: Arc<Status>, keeper: Link) {
     let mut is_exposed = false;
 
     loop {
-        if let Ok(Answer::ExposedSecrets(paths)) = keeper.ask(Request::ExposedSecrets).await {
+        if let Ok(Answer::ExposedSecrets(paths)) = keeper.request(Request::ExposedSecrets).await {
             if !is_exposed && let Some(finding) = of_exposed_secrets(&paths) {
                 tracing::warn!(topic = "app", help = %finding.help, "Insecure file permissions");
             }

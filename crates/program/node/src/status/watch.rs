@@ -18,7 +18,7 @@ use crate::keymanager::FailedImports;
 
 /// While a peer says that it cannot do its duties, it is asked again at every so many looks. Otherwise its recovery would stay
 /// unknown for a minute.
-const ASK_AGAIN_AFTER: u64 = 5;
+const RETRY_AFTER: u64 = 5;
 
 /// Screens show the start of a problem to the minute, so it is enough to record it at every so many looks.
 const ONSETS_AFTER: u64 = 5;
@@ -47,7 +47,7 @@ pub(crate) async fn peers(
             state.withheld == Some(Reason::Brake)
                 || connected.iter().any(|peer| state.peers.says_unable(*peer))
         });
-        if look % ASK_AGAIN_AFTER == 0 && awaits_recovery {
+        if look % RETRY_AFTER == 0 && awaits_recovery {
             host.refresh_peer_info();
         }
 

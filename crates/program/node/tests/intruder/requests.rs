@@ -40,12 +40,12 @@ impl Requests {
     pub(crate) fn open(&mut self) {
         let open = |chain: &KnownChain| json!({ "Open": { "chain": to_json(chain), "has_new_shares": true, "is_unused": true } });
         self.refused(open(&self.chain));
-        self.ask(json!("Prepare"));
+        self.request(json!("Prepare"));
         self.other_chains().iter().for_each(|chain| self.refused(open(chain)));
-        self.ask(open(&self.chain));
+        self.request(open(&self.chain));
         let mut progress = Value::Null;
         while progress["are_open"] != true {
-            progress = self.ask(json!({ "Shares": progress }))["Ok"]["Shares"][0].take();
+            progress = self.request(json!({ "Shares": progress }))["Ok"]["Shares"][0].take();
             assert!(progress.is_object(), "the ledger is not open");
         }
         self.refused(open(&self.chain));
@@ -62,9 +62,9 @@ impl Requests {
         }
         if self.round + 1 == ROUNDS {
             self.custody(&Request::Expire(Epoch(0)));
-            self.ask(json!("Leave"));
+            self.request(json!("Leave"));
             self.refused(json!("DeleteFormer"));
-            self.ask(json!("Close"));
+            self.request(json!("Close"));
             self.try_one(1_000);
         }
     }
@@ -111,7 +111,7 @@ impl Requests {
                     json!({ "StoreChain": to_json(&self.chain) }),
                 ];
                 let chosen = self.below(others.len() as u64) as usize;
-                self.ask(others[chosen].clone())
+                self.request(others[chosen].clone())
             }
         };
         let purpose = DomainType::ALL[self.below(DomainType::ALL.len() as u64) as usize];
@@ -179,15 +179,15 @@ impl Requests {
     }
 
     fn refused(&mut self, request: Value) {
-        let answer = self.ask(request.clone());
+        let answer = self.request(request.clone());
         assert!(answer["Err"].is_object(), "BREACH: {request} gets {answer}");
     }
 
     fn custody(&mut self, request: &Request) -> Value {
-        self.ask(json!({ "Custody": request }))
+        self.request(json!({ "Custody": request }))
     }
 
-    fn ask(&mut self, request: Value) -> Value {
+    fn request(&mut self, request: Value) -> Value {
         let json = json!([0, request]).to_string();
         self.socket
             .write_all(&[&(json.len() as u32).to_be_bytes(), json.as_bytes()].concat())

@@ -125,14 +125,14 @@ fn without_signatures(outputs: &[Output]) -> String {
 }
 
 fn inputs() -> Vec<(i64, Input)> {
-    let ask = Input::Ask {
+    let send = Input::Query {
         request: RequestId(3),
         query: ClientQuery::AttestationData { slot: Slot(1), committee: CommitteeIndex(0) },
     };
     vec![
         (0, Input::Tick),
         (1_000, Input::Connected(PeerIndex(2))),
-        (12_000_000_000, ask),
+        (12_000_000_000, send),
         (
             13_000_000_000,
             Input::FetchFailed { duty: Duty::new(Slot(1), duty::DutyKind::Attester), source: None },
@@ -266,8 +266,8 @@ fn lines_of_the_first_release_say_what_they_said() {
             r#"{"contribution":{"slot":"1","subcommittee":"2","block":"ROOT"}}"#,
         ),
     ] {
-        let asked = |query| said(&format!(r#"{{"ask":{{"request":1,"question":{query}}}}}"#));
-        assert_eq!(asked(old), asked(new));
+        let requested = |query| said(&format!(r#"{{"ask":{{"request":1,"question":{query}}}}}"#));
+        assert_eq!(requested(old), requested(new));
     }
 }
 

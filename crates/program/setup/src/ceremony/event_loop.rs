@@ -33,7 +33,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 const STILL_WAITING_AFTER: Duration = Duration::from_secs(15);
 
 /// How long a node that gives up stays at least. A peer that took this for a refusal asks again after a second.
-const ASKED_AGAIN_WITHIN: Duration = Duration::from_secs(2);
+const PEER_RETRY_WINDOW: Duration = Duration::from_secs(2);
 
 pub(super) struct CeremonyLoop {
     host: Host,
@@ -138,7 +138,7 @@ impl CeremonyLoop {
                 why = self.invitations.used_again(), if !ceremony.has_signed() => {
                     let why = call_off::give_up(&self.host, stage, &why);
                     self.jobs.finish().await?;
-                    tokio::time::sleep(ASKED_AGAIN_WITHIN).await;
+                    tokio::time::sleep(PEER_RETRY_WINDOW).await;
                     return Err(Error::CeremonyFailed { why });
                 }
                 // It goes through the journal, so that a restarted node does not sign the lock after its promise is withdrawn.

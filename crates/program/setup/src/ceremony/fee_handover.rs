@@ -54,11 +54,11 @@ impl FeeHandover {
     /// What the peers have, not verified.
     pub(super) async fn of_peers(&self, plan: &Plan, host: &Host) -> Vec<SignedValidatorRegistration> {
         let Some((lock, _)) = &self.running else { return Vec::new() };
-        let ask = |peer| async move {
+        let send = |peer| async move {
             let answer = host.registrations_of(peer, lock.validators.len()).await;
             (cluster::OperatorName::at(peer.0).peer_name(host.peer_name(peer)).to_string(), answer)
         };
-        self.answered(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(ask)).await)
+        self.answered(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(send)).await)
     }
 
     /// Joins the answers of the named peers, and notes who gave none.

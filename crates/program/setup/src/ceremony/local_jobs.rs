@@ -79,7 +79,7 @@ impl LocalJobs {
                     flatten(stored).map(|()| Some(JournalEntry::Stored))
                 });
             }
-            Output::AskSignedUpTo => {
+            Output::RequestSignedUpTo => {
                 self.control_ledger(|ledger| async move {
                     Ok(Some(JournalEntry::SignedUpTo(ledger.signed_up_to().await?)))
                 });

@@ -44,9 +44,9 @@ pub(super) async fn probe(config: &Config, network: Option<Version>) -> (BeaconN
 
     let usual = config.beacon_node_endpoints.iter().chain(&config.fallback_beacon_node_endpoints);
     let urls: Vec<Url> = usual.chain(&config.spare_beacon_node_endpoints).cloned().collect();
-    let asked =
-        urls.iter().map(|url| ask(url, settings.clone(), config.spare_beacon_node_endpoints.contains(url)));
-    let (mut endpoints, clients): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+    let requested =
+        urls.iter().map(|url| query(url, settings.clone(), config.spare_beacon_node_endpoints.contains(url)));
+    let (mut endpoints, clients): (Vec<_>, Vec<_>) = join_all(requested).await.into_iter().unzip();
     name_as_the_node_does(&mut endpoints, ClientConfig { endpoints: urls, ..settings });
     let clients: Vec<Client> = clients.into_iter().flatten().collect();
 
@@ -76,7 +76,7 @@ fn best_spec(endpoints: &[Endpoint]) -> Option<Spec> {
     updated.or(specs.first()).copied().cloned()
 }
 
-async fn ask(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, Option<Client>) {
+async fn query(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, Option<Client>) {
     let client = match Client::new(
         ClientConfig { endpoints: vec![url.clone()], ..settings },
         &mut Registry::default(),

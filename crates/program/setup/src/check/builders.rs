@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use beacon::Client;
 use cluster::builders::Builder;
-use diagnosis::probes::builders::{AskedBuilder, Builders};
+use diagnosis::probes::builders::{Builders, ProbedBuilder};
 use eth::Spec;
 use futures::future::join_all;
 use https::web;
@@ -12,15 +12,15 @@ use store::clock::Clock;
 use url::Url;
 
 use super::Config;
-use crate::gloas::{BuilderKeys, ask_builder};
+use crate::gloas::{BuilderKeys, query_builder};
 
 pub(super) async fn probe(config: &Config, clients: &[Client], spec: Option<&Spec>) -> Builders {
     let list = store::builders::read(&config.files.data);
-    let asked = list.with_own(&config.own_builders);
+    let requested = list.with_own(&config.own_builders);
     let unused = config
         .own_builders
         .iter()
-        .filter(|own| !asked.iter().any(|builder| builder.url == own.url && builder.data == own.data));
+        .filter(|own| !requested.iter().any(|builder| builder.url == own.url && builder.data == own.data));
 
     let keys = match spec {
         Some(spec) => {
@@ -29,24 +29,24 @@ pub(super) async fn probe(config: &Config, clients: &[Client], spec: Option<&Spe
         }
         None => BuilderKeys::Unknown,
     };
-    let answers = join_all(asked.iter().map(|builder| ask(builder, &keys))).await;
+    let answers = join_all(requested.iter().map(|builder| query(builder, &keys))).await;
 
     Builders {
         is_on: config.builder_api,
         has_listed_builders: !list.builders.is_empty(),
         is_settled: list.is_agreed() || !config.own_builders.is_empty(),
         unused: unused.map(Builder::name).collect(),
-        asked: answers.into_iter().flatten().collect(),
+        probed: answers.into_iter().flatten().collect(),
         is_before_keys: keys == BuilderKeys::TooEarly,
     }
 }
 
-async fn ask(builder: &Builder, keys: &BuilderKeys) -> Option<AskedBuilder> {
+async fn query(builder: &Builder, keys: &BuilderKeys) -> Option<ProbedBuilder> {
     let address: Url = builder.url.parse().ok()?;
     let began = Instant::now();
-    let answer = ask_builder(&address).await.map(|()| began.elapsed());
+    let answer = query_builder(&address).await.map(|()| began.elapsed());
 
-    Some(AskedBuilder {
+    Some(ProbedBuilder {
         builder: builder.clone(),
         address: web::shown(&address),
         is_named_by_host: address.host_str().is_some_and(|host| host.as_bytes() == builder.data),

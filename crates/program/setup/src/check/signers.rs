@@ -32,8 +32,8 @@ pub(super) async fn probe(config: &Config, membership: &Membership, spec: Option
         signers.all.push(Signer::Keystores(keys));
     }
 
-    let asked = config.remote_signers.iter().map(|signer| ask(signer, membership, spec));
-    signers.all.extend(join_all(asked).await.into_iter().map(Signer::Remote));
+    let requested = config.remote_signers.iter().map(|signer| query(signer, membership, spec));
+    signers.all.extend(join_all(requested).await.into_iter().map(Signer::Remote));
     signers
 }
 
@@ -86,7 +86,7 @@ fn decrypt(
     Ok(shares.iter().map(|(key, _)| *key).filter(|key| !missing.contains(key)).collect())
 }
 
-async fn ask(
+async fn query(
     config: &RemoteSignerConfig,
     membership: &Membership,
     spec: Option<&Spec>,

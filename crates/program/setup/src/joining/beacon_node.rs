@@ -37,7 +37,7 @@ impl BeaconNodes {
     ///
     /// # Errors
     /// An address or a header cannot be used.
-    pub async fn ask(endpoints: &Endpoints) -> Result<BeaconNodes, Error> {
+    pub async fn query(endpoints: &Endpoints) -> Result<BeaconNodes, Error> {
         let client = |url: &Url| {
             let headers = endpoints.headers.clone();
             let timeout = TIMEOUT;
@@ -46,8 +46,8 @@ impl BeaconNodes {
             Client::new(config, &mut Registry::default())
         };
         let clients = endpoints.urls.iter().map(client).collect::<Result<Vec<_>, _>>()?;
-        let ask = clients.iter().map(|client| async { tokio::join!(client.genesis(), client.syncing()) });
-        let (answers, public_ip) = tokio::join!(join_all(ask), public_ip(endpoints.urls.first()));
+        let send = clients.iter().map(|client| async { tokio::join!(client.genesis(), client.syncing()) });
+        let (answers, public_ip) = tokio::join!(join_all(send), public_ip(endpoints.urls.first()));
         let mut reported = BeaconNodes { public_ip, ..BeaconNodes::default() };
         for (name, (genesis, syncing)) in endpoints.urls.iter().map(web::shown).zip(answers) {
             if let Ok(syncing) = syncing

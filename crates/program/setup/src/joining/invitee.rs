@@ -328,7 +328,7 @@ impl Joining<'_> {
     async fn run(&mut self, operator: &mut dyn Operator, stop: CancellationToken) -> Result<(), Error> {
         let rejection = match self.invitee.saved.rejection.clone() {
             Some(rejection) => rejection,
-            None => match self.ask_until_confirmed(operator, &stop).await {
+            None => match self.poll_until_confirmed(operator, &stop).await {
                 Ok(()) => return Ok(()),
                 Err(End::Failed(error)) => return Err(error),
                 Err(End::Declined) => {
@@ -363,7 +363,7 @@ impl Joining<'_> {
         }
     }
 
-    async fn ask_until_confirmed(
+    async fn poll_until_confirmed(
         &mut self,
         operator: &mut dyn Operator,
         stop: &CancellationToken,
@@ -377,9 +377,9 @@ impl Joining<'_> {
         let mut next = Instant::now();
         loop {
             let request = self.request().to_bytes();
-            let asking = async {
+            let requesting = async {
                 sleep_until(next).await;
-                self.host.ask(CREATOR, &request).await
+                self.host.query(CREATOR, &request).await
             };
             tokio::select! {
                 () = stop.cancelled() => return Err(Error::CeremonyStopped.into()),
@@ -390,7 +390,7 @@ impl Joining<'_> {
                     }
                     return Err(End::Declined);
                 }
-                answer = asking => {
+                answer = requesting => {
                     match answer {
                         Ok(answer) => self.take(&answer, operator)?,
                         Err(why) => self.show_silence(why, operator)?,
@@ -411,7 +411,7 @@ impl Joining<'_> {
     /// Repeats a request until the first operator's node has answered it.
     async fn deliver(&self, request: Request) {
         let request = request.to_bytes();
-        while self.host.ask(CREATOR, &request).await.is_err() {
+        while self.host.query(CREATOR, &request).await.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -532,7 +532,7 @@ impl Joining<'_> {
             }
         }
         if self.deciding.is_none() {
-            self.deciding = Some(operator.ask(&definition));
+            self.deciding = Some(operator.confirm(&definition));
             self.until = unix_now() + TIMEOUT.as_secs();
         }
         Ok(())

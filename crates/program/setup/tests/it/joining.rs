@@ -58,7 +58,7 @@ struct Script {
     /// The questions that it leaves open.
     open: Vec<oneshot::Sender<bool>>,
     progress: mpsc::UnboundedSender<Progress>,
-    asked: mpsc::UnboundedSender<Definition>,
+    requested: mpsc::UnboundedSender<Definition>,
 }
 
 impl Operator for Script {
@@ -71,9 +71,9 @@ impl Operator for Script {
         None
     }
 
-    fn ask(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
+    fn confirm(&mut self, definition: &Definition) -> oneshot::Receiver<bool> {
         let (decision, receiver) = oneshot::channel();
-        let _ = self.asked.send(definition.clone());
+        let _ = self.requested.send(definition.clone());
         match self.accepts {
             Some(accepts) => decision.send(accepts).expect("the node waits for it"),
             None => self.open.push(decision),
@@ -88,16 +88,17 @@ type Joining = JoinHandle<Result<AgreedDefinition, Error>>;
 struct Running {
     ended: Joining,
     progress: mpsc::UnboundedReceiver<Progress>,
-    asked: mpsc::UnboundedReceiver<Definition>,
+    requested: mpsc::UnboundedReceiver<Definition>,
     stop: CancellationToken,
 }
 
 impl Running {
     fn script(accepts: Option<bool>) -> (Script, impl FnOnce(Joining, CancellationToken) -> Running) {
-        let ((progress, reported_to), (asked, asked_of)) =
+        let ((progress, reported_to), (requested, requested_of)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let running = move |ended, stop| Running { ended, progress: reported_to, asked: asked_of, stop };
-        (Script { accepts, open: Vec::new(), progress, asked }, running)
+        let running =
+            move |ended, stop| Running { ended, progress: reported_to, requested: requested_of, stop };
+        (Script { accepts, open: Vec::new(), progress, requested }, running)
     }
 
     fn creator(creator: Creator, accepts: Option<bool>) -> Running {
@@ -139,8 +140,8 @@ impl Running {
         ) {}
     }
 
-    async fn asked(&mut self) -> Definition {
-        tokio::time::timeout(TIMEOUT, self.asked.recv()).await.expect("in time").expect("it runs")
+    async fn requested(&mut self) -> Definition {
+        tokio::time::timeout(TIMEOUT, self.requested.recv()).await.expect("in time").expect("it runs")
     }
 
     async fn end(self) -> Result<AgreedDefinition, Error> {
@@ -176,10 +177,10 @@ async fn all_operators_are_asked_about_the_same_definition() {
     let others = names.iter().zip(invitations.values());
     let mut others: Vec<Running> =
         others.map(|(name, invitation)| Running::invitee(invited(&place, name, invitation), None)).collect();
-    let definition = creator.asked().await;
+    let definition = creator.requested().await;
     assert_eq!(definition.operators.len(), 3);
     for other in &mut others {
-        assert_eq!(other.asked().await.definition_hash, definition.definition_hash);
+        assert_eq!(other.requested().await.definition_hash, definition.definition_hash);
     }
     for running in others.into_iter().chain([creator]) {
         running.stop.cancel();
@@ -253,7 +254,7 @@ async fn nodes_that_differ_at_one_operator_end_the_set_up_for_all() {
         let invitations: Vec<Invitation> = creator.invitations().await.into_values().collect();
         let one = Running::invitee(invited(&place, "one", &invitations[0]), None);
         let mut two = Running::invitee(invited(&place, "two", &invitations[1]), None);
-        two.asked().await;
+        two.requested().await;
         two.stop.cancel();
         two.refused(&[]).await;
         let file = place.path().join("two/invited.json");

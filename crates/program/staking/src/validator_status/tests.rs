@@ -116,7 +116,7 @@ impl Scene {
             .join("\n")
     }
 
-    fn ask(
+    fn request(
         &self,
         action: Action,
         indices: &[u64],
@@ -128,7 +128,7 @@ impl Scene {
 
     #[track_caller]
     fn refuses(&self, action: Action, indices: &[u64], why: &str) {
-        let said = self.ask(action, indices, None).expect_err("it is refused");
+        let said = self.request(action, indices, None).expect_err("it is refused");
         assert!(said.contains(why), "{said}");
     }
 }
@@ -336,7 +336,7 @@ fn the_offer_covers_the_rise_of_the_fee_and_has_a_limit() {
 fn a_consolidation_needs_every_condition_of_the_chain() {
     let into = Action::Consolidate(at(0));
     let scene = Scene::active();
-    let made = scene.ask(into, &[7, 1], None).expect("it is allowed").transactions;
+    let made = scene.request(into, &[7, 1], None).expect("it is allowed").transactions;
     assert_eq!(
         made,
         [7, 1].map(|source| Transaction::consolidation(scene.owner, scene.key(source), scene.key(0)))
@@ -379,23 +379,23 @@ fn stake_changes_its_owner_only_if_the_new_address_is_typed() {
     let mut scene = Scene::active();
     scene.credentials(7, withdrawal_credentials(STRANGER, false));
     scene.refuses(into, &[1, 7], "--stake-goes-to");
-    assert!(scene.ask(into, &[7], Some(STRANGER)).is_err());
+    assert!(scene.request(into, &[7], Some(STRANGER)).is_err());
     assert_eq!(
-        scene.ask(into, &[7], Some(scene.owner)).expect("confirmed").transactions[0].from,
+        scene.request(into, &[7], Some(scene.owner)).expect("confirmed").transactions[0].from,
         Some(STRANGER)
     );
 
     scene.credentials(0, withdrawal_credentials(STRANGER, true));
     for (action, index) in [(into, 7), (Action::TopUp(ETH), 0)] {
         scene.refuses(action, &[index], "the cluster lock has a different address");
-        assert!(scene.ask(action, &[index], Some(STRANGER)).is_ok());
+        assert!(scene.request(action, &[index], Some(STRANGER)).is_ok());
     }
 }
 
 #[test]
 fn a_top_up_is_only_for_a_validator_that_is_on_the_chain_and_has_room() {
     let mut scene = Scene::active();
-    assert!(scene.ask(Action::TopUp(ETH), &[0], None).is_ok());
+    assert!(scene.request(Action::TopUp(ETH), &[0], None).is_ok());
     scene.refuses(Action::TopUp(ETH - 1), &[0], "2048 ETH");
     scene.refuses(Action::TopUp(ETH), &[1], "`phalanx validators compound` first");
     scene.refuses(Action::TopUp(ETH), &[7], "not in this cluster");
@@ -405,7 +405,7 @@ fn a_top_up_is_only_for_a_validator_that_is_on_the_chain_and_has_room() {
     scene.queue(&[]);
     assert!(
         scene
-            .ask(Action::TopUp(ETH), &[0], None)
+            .request(Action::TopUp(ETH), &[0], None)
             .expect("allowed")
             .notes
             .concat()
@@ -425,14 +425,14 @@ fn a_top_up_is_only_for_a_validator_that_is_on_the_chain_and_has_room() {
 #[test]
 fn a_withdrawal_leaves_32_eth_and_is_never_an_exit() {
     let mut scene = Scene::active();
-    assert!(scene.ask(Action::Withdraw(8 * ETH), &[0], None).is_ok());
+    assert!(scene.request(Action::Withdraw(8 * ETH), &[0], None).is_ok());
     scene.refuses(Action::Withdraw(0), &[0], "as an exit");
     scene.refuses(Action::Withdraw(ETH), &[1], "is not compounding");
     scene.withdrawing(0, 3, 1_200);
     scene.refuses(Action::Withdraw(5 * ETH + 1), &[0], "at most 5 ETH");
     scene.refuses(Action::Exit, &[0], "partial withdrawal of 3 ETH");
     scene.refuses(Action::Compound, &[0], "is already compounding");
-    let one = |action| scene.ask(action, &[1], None).expect("allowed").transactions.remove(0);
+    let one = |action| scene.request(action, &[1], None).expect("allowed").transactions.remove(0);
     assert_eq!(one(Action::Exit), Transaction::withdrawal(scene.owner, scene.key(1), 0));
     assert_eq!(one(Action::Compound), Transaction::consolidation(scene.owner, scene.key(1), scene.key(1)));
 }
@@ -451,10 +451,10 @@ fn a_network_that_is_not_built_in_never_gets_the_chain_id_or_the_contract_of_ano
     report(&mut scene, "1");
     scene.refuses(top_up, &[0], "chain ID 1 (mainnet)");
     report(&mut scene, "7007");
-    let made = scene.ask(top_up, &[0], None).expect("allowed");
+    let made = scene.request(top_up, &[0], None).expect("allowed");
     assert_eq!((made.chain_id, made.transactions[0].to), (7_007, STRANGER));
     scene.lock.definition.fork_version = cluster::network::REHEARSAL.genesis_fork_version;
-    assert_eq!(scene.ask(top_up, &[0], None).expect("allowed").chain_id, 1_337);
+    assert_eq!(scene.request(top_up, &[0], None).expect("allowed").chain_id, 1_337);
 }
 
 #[test]
@@ -469,7 +469,7 @@ fn every_step_that_cannot_be_undone_names_the_deposits_in_the_queue() {
     ] {
         let mut scene = Scene::active();
         let notes =
-            |scene: &Scene| scene.ask(action, &[named], None).expect("it is allowed").notes.join("\n");
+            |scene: &Scene| scene.request(action, &[named], None).expect("it is allowed").notes.join("\n");
         assert!(!notes(&scene).contains("deposit"), "{}", notes(&scene));
         let mut deposit = scene.ours(50, 0);
         deposit.data.pubkey = scene.key(topped_up).0;

@@ -180,16 +180,16 @@ impl Settings {
         let parse = |entry: BuilderEntry| crate::builders::from_url(&Url::parse(&entry.url).ok()?).ok();
         let listed = section.builders.unwrap_or_default().into_iter().filter_map(parse);
         let listed: BTreeSet<String> = listed.map(|builder| builder.name()).collect();
-        let asked: BTreeSet<String> = self.builders.iter().map(Builder::name).collect();
+        let requested: BTreeSet<String> = self.builders.iter().map(Builder::name).collect();
 
         let mut differences = Vec::new();
-        if listed != asked {
+        if listed != requested {
             let names = |names: &BTreeSet<String>| {
                 Vec::from_iter(names.iter().take(BUILDERS_MAX + 1).map(String::as_str)).join(", ")
             };
             let urls = if listed.is_empty() { "--none`" } else { "URL…` with its builders" };
             differences.push(Difference {
-                what: format!("builders [{}] instead of [{}]", names(&listed), names(&asked)),
+                what: format!("builders [{}] instead of [{}]", names(&listed), names(&requested)),
                 adopt: Some(format!("run `phalanx suggest builders {urls}")),
             });
         }

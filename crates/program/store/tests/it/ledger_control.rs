@@ -317,16 +317,16 @@ async fn by_hand_how_long_requests_wait_beside_the_export_of_ten_thousand_valida
     let (began, path, mut waits) = (std::time::Instant::now(), setup.ledger.clone(), Vec::new());
     let export = tokio::spawn(async move { read(&path, Detail::All).await });
     // The thread is asked from a runtime of its own, as the node has other threads for the socket.
-    let asking = tokio::task::spawn_blocking(move || {
+    let requesting = tokio::task::spawn_blocking(move || {
         while !export.is_finished() {
-            let asked = std::time::Instant::now();
+            let requested_at = std::time::Instant::now();
             futures::executor::block_on(ledger.check(vote(32, 33)));
-            waits.push(asked.elapsed());
+            waits.push(requested_at.elapsed());
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
         (export, waits)
     });
-    let (export, mut waits) = asking.await.expect("no panic");
+    let (export, mut waits) = requesting.await.expect("no panic");
     assert_eq!(export.await.expect("no panic").expect("an answer").history.data.len(), 10_000);
     waits.sort();
     let at = |permille: usize| waits[(waits.len() - 1) * permille / 1_000];

@@ -130,7 +130,7 @@ impl ConsensusMetrics {
             EngineEvent::RoundTimeout { duty, .. } => {
                 self.round_timeouts.get_or_create(&of(duty)).inc();
             }
-            EngineEvent::SkipAsked { duty, cause, .. } => {
+            EngineEvent::SkipRequested { duty, cause, .. } => {
                 self.skips.get_or_create(&OfCause { duty: duty.kind.name(), cause: cause.name() }).inc();
             }
             EngineEvent::Undecided(duty) => {
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn skips_withheld_values_and_the_protocol_have_series() {
-        let skip = EngineEvent::SkipAsked {
+        let skip = EngineEvent::SkipRequested {
             duty: VOTE,
             round: Round::FIRST,
             leader: PeerIndex(1),

@@ -27,7 +27,7 @@ impl World {
     }
 
     /// Goes to that twelfth of the slot, and waits until the client has asked for the head again.
-    async fn asks_at(&self, twelfths: i64) {
+    async fn wait_for_request_at(&self, twelfths: i64) {
         let before = self.node.seen().head_queries;
         self.clock.set(9 * SLOT_NS + SLOT_NS / 12 * twelfths);
         self.until("the head was not asked for", |node| node.seen().head_queries > before).await;
@@ -53,7 +53,7 @@ async fn nothing_is_signed_in_a_slot_whose_head_stays_optimistic() {
         }
         let work = world.serve();
         for twelfths in 0..12 {
-            world.asks_at(twelfths).await;
+            world.wait_for_request_at(twelfths).await;
         }
         world.clock.set(10 * SLOT_NS);
         work.await.expect("it ends with the slot");
@@ -68,8 +68,8 @@ async fn a_head_that_is_verified_late_in_its_slot_is_signed() {
         let world = member(true);
         world.announce(true);
         let work = world.serve();
-        world.asks_at(0).await;
-        world.asks_at(10).await;
+        world.wait_for_request_at(0).await;
+        world.wait_for_request_at(10).await;
         world.assert_nothing_signed();
         if is_reported_by_event {
             world.announce(false);
@@ -91,7 +91,7 @@ async fn another_verified_head_replaces_an_optimistic_block_only_just_before_con
     world.node.seen().is_optimistic = false;
     let work = world.serve();
     for twelfths in 0..7 {
-        world.asks_at(twelfths).await;
+        world.wait_for_request_at(twelfths).await;
     }
     world.assert_nothing_signed();
     world.clock.set(9 * SLOT_NS + SLOT_NS / 24 * 15);
@@ -105,8 +105,8 @@ async fn a_block_that_is_verified_after_the_message_is_due_is_preferred_to_an_ol
     world.announce(true);
     world.node.seen().is_optimistic = false;
     let work = world.serve();
-    world.asks_at(4).await;
-    world.asks_at(5).await;
+    world.wait_for_request_at(4).await;
+    world.wait_for_request_at(5).await;
     world.announce(false);
     assert_eq!(world.signed_block().await, BLOCK);
     work.abort();
@@ -118,7 +118,7 @@ async fn no_contribution_is_signed_after_a_late_block_has_made_the_head_optimist
         let world = member(false);
         world.node.seen().is_optimistic = false;
         let work = world.serve();
-        world.asks_at(4).await;
+        world.wait_for_request_at(4).await;
         assert_eq!(world.signed_block().await, Root::ZERO);
         world.announce(is_optimistic);
         world.node.seen().is_optimistic = is_optimistic;

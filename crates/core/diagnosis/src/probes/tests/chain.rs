@@ -52,20 +52,20 @@ fn heads_are_compared_up_to_their_limits() {
 
 #[test]
 fn a_builder_that_fails_is_a_warning() {
-    let of = |asked: AskedBuilder| after(|probes| probes.builders.asked = vec![asked]);
+    let of = |builder: ProbedBuilder| after(|probes| probes.builders.probed = vec![builder]);
 
-    of(asked_builder()).assert("builder b", GOOD, "latency 999 ms; only bids paid from its stake count, because the cluster does not trust its promises");
-    of(AskedBuilder { answer: Ok(ms(1_000)), ..asked_builder() }).assert(
+    of(probed_builder()).assert("builder b", GOOD, "latency 999 ms; only bids paid from its stake count, because the cluster does not trust its promises");
+    of(ProbedBuilder { answer: Ok(ms(1_000)), ..probed_builder() }).assert(
         "builder b",
         POOR,
         "too slow for a bid",
     );
-    of(AskedBuilder { answer: Err("refused".to_owned()), ..asked_builder() }).assert(
+    of(ProbedBuilder { answer: Err("refused".to_owned()), ..probed_builder() }).assert(
         "builder b",
         POOR,
         "refused",
     );
-    of(AskedBuilder { is_named_by_host: false, ..asked_builder() }).assert(
+    of(ProbedBuilder { is_named_by_host: false, ..probed_builder() }).assert(
         "builder b for b",
         GOOD,
         "latency",
@@ -76,10 +76,10 @@ fn a_builder_that_fails_is_a_warning() {
 fn a_trusted_builder_is_shown_with_its_limit_its_unverified_keys_and_a_broken_promise() {
     let trusted = |change: fn(&mut Probes)| {
         after(|probes| {
-            let mut asked = asked_builder();
-            asked.builder.keys = vec![PublicKeyBytes([1; 48])];
-            asked.builder.trusted_gwei = 500_000_000;
-            probes.builders.asked = vec![asked];
+            let mut builder = probed_builder();
+            builder.builder.keys = vec![PublicKeyBytes([1; 48])];
+            builder.builder.trusted_gwei = 500_000_000;
+            probes.builders.probed = vec![builder];
             change(probes);
         })
     };

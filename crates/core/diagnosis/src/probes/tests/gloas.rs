@@ -25,7 +25,8 @@ fn each_party_counts_for_the_readiness() {
     let untested: [fn(&mut Probes); 6] = [
         |probes| probes.beacon_nodes.endpoints[0].answers = Err("down".to_owned()),
         |probes| {
-            probes.builders.asked = vec![AskedBuilder { answer: Err("down".to_owned()), ..asked_builder() }]
+            probes.builders.probed =
+                vec![ProbedBuilder { answer: Err("down".to_owned()), ..probed_builder() }]
         },
         |probes| probes.member().signers.all = vec![Signer::Remote(Err("down".to_owned()))],
         |probes| probes.member().signers.all.clear(),
@@ -76,7 +77,7 @@ fn a_gap_is_named_only_where_it_applies_and_not_twice() {
             run_ready_node(probes);
         },
         run_ready_node,
-        |probes| probes.builders.asked = vec![asked_builder()],
+        |probes| probes.builders.probed = vec![probed_builder()],
     ];
     for change in quiet {
         let found = scheduled(change);

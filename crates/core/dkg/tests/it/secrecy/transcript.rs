@@ -43,7 +43,7 @@ impl Transcript {
     /// Names all fields, so that a new one cannot be forgotten.
     pub(crate) fn receive(&mut self, from: PeerIndex, output: &Output) {
         match output {
-            Output::AskEndorsement { of: _, announcement } => self.announcement(from, announcement),
+            Output::RequestEndorsement { of: _, announcement } => self.announcement(from, announcement),
             Output::Endorse { request_id: _, signature } => self.field(signature),
             Output::Announce { to: _, announcement } => {
                 let EndorsedAnnouncement { announcement, signatures } = &**announcement;
@@ -72,7 +72,7 @@ impl Transcript {
             // These do not leave the node.
             Output::Step(_)
             | Output::Encode(_)
-            | Output::AskSignedUpTo
+            | Output::RequestSignedUpTo
             | Output::PromiseHandover(_)
             | Output::WithdrawHandover
             | Output::Store(_)

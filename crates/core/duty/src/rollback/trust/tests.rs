@@ -296,7 +296,7 @@ fn an_old_ledger_is_no_matter_two_epochs_after_the_start() {
         let behind = Behind { key: KEY, ledger: up_to(3, 4, 20), seen: up_to(0, 9, 70) };
         node.trust.finish_raising(Some(vec![behind]), Time(START.0 + later), &window());
         assert_eq!(node.trust.clearance() == Clearance::Everything, is_trusted);
-        node.trust.ask_again();
+        node.trust.reset_claims();
     }
 }
 

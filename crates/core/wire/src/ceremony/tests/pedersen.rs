@@ -34,10 +34,11 @@ fn keys_for_the_ceremony_are_encoded_as_specified() {
             codec(ME).encode(&Announcement::PedersenKeys(PedersenKeys { key: [1; 48], shares: keys }));
         let message = [field(1, &DEFINITION), field(2, &[1; 48]), shares].concat();
         assert_eq!(*sealed.wire, *[field(1, type_url), field(2, &message)].concat());
-        let request = sent(&codec(ME), &Output::AskEndorsement { of: PEER, announcement: sealed.clone() });
+        let request =
+            sent(&codec(ME), &Output::RequestEndorsement { of: PEER, announcement: sealed.clone() });
         assert_eq!(request, [field(1, id), field(3, &sealed.wire)].concat());
-        let asked = Input::Endorse { from: ME, announcement: sealed, request_id: RequestId(u64::MAX) };
-        assert_eq!(decoded(Channel::Endorse, request), Ok(asked));
+        let requested = Input::Endorse { from: ME, announcement: sealed, request_id: RequestId(u64::MAX) };
+        assert_eq!(decoded(Channel::Endorse, request), Ok(requested));
     }
 }
 
@@ -47,10 +48,10 @@ fn the_last_epoch_of_old_shares_is_encoded_as_specified() {
     let type_url = b"type.googleapis.com/phalanx.wire.SignedUpTo";
     let encoded = [&[0x08, 0xac, 0x02][..], &field(2, &SESSION)].concat();
     assert_eq!(*sealed.wire, *[field(1, type_url), field(2, &encoded)].concat());
-    let request = sent(&codec(ME), &Output::AskEndorsement { of: PEER, announcement: sealed.clone() });
+    let request = sent(&codec(ME), &Output::RequestEndorsement { of: PEER, announcement: sealed.clone() });
     assert_eq!(request, [field(1, b"/phalanx/dkg/signed_up_to"), field(3, &sealed.wire)].concat());
-    let asked = Input::Endorse { from: ME, announcement: sealed, request_id: RequestId(u64::MAX) };
-    assert_eq!(decoded(Channel::Endorse, request), Ok(asked));
+    let requested = Input::Endorse { from: ME, announcement: sealed, request_id: RequestId(u64::MAX) };
+    assert_eq!(decoded(Channel::Endorse, request), Ok(requested));
 }
 
 #[test]
@@ -130,9 +131,9 @@ fn operators_keep_their_indices_when_others_do_not_take_part() {
     // Only this message numbers operators by their position among the participants.
     let announcement = codec(3).encode(&Announcement::NodeSignature(vec![3; 65]));
     assert!(announcement.wire.ends_with(&[0x10, 2]));
-    let bytes = sent(&codec(3), &Output::AskEndorsement { of: PEER, announcement: announcement.clone() });
-    let asked = Input::Endorse { from: PeerIndex(3), announcement, request_id: RequestId(u64::MAX) };
-    assert_eq!(codec(2).input(&incoming(3, Channel::Endorse, bytes.clone())), Ok(asked));
+    let bytes = sent(&codec(3), &Output::RequestEndorsement { of: PEER, announcement: announcement.clone() });
+    let requested = Input::Endorse { from: PeerIndex(3), announcement, request_id: RequestId(u64::MAX) };
+    assert_eq!(codec(2).input(&incoming(3, Channel::Endorse, bytes.clone())), Ok(requested));
     let refused = codec(3).input(&incoming(2, Channel::Endorse, bytes));
     assert_eq!(refused, Err(Reject::Addressee { found: 2, expected: 1 }));
 }

@@ -66,8 +66,8 @@ fn entry(one: Validator) -> Value {
             "validator": { "pubkey": one.group, "effective_balance": "32000000000", "slashed": false } })
 }
 
-async fn validators(State(script): State<Script>, Json(asked): Json<Value>) -> Json<Value> {
-    let ids = asked["ids"].as_array().expect("a list of ids").iter().filter_map(Value::as_str);
+async fn validators(State(script): State<Script>, Json(requested): Json<Value>) -> Json<Value> {
+    let ids = requested["ids"].as_array().expect("a list of ids").iter().filter_map(Value::as_str);
     let found: Vec<Value> = ids.filter_map(|id| script.by_id(id)).map(entry).collect();
     Json(json!({ "execution_optimistic": false, "finalized": false, "data": found }))
 }
@@ -80,14 +80,14 @@ async fn validator(State(script): State<Script>, Path(id): Path<String>) -> Resu
 async fn attester_duties(
     State(script): State<Script>,
     Path(epoch): Path<u64>,
-    Json(asked): Json<Vec<String>>,
+    Json(requests): Json<Vec<String>>,
 ) -> Json<Value> {
     let duty = |one: Validator| {
         json!({ "pubkey": one.group, "validator_index": one.index, "committee_index": "0",
                 "committee_length": "4", "committees_at_slot": "1", "validator_committee_index": "0",
                 "slot": (epoch * 8).to_string() })
     };
-    let duties: Vec<Value> = asked.iter().filter_map(|index| script.by_id(index)).map(duty).collect();
+    let duties: Vec<Value> = requests.iter().filter_map(|index| script.by_id(index)).map(duty).collect();
     Json(json!({ "dependent_root": DEPENDENT, "execution_optimistic": false, "data": duties }))
 }
 
@@ -97,11 +97,11 @@ async fn proposer_duties(State(script): State<Script>, Path(epoch): Path<u64>) -
     Json(json!({ "dependent_root": DEPENDENT, "execution_optimistic": false, "data": duties }))
 }
 
-async fn sync_duties(State(script): State<Script>, Json(asked): Json<Vec<String>>) -> Json<Value> {
+async fn sync_duties(State(script): State<Script>, Json(requests): Json<Vec<String>>) -> Json<Value> {
     let duty = |one: Validator| {
         json!({ "pubkey": one.group, "validator_index": one.index,
                 "validator_sync_committee_indices": ["1"] })
     };
-    let duties: Vec<Value> = asked.iter().filter_map(|index| script.by_id(index)).map(duty).collect();
+    let duties: Vec<Value> = requests.iter().filter_map(|index| script.by_id(index)).map(duty).collect();
     Json(json!({ "execution_optimistic": false, "data": duties }))
 }

@@ -66,8 +66,8 @@ pub(super) fn answer(request: &Request, answer: &Answer, script: &Script) {
         }
         "validators" => validators(request, answer, script),
         "validator" => {
-            let asked = request.path.rsplit('/').next().expect("a last segment").to_owned();
-            assert_eq!(answer.json()["data"]["validator"]["pubkey"], asked);
+            let requested = request.path.rsplit('/').next().expect("a last segment").to_owned();
+            assert_eq!(answer.json()["data"]["validator"]["pubkey"], requested);
             names(&answer.json()["data"], &["index", "status", "balance"]);
         }
         "attester duties" | "sync duties" | "proposer duties" => duties(request, answer, script),
@@ -115,9 +115,9 @@ fn syncing(data: &Value) {
 
 /// One entry for each key, with the very key that was asked for.
 fn validators(request: &Request, answer: &Answer, script: &Script) {
-    let asked = &request.json()["ids"];
+    let requested = &request.json()["ids"];
     let found: Vec<Value> = answer.list().iter().map(|entry| entry["validator"]["pubkey"].clone()).collect();
-    assert_eq!(asked, &json!(found));
+    assert_eq!(requested, &json!(found));
     for (entry, key) in answer.list().iter().zip(found) {
         names(entry, &["index", "status", "balance"]);
         let known = script.validators.iter().find(|one| json!(one.share) == key).expect("one of the script");

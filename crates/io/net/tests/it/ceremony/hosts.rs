@@ -93,19 +93,19 @@ async fn steps_are_reported() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_endorsement_returns_to_the_operator_that_asked_for_it() {
-    let (mut asking, mut asked) = two().await;
+    let (mut requester, mut requested) = two().await;
     for (of, by) in [(SECOND, FIRST), (FIRST, SECOND)] {
-        let announcement = asking.host.codec().encode(&Announcement::NodeSignature(vec![3; 65]));
-        asking.host.send(&Output::AskEndorsement { of, announcement: announcement.clone() });
-        let request = frame(&mut asked, Channel::Endorse).await;
-        let input = asked.host.codec().input(&request).expect("it is proper");
+        let announcement = requester.host.codec().encode(&Announcement::NodeSignature(vec![3; 65]));
+        requester.host.send(&Output::RequestEndorsement { of, announcement: announcement.clone() });
+        let request = frame(&mut requested, Channel::Endorse).await;
+        let input = requested.host.codec().input(&request).expect("it is proper");
         let request_id = request.request_id.expect("the peer waits for the answer");
         assert_eq!(input, Input::Endorse { from: by, announcement, request_id });
-        asked.host.send(&Output::Endorse { request_id, signature: [4; 65] });
-        let answer = frame(&mut asking, Channel::Endorsement).await;
+        requested.host.send(&Output::Endorse { request_id, signature: [4; 65] });
+        let answer = frame(&mut requester, Channel::Endorsement).await;
         let endorsement = Input::Endorsement { by: of, topic: Topic::NodeSignature, signature: vec![4; 65] };
-        assert_eq!(asking.host.codec().input(&answer), Ok(endorsement));
-        std::mem::swap(&mut asking, &mut asked);
+        assert_eq!(requester.host.codec().input(&answer), Ok(endorsement));
+        std::mem::swap(&mut requester, &mut requested);
     }
 }
 

@@ -126,7 +126,7 @@ impl Node {
                     let sealed = self.operator.host.codec().encode(&content);
                     self.inputs.push_back(Input::Encoded(sealed));
                 }
-                Output::AskSignedUpTo => self.inputs.push_back(Input::SignedUpTo(Epoch(1000))),
+                Output::RequestSignedUpTo => self.inputs.push_back(Input::SignedUpTo(Epoch(1000))),
                 Output::PromiseHandover(_) => self.inputs.push_back(Input::HandoverPromised),
                 Output::Store(made) => {
                     self.result = Some(*made);

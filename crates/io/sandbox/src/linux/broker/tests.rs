@@ -15,7 +15,11 @@ const RIGHTS: [(&str, Option<Right>); 7] = [
 ];
 
 /// Carries out a request in a directory that has a file of each right's name. A name may stand for the second path.
-fn ask(numbers: [u32; 3], names: [&str; 2], file: Option<OwnedFd>) -> Result<Option<OwnedFd>, Errno> {
+fn send_request(
+    numbers: [u32; 3],
+    names: [&str; 2],
+    file: Option<OwnedFd>,
+) -> Result<Option<OwnedFd>, Errno> {
     let place = tempfile::tempdir().expect("a directory");
     RIGHTS.iter().for_each(|(name, _)| std::fs::write(place.path().join(name), name).expect("written"));
     let right = |path: &Path| RIGHTS.iter().find(|(name, _)| path == place.path().join(name))?.1;
@@ -25,7 +29,8 @@ fn ask(numbers: [u32; 3], names: [&str; 2], file: Option<OwnedFd>) -> Result<Opt
 }
 
 fn permitted(numbers: [u32; 3], names: impl Fn(&'static str) -> [&'static str; 2]) -> Vec<&'static str> {
-    let is_permitted = |name: &&'static str| ask(numbers, names(name), None).err() != Some(Errno::ACCESS);
+    let is_permitted =
+        |name: &&'static str| send_request(numbers, names(name), None).err() != Some(Errno::ACCESS);
     RIGHTS.iter().map(|(name, _)| *name).filter(is_permitted).collect()
 }
 
@@ -55,16 +60,17 @@ fn each_right_permits_its_operations_and_no_other() {
 #[test]
 fn no_other_spelling_of_a_path_gets_a_right() {
     for name in ["write/../closed", "closed/../write", "write/closed", "closed/", "closed/.", "Write"] {
-        assert_eq!(ask([OPEN, 0, 0], [name, ""], None).err(), Some(Errno::ACCESS), "{name}");
+        assert_eq!(send_request([OPEN, 0, 0], [name, ""], None).err(), Some(Errno::ACCESS), "{name}");
     }
-    assert!(ask([OPEN, 0, 0], [".//write", ""], None).is_ok());
+    assert!(send_request([OPEN, 0, 0], [".//write", ""], None).is_ok());
 }
 
 #[test]
 fn only_a_file_that_is_open_for_writing_gets_a_mode_and_never_that_of_a_program() {
     let file = tempfile::NamedTempFile::new().expect("a file");
-    let set =
-        |flags| ask([SET_MODE, 0o4755, 0], ["", ""], fs::open(file.path(), flags, Mode::empty()).ok()).err();
+    let set = |flags| {
+        send_request([SET_MODE, 0o4755, 0], ["", ""], fs::open(file.path(), flags, Mode::empty()).ok()).err()
+    };
     let mode = || file.path().metadata().expect("it is there").permissions().mode() & 0o7777;
     assert_eq!(
         ([OFlags::RDONLY, OFlags::PATH | OFlags::WRONLY].map(set), mode()),

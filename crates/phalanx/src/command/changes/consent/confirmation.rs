@@ -8,10 +8,10 @@ use error_help::Explanation;
 use super::{FlagAnswers, SAFE_DIGITS};
 use crate::terminal;
 
-/// Prints the text that the operator needs for a decision. If `will_ask` is set and stdout is redirected, also shows the text on the
+/// Prints the text that the operator needs for a decision. If `will_prompt` is set and stdout is redirected, also shows the text on the
 /// terminal.
-pub(in crate::command) fn print_for_decision(text: &str, will_ask: bool) -> anyhow::Result<()> {
-    if will_ask && std::io::stdin().is_terminal() && !std::io::stdout().is_terminal() {
+pub(in crate::command) fn print_for_decision(text: &str, will_prompt: bool) -> anyhow::Result<()> {
+    if will_prompt && std::io::stdin().is_terminal() && !std::io::stdout().is_terminal() {
         eprintln!("{text}");
     }
     terminal::say(text)
@@ -35,7 +35,7 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
 /// A suggestion that adds an operator has a verification number, `expected_number`. The operators compare it with the number that the
 /// newcomer sees. If the numbers differ, somebody else has used the newcomer's invitation. So `--number` must match `expected_number`, and
 /// `--yes` requires `--number`.
-pub(super) fn ask_for_confirmation(
+pub(super) fn prompt_for_confirmation(
     word: &str,
     expected_number: Option<&str>,
     given: FlagAnswers<'_>,

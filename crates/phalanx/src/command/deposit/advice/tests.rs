@@ -64,7 +64,7 @@ fn the_first_operator_is_told_one_file_and_the_others_none() {
 fn a_failed_node_is_something_to_do_also_when_all_is_paid() {
     let (lock, data) = cluster(&[]);
     let last_line = |nodes: &[NodeState]| {
-        let text = advice_text(&Advice::default(), &lock, nodes, &[], Reader::Asker, data.path());
+        let text = advice_text(&Advice::default(), &lock, nodes, &[], Reader::Requester, data.path());
         text.expect("no file is needed").lines().last().expect("a line").to_owned()
     };
 
@@ -105,7 +105,7 @@ fn no_payment_is_advised_on_mainnet_for_a_lock_that_burns_the_stake() {
     lock.definition.fork_version = eth::Version([0; 4]);
     let advice = Advice { unpaid: vec![lock.validators[0].group_key], ..Advice::default() };
     let rejection =
-        advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect_err("it is refused");
+        advice_text(&advice, &lock, &READY, &[], Reader::Requester, data.path()).expect_err("it is refused");
     assert!(crate::errors::in_full(&rejection).contains("the stake would be lost"), "{rejection:#}");
 }
 
@@ -113,14 +113,14 @@ fn no_payment_is_advised_on_mainnet_for_a_lock_that_burns_the_stake() {
 fn one_validator_is_paid_for_in_the_singular() {
     let (mut lock, data) = cluster(&[]);
     lock.validators.truncate(1);
-    let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
+    let text = unpaid_text(&lock, &READY, Reader::Requester, data.path());
     assert!(text.contains("This deposits 32 ETH for 1 validator.\n"), "{text}");
 }
 
 #[test]
 fn of_split_amounts_the_largest_goes_last_and_not_to_the_launchpad() {
     let (lock, data) = cluster(&[31, 1]);
-    let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
+    let text = unpaid_text(&lock, &READY, Reader::Requester, data.path());
     let (first, further) = text.split_once("Keep this order").expect("there are further deposits");
     assert!(first.contains("upload ./deposit-data-1eth.json to the launchpad"), "{text}");
     assert!(
@@ -135,7 +135,7 @@ fn a_deposit_file_that_differs_from_the_lock_is_not_named() {
     let path = data.path().join("deposit-data.json");
     let right = fs::read_to_string(&path).expect("it is there");
     fs::write(&path, right.replace("0202020202", "0303030303")).expect("written");
-    let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
+    let text = unpaid_text(&lock, &READY, Reader::Requester, data.path());
     assert!(text.contains("upload ./remaining-deposits/deposit-data.json"), "{text}");
     assert_eq!(
         fs::read_to_string(data.path().join(names::REMAINING_DEPOSITS).join("deposit-data.json")).ok(),
@@ -147,7 +147,7 @@ fn a_deposit_file_that_differs_from_the_lock_is_not_named() {
 fn nodes_that_are_missing_or_do_not_tell_are_named_before_the_payment() {
     let (lock, data) = cluster(&[]);
     let nodes = [NodeState::Able, NodeState::Unreported, NodeState::OtherLock, NodeState::Able];
-    let text = unpaid_text(&lock, &nodes, Reader::Asker, data.path());
+    let text = unpaid_text(&lock, &nodes, Reader::Requester, data.path());
     assert!(
         text.starts_with("Only 3 of 4 nodes can sign: operator 2 is running a different cluster lock."),
         "{text}"
@@ -167,7 +167,8 @@ fn problems_and_other_credentials_are_named_with_each_payment() {
         ..Advice::default()
     };
     let problems = ["the first is down".to_owned()];
-    let asked = advice_text(&advice, &lock, &READY, &problems, Reader::Asker, data.path()).expect("a text");
+    let requested =
+        advice_text(&advice, &lock, &READY, &problems, Reader::Requester, data.path()).expect("a text");
     let foreign = blocker_text(
         &Blocker::ForeignCredentials(advice.other_credentials.clone()),
         &lock,
@@ -175,10 +176,10 @@ fn problems_and_other_credentials_are_named_with_each_payment() {
         &problems,
     );
     let unsigned = blocker_text(&Blocker::NoDeposit(Box::new(advice)), &lock, &READY, &problems);
-    for text in [&asked, &foreign, &unsigned] {
+    for text in [&requested, &foreign, &unsigned] {
         assert!(text.contains("the first is down") && text.contains("0x0303030303"), "{text}");
     }
-    assert!(!asked.contains("WARNING"), "{asked}");
+    assert!(!requested.contains("WARNING"), "{requested}");
     assert!(
         unsigned.contains(&format!("needs 32 ETH:\n  {new}\n")) && unsigned.contains("can then send them"),
         "{unsigned}"
@@ -191,7 +192,7 @@ fn withdrawal_vault(network: &str) -> Address {
     lido::vaults(chain).expect("Lido is there").withdrawal
 }
 
-fn assert_asks_for_no_payment(text: &str) {
+fn assert_requests_no_payment(text: &str) {
     assert!(text.contains("Never deposit or top up"), "{text}");
     for request in [
         "launchpad",
@@ -215,23 +216,23 @@ fn nobody_is_asked_to_pay_for_a_lido_validator() {
         ("mainnet", &[], false, "a Lido vault on mainnet, not on this network"),
     ] {
         let (lock, data) = cluster_with(amounts, &[withdrawal_vault(network)], compounding);
-        for reader in [Reader::FirstOperator, Reader::OtherOperator, Reader::Asker] {
+        for reader in [Reader::FirstOperator, Reader::OtherOperator, Reader::Requester] {
             let text = unpaid_text(&lock, &nodes, reader, data.path());
-            assert_asks_for_no_payment(&text);
+            assert_requests_no_payment(&text);
             assert!(reader == Reader::OtherOperator || text.contains(expected), "{text}");
         }
 
         let key = lock.validators[0].group_key;
         let top_up = TopUp { key, paid: GWEI, missing: 31 * GWEI, is_registered: true };
         let partial = Advice { top_ups: vec![top_up], ..Advice::default() };
-        assert_asks_for_no_payment(
-            &advice_text(&partial, &lock, &nodes, &[], Reader::Asker, data.path()).expect("a text"),
+        assert_requests_no_payment(
+            &advice_text(&partial, &lock, &nodes, &[], Reader::Requester, data.path()).expect("a text"),
         );
         assert!(!Split::of(&partial, &lock).has_next_step());
 
         let unsigned = Advice { unpaid: vec![key], amounts: vec![32 * GWEI], ..Advice::default() };
         assert_eq!(Split::of(&unsigned, &lock).has_next_step(), network == "hoodi");
-        assert_asks_for_no_payment(&blocker_text(
+        assert_requests_no_payment(&blocker_text(
             &Blocker::NoDeposit(Box::new(unsigned)),
             &lock,
             &nodes,
@@ -243,7 +244,7 @@ fn nobody_is_asked_to_pay_for_a_lido_validator() {
 #[test]
 fn a_mixed_cluster_gets_one_file_to_pay_and_another_for_lido() {
     let (lock, data) = cluster_with(&[], &[withdrawal_vault("hoodi"), Address([2; 20])], false);
-    let text = unpaid_text(&lock, &READY, Reader::Asker, data.path());
+    let text = unpaid_text(&lock, &READY, Reader::Requester, data.path());
     assert!(text.contains("upload ./remaining-deposits/deposit-data.json to the launchpad"), "{text}");
     assert!(text.contains("This deposits 32 ETH for 1 validator."), "{text}");
     assert!(text.contains("to Lido:\n  ./remaining-deposits/lido/deposit-data.json"), "{text}");
@@ -263,7 +264,7 @@ fn a_top_up_names_its_amount_and_no_file() {
     let top_up = TopUp { key, paid: 31 * GWEI, missing: 2 * GWEI, is_registered: true };
     let advice = Advice { top_ups: vec![top_up], ..Advice::default() };
     let text =
-        advice_text(&advice, &lock, &READY, &[], Reader::Asker, data.path()).expect("no file is written");
+        advice_text(&advice, &lock, &READY, &[], Reader::Requester, data.path()).expect("no file is written");
     assert!(text.contains("add 2 ETH in a single deposit") && text.contains("Validator actions"), "{text}");
     assert!(text.contains(POOLS) && !text.contains(".json"), "{text}");
 }

@@ -75,8 +75,9 @@ async fn the_head_event_of_the_decided_block_completes_the_proposal_before_gloas
 #[tokio::test]
 async fn without_an_event_the_decided_block_is_found_by_its_header_alone() {
     for is_published in [true, false] {
-        let (asked, header) = (Arc::new(Mutex::new(Vec::new())), format!("/eth/v1/beacon/headers/{BLOCK}"));
-        let (noted, known) = (Arc::clone(&asked), header.clone());
+        let (requests, header) =
+            (Arc::new(Mutex::new(Vec::new())), format!("/eth/v1/beacon/headers/{BLOCK}"));
+        let (noted, known) = (Arc::clone(&requests), header.clone());
         let chain = chain_answering(move |path| {
             noted.lock().push(path.to_owned());
             let message = json!({ "slot": "6", "parent_root": Root::ZERO });
@@ -91,7 +92,7 @@ async fn without_an_event_the_decided_block_is_found_by_its_header_alone() {
         let found = found.recv().await;
         if is_published {
             assert_published(&chain, found, slot);
-            assert_eq!(*asked.lock(), [header]);
+            assert_eq!(*requests.lock(), [header]);
         } else {
             assert!(found.is_none(), "{found:?}");
         }

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn empty_first_lists_of_validators_and_of_duties_cost_no_duty() {
-    let asked = Mutex::new(BTreeSet::new());
+    let requested = Mutex::new(BTreeSet::new());
     let chain = chain_answering(move |path| {
         let item = match path {
             "/eth/v1/beacon/states/head/validators" => {
@@ -15,7 +15,7 @@ async fn empty_first_lists_of_validators_and_of_duties_cost_no_duty() {
             }
             _ => return (404, json!({ "code": 404, "message": "no such route" })),
         };
-        let is_first = asked.lock().insert(path.to_owned());
+        let is_first = requested.lock().insert(path.to_owned());
         let list = if is_first { Vec::new() } else { vec![item] };
         (200, json!({ "data": list }))
     });

@@ -13,14 +13,14 @@ use eth::{
 use super::*;
 
 /// The requests that a beacon node got: method and path.
-type Asked = Arc<Mutex<Vec<String>>>;
+type Requests = Arc<Mutex<Vec<String>>>;
 
 /// A chain of Gloas whose beacon node gives this answer to each request, by its query and number.
 async fn chain_of_gloas(
     answer: impl Fn(&str, usize) -> axum::response::Response + Send + Sync + 'static,
-) -> (ChainClient, Asked) {
-    let (asked, answer) = (Asked::default(), Arc::new(answer));
-    let noted = Arc::clone(&asked);
+) -> (ChainClient, Requests) {
+    let (requests, answer) = (Requests::default(), Arc::new(answer));
+    let noted = Arc::clone(&requests);
     let respond = move |request: Request| {
         let line = format!("{} {}", request.method(), request.uri().path());
         let response = match request.uri().path() {
@@ -33,7 +33,7 @@ async fn chain_of_gloas(
         };
         async move { response }
     };
-    (chain_of(Fork::Gloas, Router::new().fallback(respond)).await, asked)
+    (chain_of(Fork::Gloas, Router::new().fallback(respond)).await, requests)
 }
 
 fn current_slot(chain: &ChainClient) -> Slot {
@@ -49,7 +49,7 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
     contents.blobs.push(vec![7; 131_072].try_into().expect("a blob's size")).expect("room for a blob");
     contents.execution_payload_envelope.builder_index = SELF_BUILD;
     contents.execution_payload_envelope.beacon_block_root = contents.block.root();
-    let (chain, asked) = chain_of_gloas(move |_, number| match number {
+    let (chain, requests) = chain_of_gloas(move |_, number| match number {
         1 => {
             let headers = [
                 ("content-type", "application/octet-stream"),
@@ -75,13 +75,13 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
     let payload = Proposal::own_payload(proposal).expect("a full block");
     assert!(payload.has_blobs(), "this node publishes them");
     assert!(value.bytes.len() < 4_000, "peers get {} bytes", value.bytes.len());
-    assert_eq!(asked.lock().expect("no panic")[0], "POST /eth/v4/validator/blocks/5");
+    assert_eq!(requests.lock().expect("no panic")[0], "POST /eth/v4/validator/blocks/5");
 }
 
 /// The beacon node sees no block first, then says that it is too early to tell, then has the block without the payload.
 #[tokio::test]
 async fn each_answer_about_a_payload_goes_to_the_engine_as_it_is() {
-    let (chain, asked) = chain_of_gloas(|query, number| {
+    let (chain, requests) = chain_of_gloas(|query, number| {
         let slot = query.strip_prefix("slot=").and_then(|slot| slot.parse().ok()).expect("a slot");
         let seen = |payload_present, blob_data_available| {
             let beacon_block_root = Root::ZERO;
@@ -117,12 +117,12 @@ async fn each_answer_about_a_payload_goes_to_the_engine_as_it_is() {
     for expected in [(2, false, false), (2, true, false), (2, true, true), (2, false, true)] {
         assert_eq!(reported(vote(slot).await), expected);
     }
-    assert_eq!(asked.lock().expect("no panic").len(), 6);
+    assert_eq!(requests.lock().expect("no panic").len(), 6);
 }
 
 #[tokio::test]
 async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposal() {
-    let (chain, asked) = chain_of_gloas(|_, number| match number {
+    let (chain, requests) = chain_of_gloas(|_, number| match number {
         1 => StatusCode::BAD_REQUEST.into_response(),
         _ => StatusCode::OK.into_response(),
     })
@@ -131,10 +131,10 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
     let ahead = |slots| std::iter::once(Slot(current_slot(&chain).0 + slots));
     chain.note_proposals(ahead(30));
     chain.send_fee_recipients().await;
-    assert!(asked.lock().expect("no panic").is_empty());
+    assert!(requests.lock().expect("no panic").is_empty());
     chain.note_proposals(ahead(2));
     chain.send_fee_recipients().await;
-    let refused = std::mem::take(&mut *asked.lock().expect("no panic"));
+    let refused = std::mem::take(&mut *requests.lock().expect("no panic"));
     assert_eq!(refused, ["POST /eth/v1/validator/prepare_beacon_proposer"]);
     let preferences = [1, 9].map(|ahead| SignedProposerPreferences {
         message: ProposerPreferences {
@@ -143,13 +143,13 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
         },
         ..Default::default()
     });
-    let asking = Duty { slot: preferences[0].message.proposal_slot, kind: DutyKind::ProposerPreferences };
+    let requesting = Duty { slot: preferences[0].message.proposal_slot, kind: DutyKind::ProposerPreferences };
     let until = Instant::now() + Duration::from_secs(60);
     let what = Publication::ProposerPreferences(preferences.to_vec());
-    *asked.lock().expect("no panic") = vec![String::new()];
-    let published = chain.clone().published(asking, vec![KEYS[0].into()], what, until).await;
+    *requests.lock().expect("no panic") = vec![String::new()];
+    let published = chain.clone().published(requesting, vec![KEYS[0].into()], what, until).await;
     assert!(matches!(published, Input::Published { accepted: true, .. }));
-    assert_eq!(asked.lock().expect("no panic")[1..], ["POST /eth/v1/validator/proposer_preferences"]);
+    assert_eq!(requests.lock().expect("no panic")[1..], ["POST /eth/v1/validator/proposer_preferences"]);
     let soon = chain.preferences_of_next_slots();
     assert!(soon.iter().all(|one| *one == preferences[0]), "{soon:?}");
 }

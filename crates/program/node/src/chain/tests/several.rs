@@ -20,14 +20,14 @@ const FEES: &str = "/eth/v1/validator/prepare_beacon_proposer";
 /// A beacon node, with the paths that it was asked for.
 struct Endpoint {
     url: url::Url,
-    asked: Arc<Mutex<Vec<String>>>,
+    requested: Arc<Mutex<Vec<String>>>,
 }
 
 impl Endpoint {
     /// It gives these answers. Where there is none, it hangs.
     async fn start(answer: impl Fn(&str) -> Option<Response> + Send + Sync + 'static) -> Endpoint {
-        let (asked, answer) = (Arc::new(Mutex::new(Vec::new())), Arc::new(answer));
-        let noted = Arc::clone(&asked);
+        let (requests, answer) = (Arc::new(Mutex::new(Vec::new())), Arc::new(answer));
+        let noted = Arc::clone(&requests);
         let respond = move |request: Request| {
             noted.lock().push(request.uri().path().to_owned());
             let response = match request.uri().path() {
@@ -39,11 +39,11 @@ impl Endpoint {
                 response
             }
         };
-        Endpoint { url: serve(Router::new().fallback(respond)).await, asked }
+        Endpoint { url: serve(Router::new().fallback(respond)).await, requested: requests }
     }
 
     fn count(&self, path: &str) -> usize {
-        self.asked.lock().iter().filter(|asked| *asked == path).count()
+        self.requested.lock().iter().filter(|requested| *requested == path).count()
     }
 }
 
@@ -184,8 +184,8 @@ async fn a_stream_that_flaps_reconnects_by_itself_and_its_names_are_asked_for_ag
     watched.gets(is_head(1, 5)).await;
     until(async || flapping.count("/eth/v2/node/version") > 1 && good.count(SYNCING) > 5).await;
     until(async || good.count("/eth/v2/node/version") > 0).await;
-    let asked = [EVENTS, "/eth/v2/node/version", "/eth/v1/node/peer_count"].map(|path| good.count(path));
-    assert_eq!(asked, [1, 1, 1], "each of these once, however many slots have passed");
+    let requested = [EVENTS, "/eth/v2/node/version", "/eth/v1/node/peer_count"].map(|path| good.count(path));
+    assert_eq!(requested, [1, 1, 1], "each of these once, however many slots have passed");
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ async fn a_spare_is_listened_to_and_polled_only_while_it_is_needed() {
     let watched = Watched::start(&chain);
     until(async || main.count(SYNCING) > 2).await;
     assert_eq!(chain.config.client.specs().await.len(), 1);
-    assert_eq!(*spare.asked.lock(), [""; 0]);
+    assert_eq!(*spare.requested.lock(), [""; 0]);
     chain.rank(&Ranking {
         preferred: vec![id(1)],
         reserve: vec![id(0)],
@@ -259,7 +259,7 @@ async fn a_named_beacon_node_is_the_only_one_asked_and_is_named_in_the_answer() 
         };
         assert_eq!((source, slot, data.is_some()), (id(position), DUTY.slot, has_data));
     }
-    assert_eq!(*good.asked.lock(), [""; 0]);
+    assert_eq!(*good.requested.lock(), [""; 0]);
 }
 
 #[tokio::test]

@@ -22,21 +22,21 @@ fn listed(statuses: [&str; 2]) -> Value {
 
 /// A beacon node at which every validator that is asked for attests in the last slot of each epoch and is in the sync committee.
 fn with_duties() -> Router {
-    let attesters = |Path(epoch): Path<u64>, Json(asked): Json<Vec<ValidatorIndex>>| async move {
+    let attesters = |Path(epoch): Path<u64>, Json(requested): Json<Vec<ValidatorIndex>>| async move {
         let slot = Slot(8 * epoch + 7);
         let duty = |validator_index| eth::AttesterDuty { validator_index, slot, ..Default::default() };
         Json(
-            json!({ "dependent_root": Root([7; 32]), "data": asked.into_iter().map(duty).collect::<Vec<_>>() }),
+            json!({ "dependent_root": Root([7; 32]), "data": requested.into_iter().map(duty).collect::<Vec<_>>() }),
         )
     };
-    let members = |Json(asked): Json<Vec<ValidatorIndex>>| async move {
+    let members = |Json(requested): Json<Vec<ValidatorIndex>>| async move {
         let duty = |validator_index| eth::SyncDuty {
             validator_index,
             validator_sync_committee_indices: vec![eth::SyncCommitteePosition(3)],
             ..Default::default()
         };
         let stranger = ValidatorIndex(99);
-        Json(json!({ "data": asked.into_iter().chain([stranger]).map(duty).collect::<Vec<_>>() }))
+        Json(json!({ "data": requested.into_iter().chain([stranger]).map(duty).collect::<Vec<_>>() }))
     };
     Router::new()
         .route("/eth/v1/beacon/genesis", get(Json(json!({ "data": genesis() }))))

@@ -15,7 +15,7 @@ use store::exits::ExitStore;
 use store::{backups, cluster_files, names};
 use tokio::task::block_in_place;
 
-use super::messages::{Asked, PART_BYTES, Request};
+use super::messages::{PART_BYTES, Recipient, Request};
 use crate::changes::addresses;
 use crate::changes::context::Context;
 
@@ -98,27 +98,27 @@ impl CatchUp {
     ///
     /// Even the newest parcel may be outdated, because the cluster may have changed again. The node still switches to that parcel's lock,
     /// and fetches another parcel afterwards.
-    pub(super) async fn adopt_offered_bundle(&self, asked: Asked<'_>, offered: &[Label]) {
+    pub(super) async fn adopt_offered_bundle(&self, recipient: Recipient<'_>, offered: &[Label]) {
         if !self.wants_bundle() {
             return;
         }
         let chosen = self.generation.choose(offered, &self.context.proofs.watch().borrow());
         let outcome = match chosen {
             Ok(None) => return,
-            Ok(Some(newest)) => self.fetch(asked, newest).await,
+            Ok(Some(newest)) => self.fetch(recipient, newest).await,
             Err(why) => Err(why.into()),
         };
         if let Err(error) = outcome {
-            self.note_failure(self.context.host.operator(asked.peer), &error);
+            self.note_failure(self.context.host.operator(recipient.peer), &error);
         }
     }
 
     /// Downloads a *parcel* (an encrypted backup of key shares) and its cluster lock from `peer`, and adopts both. In the error messages,
     /// "it" means the peer.
-    async fn fetch(&self, peer: Asked<'_>, generation: Generation) -> Result<(), Failure> {
+    async fn fetch(&self, peer: Recipient<'_>, generation: Generation) -> Result<(), Failure> {
         let lock_hash = generation.lock;
         let json = peer
-            .ask(&Request::ShareBundle(lock_hash))
+            .send(&Request::ShareBundle(lock_hash))
             .await
             .ok_or("the peer is withholding the share bundle, or its copy is corrupt")?;
         let bundle = ShareBundle::parse(&json).ok_or("the peer sent a corrupt share bundle")?;
@@ -248,14 +248,16 @@ impl CatchUp {
 }
 
 /// Downloads the cluster lock that belongs to a parcel, part by part.
-async fn download_lock(asked: Asked<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
+async fn download_lock(recipient: Recipient<'_>, label: &Label) -> Result<Vec<u8>, Failure> {
     // The peer's copy of the lock may be formatted differently, so accept up to twice the size that the parcel's label states.
     let max_bytes = label.lock_bytes.saturating_mul(2);
     let mut json = Vec::new();
     while json.len() < max_bytes {
         let request = Request::Lock { hash: label.generation.lock, offset: json.len() as u64 };
-        let part =
-            asked.ask(&request).await.ok_or("the peer did not send the cluster lock for the share bundle")?;
+        let part = recipient
+            .send(&request)
+            .await
+            .ok_or("the peer did not send the cluster lock for the share bundle")?;
         json.extend(&part);
         let is_last_part = part.len() < PART_BYTES;
         if is_last_part {

@@ -54,17 +54,17 @@ pub(super) struct RecoveryState {
 
 /// A node to which requests can be sent: a connected peer, or a node that is being visited.
 #[derive(Clone, Copy)]
-pub(super) struct Asked<'a> {
+pub(super) struct Recipient<'a> {
     pub(super) host: &'a Host,
     pub(super) peer: PeerIndex,
 }
 
-impl Asked<'_> {
+impl Recipient<'_> {
     /// Sends a request and returns the response. Returns `None` if the node does not respond, for example because it runs an earlier
     /// release.
-    pub(super) async fn ask(self, request: &Request) -> Option<Vec<u8>> {
+    pub(super) async fn send(self, request: &Request) -> Option<Vec<u8>> {
         let bytes = serde_json::to_vec(request).ok()?;
-        let response = self.host.ask(self.peer, &bytes).await.ok()?;
+        let response = self.host.query(self.peer, &bytes).await.ok()?;
         Some(response.into())
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 
-use super::messages::{Asked, PART_BYTES, RecoveryState, Request};
+use super::messages::{PART_BYTES, Recipient, RecoveryState, Request};
 use crate::changes::context::Context;
 use crate::changes::locks::Locks;
 use crate::keeper::{request, share_bundle};
@@ -141,14 +141,14 @@ impl ShareBundles {
     ///
     /// An old parcel can be decrypted with the recovery key in a discarded backup, so the node must replace that parcel. A restored node
     /// has lost its own copy of the parcel, and can learn of it only from a peer.
-    pub(super) async fn detect_own_bundle(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
+    pub(super) async fn detect_own_bundle(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let knows_of_own_bundle =
             self.peer_has_our_bundle() || self.label(&self.me, self.locks.present.summary.hash).is_some();
         if knows_of_own_bundle {
             return;
         }
         let Some(label) = peer_state.share_bundles.first() else { return };
-        let Some(json) = asked.ask(&Request::ShareBundle(label.generation.lock)).await else { return };
+        let Some(json) = recipient.send(&Request::ShareBundle(label.generation.lock)).await else { return };
         // `parse` also verifies the parcel's signature.
         let Some(bundle) = ShareBundle::parse(&json) else { return };
         if bundle.label().node == self.me {
@@ -158,7 +158,7 @@ impl ShareBundles {
 
     /// Sends this node's parcels to a peer, and remembers which of them the peer stores. `news` is the peer's latest response. It lists the
     /// locks for which the peer accepts parcels, and the parcels that the peer already has.
-    pub(super) async fn send_bundles(&self, asked: Asked<'_>, peer_state: &RecoveryState) {
+    pub(super) async fn send_bundles(&self, recipient: Recipient<'_>, peer_state: &RecoveryState) {
         let accepted_locks =
             self.locks.summaries().into_iter().filter(|lock| peer_state.locks.contains(&lock.hash));
         let own_labels: Vec<Label> =
@@ -167,19 +167,19 @@ impl ShareBundles {
         for label in own_labels {
             let mut is_stored = peer_state.share_bundles.contains(&label);
             if !is_stored {
-                is_stored = self.send_bundle(asked, &label).await;
+                is_stored = self.send_bundle(recipient, &label).await;
             }
             if is_stored {
                 stored_at_peer.push(label);
             }
         }
-        self.receipts.lock().insert(asked.peer, stored_at_peer);
+        self.receipts.lock().insert(recipient.peer, stored_at_peer);
     }
 
     /// Sends one of this node's parcels to a peer. Returns whether the peer has confirmed it.
-    async fn send_bundle(&self, peer: Asked<'_>, label: &Label) -> bool {
+    async fn send_bundle(&self, peer: Recipient<'_>, label: &Label) -> bool {
         let Some(bundle) = block_in_place(|| self.get(&self.me, label.generation.lock)) else { return false };
-        peer.ask(&Request::Keep(Box::new(bundle))).await.is_some()
+        peer.send(&Request::Keep(Box::new(bundle))).await.is_some()
     }
 
     /// Deletes the parcels that nobody needs any more.
@@ -212,7 +212,7 @@ impl ShareBundles {
                 recipients,
             )?
         } else {
-            self.ask_keeper_to_seal(recipients)?
+            self.request_sealing(recipients)?
         };
         tracing::info!(
             target: LOG_TARGET,
@@ -233,12 +233,12 @@ impl ShareBundles {
     }
 
     /// Asks the keeper to encrypt the current key shares into a parcel. Only the keeper holds these shares.
-    fn ask_keeper_to_seal(
+    fn request_sealing(
         &self,
         recipients: &[String],
     ) -> Result<ShareBundle, Box<dyn std::error::Error + Send + Sync>> {
         let request = request::Request::Seal(recipients.to_vec());
-        let answer = Handle::current().block_on(self.context.keeper.ask(request))?;
+        let answer = Handle::current().block_on(self.context.keeper.request(request))?;
         let request::Answer::ShareBundle(json) = answer else {
             return Err("the key process returned no share bundle".into());
         };

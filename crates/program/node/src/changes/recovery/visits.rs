@@ -15,7 +15,7 @@ use store::learned_addresses::LearnedAddresses;
 use tokio::task::block_in_place;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::messages::{Asked, LIMITS, SUBPROTOCOL};
+use super::messages::{LIMITS, Recipient, SUBPROTOCOL};
 use super::{INITIAL_BACKOFF, MAX_BACKOFF, RecoveryProtocol};
 use crate::changes::context::Context;
 
@@ -88,8 +88,8 @@ impl RecoveryProtocol {
         }
         let Some(host) = self.start_visit(visited).await else { return };
         let visit = async |peer: &PeerIndex| {
-            if let Some(asked) = reach(&host, *peer).await {
-                self.exchange_state(asked).await;
+            if let Some(recipient) = reach(&host, *peer).await {
+                self.exchange_state(recipient).await;
             }
         };
         join_all(absent.iter().map(visit)).await;
@@ -150,7 +150,7 @@ impl RecoveryProtocol {
 }
 
 /// Waits up to `DIAL_TIMEOUT` for a connection to the peer.
-async fn reach(host: &Host, peer: PeerIndex) -> Option<Asked<'_>> {
+async fn reach(host: &Host, peer: PeerIndex) -> Option<Recipient<'_>> {
     timeout(DIAL_TIMEOUT, host.session(peer, None)).await.ok()?;
-    Some(Asked { host, peer })
+    Some(Recipient { host, peer })
 }

@@ -160,9 +160,9 @@ fn key() -> GroupKey {
 
 /// The signer, and the types of the messages that a remote one was asked to sign.
 async fn signer_of(holder: Holder, spec: &Spec) -> (Arc<dyn Signer>, Arc<Mutex<Vec<Value>>>) {
-    let asked = Arc::<Mutex<Vec<Value>>>::default();
+    let requested = Arc::<Mutex<Vec<Value>>>::default();
     let Holder::Remote(listed, status) = holder else {
-        return (Arc::new(Arc::new(custody::Keyring::of_whole_keys([secret()]))), asked);
+        return (Arc::new(Arc::new(custody::Keyring::of_whole_keys([secret()]))), requested);
     };
     let keys = match listed {
         Listed::Share => Ok(Json(json!([SHARE.0]))),
@@ -170,7 +170,7 @@ async fn signer_of(holder: Holder, spec: &Spec) -> (Arc<dyn Signer>, Arc<Mutex<V
         Listed::ShareAndWholeKey => Ok(Json(json!([SHARE.0, key()]))),
         Listed::Down => Err(StatusCode::BAD_GATEWAY),
     };
-    let noted = Arc::clone(&asked);
+    let noted = Arc::clone(&requested);
     let sign = move |Json(request): Json<Value>| async move {
         noted.lock().expect("no panic").push(request["type"].clone());
         (StatusCode::from_u16(status).expect("a status"), SignatureBytes([9; 96]).to_string())
@@ -184,7 +184,7 @@ async fn signer_of(holder: Holder, spec: &Spec) -> (Arc<dyn Signer>, Arc<Mutex<V
     let config = RemoteSignerConfig { url, certificate_authority: None, client_certificate: None };
     let signer = RemoteSigner::new(config, &[(key(), SHARE)], spec.clone()).expect("a sound address");
     assert_eq!(signer.refresh().await.is_ok(), matches!(listed, Listed::Share | Listed::NoKey));
-    (Arc::new(signer), asked)
+    (Arc::new(signer), requested)
 }
 
 /// A clock that jumps to each time that is waited for, but never reaches the end of the slot.
@@ -219,10 +219,10 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
         .route("/eth/v1/events", get(|| async { stream }))
         .route("/eth/v1/beacon/blocks/head/root", get(|| async { root }));
     let chain = chain_of(Fork::Fulu, routes).await;
-    let (asks, mut asked) = mpsc::channel(4);
+    let (to_engine, mut requests) = mpsc::channel(4);
     let (start_ns, end_ns) = (spec.slot_start_ns(SLOT), spec.slot_start_ns(Slot(SLOT.0 + 1)));
     let client = Client::new(Parts {
-        node: EngineBackend::new(asks, chain.beacon_client(), Arc::clone(&chain.state.progress)),
+        node: EngineBackend::new(to_engine, chain.beacon_client(), Arc::clone(&chain.state.progress)),
         signer: Arc::new(Signers::new(vec![signer])),
         permits: Arc::new(crate::signing::ClientPermits {
             ledger: crate::testing::in_memory(&[key()]).handle(),
@@ -244,7 +244,7 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
     }
     let mut signed = [false; 2];
     let engine = async {
-        while let Some(request) = asked.recv().await {
+        while let Some(request) = requests.recv().await {
             let (position, sender, answer) = match request {
                 EngineRequest::Query(ClientQuery::SyncSelections(_), sender) => {
                     (0, sender, Answer::SyncSelections(Vec::new()))
@@ -280,12 +280,12 @@ async fn the_sync_committee_signs_exactly_if_the_head_is_verified_and_the_signer
         let has_share = matches!(holder, Holder::Keystores | Holder::Remote(Listed::Share, _));
         let is_able = matches!(holder, Holder::Keystores | Holder::Remote(Listed::Share, 200));
         let row = async |(event, answer): (Said, Said)| {
-            let (signer, asked) = signer_of(holder, &spec).await;
+            let (signer, requested) = signer_of(holder, &spec).await;
             let is_verified = event.is_verified() || answer.is_verified();
             let what = format!("event: {event:?}, answer: {answer:?}, {holder:?}");
             assert_eq!(signs(event, answer, signer, &spec).await, [is_verified && is_able; 2], "{what}");
-            let is_asked = is_verified && has_share && matches!(holder, Holder::Remote(..));
-            assert_eq!(asked.lock().expect("no panic").len(), if is_asked { 2 } else { 0 }, "{what}");
+            let is_requested = is_verified && has_share && matches!(holder, Holder::Remote(..));
+            assert_eq!(requested.lock().expect("no panic").len(), if is_requested { 2 } else { 0 }, "{what}");
         };
         join_all(Said::ALL.into_iter().flat_map(|event| Said::ALL.map(|answer| (event, answer))).map(row))
             .await;

@@ -99,7 +99,10 @@ async fn the_end_of_any_part_stops_the_node_with_an_error() {
     };
     end_after(stop).await.expect("a shutdown is no error");
 
-    assert_lost(end_after(async |node, _| drop(node.keeper.ask(Request::Close).await)).await, "slashing DB");
+    assert_lost(
+        end_after(async |node, _| drop(node.keeper.request(Request::Close).await)).await,
+        "slashing DB",
+    );
     assert_lost(end_after(async |node, _| node.host.shutdown().await).await, "network");
     assert_eq!(
         std::collections::BTreeSet::from_iter(&names).len(),

@@ -133,7 +133,7 @@ fn a_blinded_block_and_a_question_for_the_head_keep_their_lines() {
     let query = ClientQuery::SyncHead { slot: Slot(3), local: Root([4; 32]) };
     let line = r#"{"ask":{"request":1,"question":{"sync_head":{"slot":"3","local":"ROOT"}}}}"#;
     let line = line.replace("ROOT", &Root([4; 32]).to_string());
-    is_written_as(&Input::Ask { request: RequestId(1), query }, &line, &[]);
+    is_written_as(&Input::Query { request: RequestId(1), query }, &line, &[]);
 }
 
 /// Records inputs at these milliseconds. A new file begins after ten minutes.

@@ -64,7 +64,7 @@ pub(super) struct Minute {
     now: Time,
     next: u64,
     /// What the client asked for.
-    asked: BTreeMap<RequestId, Slot>,
+    requested: BTreeMap<RequestId, Slot>,
     selected: Vec<(BeaconCommitteeSelection, CommitteeIndex)>,
     sync_selected: Vec<SyncCommitteeSelection>,
     random: u64,
@@ -124,7 +124,7 @@ impl Minute {
             events: BTreeMap::new(),
             now: began,
             next: 0,
-            asked: BTreeMap::new(),
+            requested: BTreeMap::new(),
             selected: Vec::new(),
             sync_selected: Vec::new(),
             random,
@@ -410,11 +410,11 @@ impl Minute {
         (value(&self.spec, content), info)
     }
 
-    fn ask(&mut self, slot: Slot, query: ClientQuery) {
+    fn request(&mut self, slot: Slot, query: ClientQuery) {
         self.next += 1;
         let request = RequestId(self.next);
-        self.asked.insert(request, slot);
-        self.step(Input::Ask { request, query });
+        self.requested.insert(request, slot);
+        self.step(Input::Query { request, query });
     }
 
     fn hand_in(&mut self, submission: Submission) {
@@ -433,7 +433,7 @@ impl Minute {
                     selection_proof: self.signature(),
                 };
                 let proofs = duties.into_iter().map(proof).collect();
-                self.ask(slot, ClientQuery::CommitteeSelections(proofs));
+                self.request(slot, ClientQuery::CommitteeSelections(proofs));
             }
             Task::SyncSelectionProofs if self.sync_members > 0 => {
                 let members = self.members();
@@ -444,17 +444,17 @@ impl Minute {
                     selection_proof: self.signature(),
                 };
                 let proofs = members.into_iter().map(proof).collect();
-                self.ask(slot, ClientQuery::SyncSelections(proofs));
+                self.request(slot, ClientQuery::SyncSelections(proofs));
             }
             Task::Block => {
                 let randao_reveal = self.signature();
-                self.ask(slot, ClientQuery::Block { slot, randao_reveal });
+                self.request(slot, ClientQuery::Block { slot, randao_reveal });
             }
             Task::Attest => {
-                self.ask(slot, ClientQuery::AttestationData { slot, committee: CommitteeIndex(0) })
+                self.request(slot, ClientQuery::AttestationData { slot, committee: CommitteeIndex(0) })
             }
             Task::SyncMessages if self.sync_members > 0 => {
-                self.ask(slot, ClientQuery::SyncHead { slot, local: block_root(slot) });
+                self.request(slot, ClientQuery::SyncHead { slot, local: block_root(slot) });
                 let members = self.members();
                 let message = |member: SyncMember| SyncCommitteeMessage {
                     slot,
@@ -470,11 +470,14 @@ impl Minute {
                 let data_root = eth::Container::root(&data(slot));
                 let selected = self.selected.iter().filter(|(proof, _)| proof.slot == slot);
                 for committee in selected.map(|(_, committee)| *committee).collect::<BTreeSet<_>>() {
-                    self.ask(slot, ClientQuery::Aggregate { slot, data_root, committee });
+                    self.request(slot, ClientQuery::Aggregate { slot, data_root, committee });
                 }
                 let selected = self.sync_selected.iter().filter(|proof| proof.slot == slot);
                 for subcommittee in selected.map(|proof| proof.subcommittee_index).collect::<BTreeSet<_>>() {
-                    self.ask(slot, ClientQuery::Contribution { slot, subcommittee, block: block_root(slot) });
+                    self.request(
+                        slot,
+                        ClientQuery::Contribution { slot, subcommittee, block: block_root(slot) },
+                    );
                 }
             }
         }
@@ -482,7 +485,7 @@ impl Minute {
 
     /// The client signs what it asked for.
     fn answered(&mut self, request: RequestId, answer: Answer) {
-        let Some(slot) = self.asked.remove(&request) else { return };
+        let Some(slot) = self.requested.remove(&request) else { return };
         match answer {
             Answer::AttestationData(data) => {
                 let on_duty = self.attesters(EPOCH).into_iter().filter(|duty| duty.slot == slot);

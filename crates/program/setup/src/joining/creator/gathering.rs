@@ -197,9 +197,9 @@ impl Gathering<'_> {
                 operator.show(Progress::Advice(advice));
             }
             tokio::select! {
-                Some(asked) = requests.recv() => {
+                Some(query) = requests.recv() => {
                     self.advice = None;
-                    self.answer(asked)?;
+                    self.answer(query)?;
                 }
                 Some(peer) = refused.recv() => self.note_confirmation(&peer),
                 is_accepted = decided(&mut self.deciding) => {
@@ -254,7 +254,7 @@ impl Gathering<'_> {
         if !self.creator.saved.is_accepted {
             if self.deciding.is_none() {
                 let (definition, _) = self.creator.definition()?.expect("all have joined");
-                self.deciding = Some(operator.ask(&definition));
+                self.deciding = Some(operator.confirm(&definition));
             }
             return Ok(None);
         }
@@ -363,9 +363,9 @@ impl Gathering<'_> {
         }
     }
 
-    fn answer(&mut self, asked: Incoming) -> Result<(), Error> {
-        let from = asked.from;
-        let answer = match serde_json::from_slice::<Request>(&asked.bytes) {
+    fn answer(&mut self, query: Incoming) -> Result<(), Error> {
+        let from = query.from;
+        let answer = match serde_json::from_slice::<Request>(&query.bytes) {
             Ok(request) => {
                 let knows_params = request.knows_params;
                 let (is_member, refused) = match self.admit(from, request)? {
@@ -394,7 +394,7 @@ impl Gathering<'_> {
                 ..Response::default()
             },
         };
-        asked.answer(serde_json::to_vec(&answer).expect("it is representable in JSON"));
+        query.answer(serde_json::to_vec(&answer).expect("it is representable in JSON"));
         Ok(())
     }
 

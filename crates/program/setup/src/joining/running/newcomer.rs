@@ -178,7 +178,9 @@ impl Newcomer {
         let mut bytes = Vec::new();
         while bytes.len() <= DOCUMENT_BYTES {
             self.require_valid_invitation()?;
-            let Some(part) = call.ask(&Request::Part { document, from: bytes.len() }).await else { continue };
+            let Some(part) = call.request(&Request::Part { document, from: bytes.len() }).await else {
+                continue;
+            };
             bytes.extend_from_slice(&part);
             if part.len() < PART_BYTES {
                 return Ok(bytes);
@@ -296,7 +298,8 @@ impl Admission {
     /// Asks the inviting node to withdraw the suggestion, and returns what to tell this operator.
     pub async fn decline(&mut self) -> Error {
         let request = Request::Join { member: self.me.clone(), declines: true };
-        let reported = timeout(FAREWELL, async { while self.call.ask(&request).await.is_none() {} }).await;
+        let reported =
+            timeout(FAREWELL, async { while self.call.request(&request).await.is_none() {} }).await;
         self.end(match reported {
             Ok(()) => "you declined, so the suggestion has been withdrawn",
             Err(_) => "you declined, but the inviting node could not be notified: ask its operator to run `phalanx retract`",
@@ -341,7 +344,7 @@ impl Admission {
                 },
             }
             if let Some(answer) =
-                self.call.ask(&Request::Join { member: self.me.clone(), declines: false }).await
+                self.call.request(&Request::Join { member: self.me.clone(), declines: false }).await
             {
                 let join_answer: JoinAnswer = serde_json::from_slice(&answer).map_err(|_| {
                     failed("the inviting node is running a different Phalanx release: all operators must run the same one")
@@ -436,8 +439,8 @@ impl Admission {
 
 impl Call {
     /// One attempt. If it fails, it takes a pause, and tells the operator of a silence that lasts.
-    async fn ask(&mut self, request: &Request) -> Option<Bytes> {
-        let why = match self.host.ask(INVITER, &to_json(request)).await {
+    async fn request(&mut self, request: &Request) -> Option<Bytes> {
+        let why = match self.host.query(INVITER, &to_json(request)).await {
             Ok(answer) => {
                 self.last_response = Instant::now();
                 return Some(answer);

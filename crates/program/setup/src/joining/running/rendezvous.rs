@@ -70,7 +70,7 @@ struct Guest {
     key: NodePublicKey,
     _subprotocol: Host,
     since: Instant,
-    asked: Instant,
+    requested_at: Instant,
 }
 
 impl Rendezvous {
@@ -90,7 +90,7 @@ impl Rendezvous {
         let mut guests = BTreeMap::<PeerIndex, Guest>::new();
         loop {
             let query = timeout(QUERY_INTERVAL, queries.recv()).await;
-            guests.retain(|_, guest| guest.asked.elapsed() < ADMITTED_FOR);
+            guests.retain(|_, guest| guest.requested_at.elapsed() < ADMITTED_FOR);
             match query {
                 Ok(Some(query)) => {
                     let is_admitted = self.admit(&query, &mut guests).await.is_some();
@@ -108,7 +108,7 @@ impl Rendezvous {
         let now = Instant::now();
         match guests.get_mut(&query.from) {
             Some(guest) if guest.key == key => {
-                guest.asked = now;
+                guest.requested_at = now;
                 return Some(());
             }
             Some(guest) if guest.since.elapsed() < BETWEEN_GUESTS => return None,
@@ -122,7 +122,7 @@ impl Rendezvous {
             [(INVITER, self.key.public_key()), (GUEST, key)],
         );
         let (_subprotocol, _) = Host::start_with(subprotocol, LIMITS).await.ok()?;
-        guests.insert(query.from, Guest { key, _subprotocol, since: now, asked: now });
+        guests.insert(query.from, Guest { key, _subprotocol, since: now, requested_at: now });
         Some(())
     }
 
@@ -135,13 +135,13 @@ impl Rendezvous {
     ) -> Vec<RelaySource> {
         let rendezvous =
             snapshot.peers.iter().filter_map(|(peer, known)| Some((*peer, known.rendezvous_point.as_ref()?)));
-        let asked =
+        let requested =
             rendezvous.filter(|(_, rendezvous_point)| rendezvous_point.is_public || takes_private).map(
                 async |(peer, rendezvous_point)| {
-                    if self.ask(peer, guest).await { Some(rendezvous_point) } else { None }
+                    if self.request(peer, guest).await { Some(rendezvous_point) } else { None }
                 },
             );
-        let mut rendezvous: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        let mut rendezvous: Vec<_> = join_all(requested).await.into_iter().flatten().collect();
         if rendezvous.iter().any(|rendezvous_point| rendezvous_point.is_open) {
             rendezvous.retain(|rendezvous_point| rendezvous_point.is_open);
         }
@@ -157,13 +157,13 @@ impl Rendezvous {
         loop {
             let named =
                 self.operators.iter().filter(|(_, key)| relays.iter().any(|relay| relay.is_node(key)));
-            join_all(named.map(|(peer, _)| self.ask(*peer, guest))).await;
+            join_all(named.map(|(peer, _)| self.request(*peer, guest))).await;
             sleep(QUERY_INTERVAL).await;
         }
     }
 
     /// Earlier releases and Charon do not have the subprotocol, which counts as a refusal.
-    async fn ask(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
-        matches!(timeout(TIMEOUT, self.host.ask(peer, &guest.to_bytes())).await, Ok(Ok(answer)) if answer == ADMITTED)
+    async fn request(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
+        matches!(timeout(TIMEOUT, self.host.query(peer, &guest.to_bytes())).await, Ok(Ok(answer)) if answer == ADMITTED)
     }
 }

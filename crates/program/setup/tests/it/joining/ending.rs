@@ -22,7 +22,7 @@ impl Joined {
             .map(|(name, invitation)| Running::invitee(invited(&place, name, invitation), None))
             .collect();
         for other in &mut others {
-            other.asked().await;
+            other.requested().await;
         }
         for other in others {
             other.stop.cancel();

@@ -24,9 +24,9 @@ fn all_waiting_withdrawals_of_a_validator_and_no_others_lessen_what_it_can_give(
         let expected = amounts.iter().max().map(|most| (waiting * ETH, Epoch(1_200 + most)));
         assert_eq!(scene.facts.withdrawing(ValidatorIndex(0)), expected);
         let free = 8 - waiting;
-        assert!(scene.ask(Action::Withdraw(free * ETH), &[0], None).is_ok(), "{amounts:?}");
+        assert!(scene.request(Action::Withdraw(free * ETH), &[0], None).is_ok(), "{amounts:?}");
         scene.refuses(Action::Withdraw(free * ETH + 1), &[0], &format!("at most {free} ETH"));
-        assert_eq!(scene.ask(Action::Exit, &[0], None).is_ok(), amounts.is_empty());
+        assert_eq!(scene.request(Action::Exit, &[0], None).is_ok(), amounts.is_empty());
     }
 }
 
@@ -39,7 +39,7 @@ fn all_queued_deposits_of_a_validator_and_no_others_count_for_what_a_top_up_pays
         scene.queue(&queue);
         let room = 2_048 - 40 - amounts.iter().sum::<u64>();
         let notes = |whole_eth: u64| {
-            scene.ask(Action::TopUp(whole_eth * ETH), &[0], None).expect("it is allowed").notes.concat()
+            scene.request(Action::TopUp(whole_eth * ETH), &[0], None).expect("it is allowed").notes.concat()
         };
         assert!(!notes(room).contains("paid back"), "{amounts:?}");
         assert!(notes(room + 1).contains("so 1 ETH will be paid back"), "{amounts:?}");
@@ -58,7 +58,10 @@ fn all_sources_and_all_earlier_consolidations_into_a_target_count_for_its_2048_e
         for sources in [&[7][..], &[7, 1], &[7, 1, 2]] {
             let fitting = 2_048 - coming - 32 * sources.len() as u64;
             scene.validator(0).details.effective_balance = Some(fitting * ETH);
-            assert!(scene.ask(Action::Consolidate(at(0)), sources, None).is_ok(), "{earlier:?} {sources:?}");
+            assert!(
+                scene.request(Action::Consolidate(at(0)), sources, None).is_ok(),
+                "{earlier:?} {sources:?}"
+            );
             scene.validator(0).details.effective_balance = Some((fitting + 1) * ETH);
             scene.refuses(Action::Consolidate(at(0)), sources, "would reach 2049 ETH");
         }
@@ -79,7 +82,7 @@ fn requests_are_made_only_if_all_of_them_fit_into_the_chains_queue() {
         for (action, named) in [(Action::Withdraw(ETH), [0, 1]), (Action::Consolidate(at(0)), [7, 2])] {
             for count in [1, 2] {
                 let is_full =
-                    scene.ask(action, &named[..count], None).err().map(|why| why.contains("is full"));
+                    scene.request(action, &named[..count], None).err().map(|why| why.contains("is full"));
                 assert_eq!(is_full, (waiting + count as u64 > 64).then_some(true), "{waiting} and {count}");
             }
         }

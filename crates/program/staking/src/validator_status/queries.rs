@@ -52,12 +52,12 @@ impl Request {
         lock: &Lock,
         data: &DataDirectory,
     ) -> Result<Checked, String> {
-        let ask = |url: &url::Url| {
+        let send = |url: &url::Url| {
             self.facts(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock, data)
         };
         let mut allowed = Vec::new();
         let mut pending = Vec::new();
-        for answer in join_all(endpoints.urls.iter().map(ask)).await {
+        for answer in join_all(endpoints.urls.iter().map(send)).await {
             match answer {
                 Ok(Ok(facts)) => allowed.push(self.check(lock, &facts)?),
                 Ok(Err(stale)) => pending.push(stale),
