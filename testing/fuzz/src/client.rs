@@ -43,7 +43,7 @@ pub(crate) fn client() -> Client {
 }
 
 /// The request, the media type of the answer, and the answer.
-pub(crate) fn answer(bytes: &[u8]) {
+pub(crate) fn check_response(bytes: &[u8]) {
     let mut choices = Choices(bytes);
     let query = choices.byte() % QUERIES;
     let headers = vec![
@@ -57,7 +57,7 @@ pub(crate) fn answer(bytes: &[u8]) {
         (BLOCK_VALUE, "1".to_owned()),
     ];
     let body = Bytes::copy_from_slice(choices.0);
-    fuzzing::answer_everything_with(Canned { headers, body, is_known: query != 0 });
+    fuzzing::respond_to_everything_with(Canned { headers, body, is_known: query != 0 });
     block_on(send_request(query));
 }
 

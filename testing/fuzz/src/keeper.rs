@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use custody::request::{Answer, Denial, ReducedMessage, Request};
+use custody::request::{Denial, ReducedMessage, Request, Response};
 use custody::{Custody, EpochClock, NodeKeyring};
 use eth::{
     AttestationData, BeaconBlockHeader, DomainType, Epoch, Fork, Genesis, Preset, PublicKeyBytes, Root, Slot,
@@ -29,9 +29,9 @@ pub(crate) fn requests(bytes: &[u8]) {
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     for request in bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()) {
         let wanted = if let Request::Sign(wanted) = &request { wanted.clone() } else { Vec::new() };
-        let answer = runtime.block_on(custody.answer(request)).expect("the ledger's thread lives");
-        let json = serde_json::to_vec(&answer).expect("an answer makes JSON");
-        let Answer::Signed(signed) = serde_json::from_slice(&json).expect("the node reads it") else {
+        let response = runtime.block_on(custody.respond(request)).expect("the ledger's thread lives");
+        let json = serde_json::to_vec(&response).expect("an answer makes JSON");
+        let Response::Signed(signed) = serde_json::from_slice(&json).expect("the node reads it") else {
             continue;
         };
         for ((bare, _), signatures) in wanted.iter().zip(signed) {

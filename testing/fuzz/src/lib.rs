@@ -61,7 +61,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "ceremony", run: net_bytes::ceremony, seeds: net_bytes::ceremony_seeds },
     Target { name: "witness", run: net_bytes::watermarks, seeds: net_bytes::watermark_seeds },
     Target { name: "server", run: server::request, seeds: server::seeds },
-    Target { name: "client", run: client::answer, seeds: client::seeds },
+    Target { name: "client", run: client::check_response, seeds: client::seeds },
     Target { name: "events", run: client::events, seeds: client::event_seeds },
     Target { name: "lock", run: cluster_files::lock, seeds: cluster_files::lock_seeds },
     Target { name: "definition", run: cluster_files::definition, seeds: cluster_files::definition_seeds },

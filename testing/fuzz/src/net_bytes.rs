@@ -192,7 +192,7 @@ pub(crate) fn watermark_seeds() -> Vec<Vec<u8>> {
         (group_key(1), Watermark { vote: Some(vote), block: None }),
         (group_key(2), Watermark { vote: None, block: Some(Slot(SLOT)) }),
     ]);
-    let answered = WatermarkReply {
+    let responded = WatermarkReply {
         at: Time(5),
         seen: Some(seen),
         since: Some(Time(1)),
@@ -203,7 +203,7 @@ pub(crate) fn watermark_seeds() -> Vec<Vec<u8>> {
         WatermarkReply { at: Time(5), seen: None, since: None, linked_since: None, duplicate: None };
     vec![
         phalanx::encode_watermark_query(&query),
-        phalanx::encode_watermark_reply(&answered),
+        phalanx::encode_watermark_reply(&responded),
         phalanx::encode_watermark_reply(&unqueried),
     ]
 }

@@ -63,7 +63,7 @@ thread_local! {
         let shares: Shares = [(group_key(1), ShareKey(PublicKeyBytes([0x51; 48])))].into_iter().collect();
         let config = ServerConfig::default();
         let body = Bytes::from_static(br#"{"data":[]}"#);
-        fuzzing::answer_everything_with(Canned { headers: Vec::new(), body, is_known: true });
+        fuzzing::respond_to_everything_with(Canned { headers: Vec::new(), body, is_known: true });
         Server::new(config, Echo, client(), shares, spec(), &mut Registry::default()).router()
     });
 }
@@ -81,9 +81,9 @@ pub(crate) fn request(bytes: &[u8]) {
     let Some(request) = request else { return };
     let router = ROUTER.with(|router| (**router).clone());
     block_on(async move {
-        let answer = router.oneshot(request).await.expect("a router never fails");
-        let status = answer.status();
-        let body = to_bytes(answer.into_body(), 64 << 20).await.expect("our own answer is whole");
+        let response = router.oneshot(request).await.expect("a router never fails");
+        let status = response.status();
+        let body = to_bytes(response.into_body(), 64 << 20).await.expect("our own answer is whole");
         assert_ne!(status.as_u16(), 500, "{}", String::from_utf8_lossy(&body));
         if status.is_client_error() {
             serde_json::from_slice::<beacon::api::ErrorBody>(&body).expect("an error says what is wrong");

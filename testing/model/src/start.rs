@@ -42,7 +42,7 @@ pub enum StartMistake {
     /// Nothing is stored.
     NothingStored,
     /// The answer of a single peer is enough.
-    OneAnswer,
+    OneResponse,
     /// A peer that was restored itself answers as if it had seen everything.
     RestoredPeer,
     /// A node that learns that its ledger was an old one still believes that peers saw all the rest.
@@ -119,7 +119,7 @@ pub enum StartAction {
     /// Peers' clocks and the beacon node's head confirm the time.
     ConfirmTime,
     /// As many peers answer as may lie and one more. The only honest one among them was there since that slot.
-    Answers { since: u8 },
+    Responds { since: u8 },
 }
 
 /// The result: the number of states, and the shortest way to a broken property.
@@ -228,16 +228,16 @@ impl Starting {
         if scope.has_faults {
             found.extend(
                 (0..=state.now)
-                    .map(|since| (StartAction::Answers { since }, self.answered(scope, state, since))),
+                    .map(|since| (StartAction::Responds { since }, self.responded(scope, state, since))),
             );
         }
         found
     }
 
-    fn answered(&self, scope: &StartScope, state: &StartState, since: u8) -> Starting {
+    fn responded(&self, scope: &StartScope, state: &StartState, since: u8) -> Starting {
         let mistake = scope.mistake;
-        let seen = state.earlier.filter(|(_, at)| *at >= since && mistake != Some(StartMistake::OneAnswer));
-        let claims_all = matches!(mistake, Some(StartMistake::OneAnswer | StartMistake::RestoredPeer));
+        let seen = state.earlier.filter(|(_, at)| *at >= since && mistake != Some(StartMistake::OneResponse));
+        let claims_all = matches!(mistake, Some(StartMistake::OneResponse | StartMistake::RestoredPeer));
         let since = if claims_all { 0 } else { since };
         let is_old = self.is_old || seen.is_some();
         let missing_until = match is_old && mistake != Some(StartMistake::HalfTheTruth) {

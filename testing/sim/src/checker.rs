@@ -135,9 +135,9 @@ impl Checker {
         self.agreement.reported(data);
     }
 
-    pub(crate) fn given(&mut self, node: usize, query: (ClientAction, Root), answer: Root) {
+    pub(crate) fn given(&mut self, node: usize, query: (ClientAction, Root), response: Root) {
         if !self.liars.contains(&node) && !self.has_too_many_liars() {
-            let verdict = self.agreement.given(query, answer);
+            let verdict = self.agreement.given(query, response);
             self.note(verdict);
         }
     }

@@ -5,7 +5,7 @@
 mod expected;
 mod kinds;
 
-use duty::{Answer, Duty, DutyReport, EngineEvent, Input, Output, Reason, To};
+use duty::{ClientResponse, Duty, DutyReport, EngineEvent, Input, Output, Reason, To};
 use qbft::{Draft, Kind, Round};
 
 pub use self::expected::{ENOUGH_WORLDS, Expected, differences, expected};
@@ -164,8 +164,10 @@ impl WorldCoverage {
         self.count(Case::Output(output.into()));
         match output {
             Output::Send { to, duty, draft, .. } => self.sent(*to, *duty, draft),
-            Output::Answer { answer: Answer::Refused(reason), .. } => self.count(Case::Request(*reason)),
-            Output::Answer { answer: Answer::Received(items), .. } => {
+            Output::Respond { response: ClientResponse::Refused(reason), .. } => {
+                self.count(Case::Request(*reason))
+            }
+            Output::Respond { response: ClientResponse::Received(items), .. } => {
                 items
                     .iter()
                     .filter_map(|item| item.err())

@@ -57,7 +57,7 @@ pub enum Fault {
         spread_ms: i64,
     },
     /// The beacon nodes repeat their first attestation data of each slot.
-    CachesAnswers,
+    CachesResponses,
     /// The beacon node follows another chain.
     OtherFork,
     /// The beacon node sees another head.
@@ -73,7 +73,7 @@ pub enum Fault {
     /// The execution client has not verified the branch that the beacon node follows.
     Unverified,
     /// The same, and the beacon node gives attestation data and blocks nevertheless.
-    AnswersWhileOptimistic,
+    RespondsWhileOptimistic,
     /// The beacon node reports a validator as slashed.
     ReportsSlashing,
     /// The operator adds a healthy fallback beacon node, which the node uses from its next start.
@@ -138,7 +138,7 @@ impl Fault {
             Fault::OtherRelease => "other release",
             Fault::BuildsSlowly(_) => "builds slowly",
             Fault::LateBlocks { .. } => "late blocks",
-            Fault::CachesAnswers => "caches answers",
+            Fault::CachesResponses => "caches answers",
             Fault::Isolated => "isolated",
             Fault::Split(_) => "split",
             Fault::OneWayLoss => "one-way loss",
@@ -154,7 +154,7 @@ impl Fault {
             Fault::ThinAggregates => "thin aggregates",
             Fault::NoParents => "no parents",
             Fault::Unverified => "unverified",
-            Fault::AnswersWhileOptimistic => "answers while optimistic",
+            Fault::RespondsWhileOptimistic => "answers while optimistic",
             Fault::ReportsSlashing => "reports a slashing",
             Fault::Fallback => "fallback",
             Fault::Endpoint(_, EndpointFault::InvalidFork) => "invalid fork",
@@ -298,7 +298,7 @@ impl World {
             Fault::BeaconUp => self.repair_beacon(node),
             Fault::BeaconSlow(delay_ms) => it.beacon.delay_ms = delay_ms,
             Fault::BuildsSlowly(build_ms) => it.beacon.build_ms = build_ms,
-            Fault::CachesAnswers => it.beacons_mut().for_each(|beacon| beacon.caches = true),
+            Fault::CachesResponses => it.beacons_mut().for_each(|beacon| beacon.caches = true),
             Fault::OtherFork => it.beacon.fork ^= 1,
             Fault::OtherHead => it.beacon.head = (it.beacon.head + 1) % 3,
             Fault::OtherDuties => it.beacon.shuffling = Some(self.chain.shuffling() + 1),
@@ -306,8 +306,8 @@ impl World {
             Fault::ThinAggregates => (it.beacon.votes, it.beacon.participants) = (2, 1),
             Fault::NoParents => it.beacon.knows_parents = false,
             Fault::Unverified => it.beacon.unverified = Some(it.beacon.head),
-            Fault::AnswersWhileOptimistic => {
-                (it.beacon.unverified, it.beacon.answers_while_optimistic) = (Some(it.beacon.head), true);
+            Fault::RespondsWhileOptimistic => {
+                (it.beacon.unverified, it.beacon.responds_while_optimistic) = (Some(it.beacon.head), true);
             }
             Fault::ReportsSlashing => it.beacon.reports_slashing = true,
             Fault::ForeignFees => it.beacon.fee_recipient = Address([0xbb; 20]),

@@ -174,7 +174,7 @@ fn of_output(output: &Output) -> (&'static str, Option<Duty>, u64) {
         }
         Output::SendPartials { set, .. } => ("send partials", Some(set.duty), set.partials.len() as u64),
         Output::SendMessage { message, .. } => (name_of_message(message), message.duty(), 0),
-        Output::Answer { request, .. } => ("answer", None, request.0),
+        Output::Respond { request, .. } => ("answer", None, request.0),
         Output::Consult { duty, value, .. } => ("consult", Some(*duty), first(&value.0)),
         Output::Permit { duty, request } => ("permit", Some(*duty), request.items.len() as u64),
         Output::Verify { job, .. } => ("verify", None, job.0),
@@ -278,7 +278,7 @@ fn shown_output(output: &Output) -> String {
         }
         Output::SendPartials { to, set } => format!(" of {} validators to {to:?}", set.partials.len()),
         Output::SendMessage { to, message } => format!("{} to {to:?}", shown_message(message)),
-        Output::Answer { answer, .. } => format!(" {}", name_of(&format!("{answer:?}"))),
+        Output::Respond { response, .. } => format!(" {}", name_of(&format!("{response:?}"))),
         Output::Fetch { source: Some(source), .. }
         | Output::PollCheckpoints { source, .. }
         | Output::FollowHead { source, .. } => {

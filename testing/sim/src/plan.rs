@@ -326,7 +326,7 @@ fn faults_of_machines(base: u64, nodes: usize, faults_end: u64, first: usize) ->
     const KINDS: &[Draw] = &[
         |random| Fault::Sleep(random.between(12_000, 24_000)),
         |random| Fault::WallTime([-15_000, 15_000][random.below(2)]),
-        |_| Fault::AnswersWhileOptimistic,
+        |_| Fault::RespondsWhileOptimistic,
         |_| Fault::ReportsSlashing,
         |_| Fault::Fallback,
     ];

@@ -217,7 +217,7 @@ impl Instance {
             return blame(source, FaultKind::UnknownPeer, out);
         }
         if self.decided {
-            return self.answer(&message, out);
+            return self.resend_decision(&message, out);
         }
         if source == self.me {
             self.sent.mark(message.kind, message.round);

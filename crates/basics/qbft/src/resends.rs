@@ -9,26 +9,26 @@ pub(crate) const MAX_RESENDS: u32 = 16;
 /// The answers that each peer got: one for each higher round, and at most [`MAX_RESENDS`].
 #[derive(Clone, Debug)]
 pub(crate) struct Resends {
-    answered: Vec<Answered>,
+    resent: Vec<Resent>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Answered {
+struct Resent {
     last_round: u64,
     count: u32,
 }
 
 impl Resends {
     pub(crate) fn new(peers: usize) -> Resends {
-        Resends { answered: vec![Answered::default(); peers] }
+        Resends { resent: vec![Resent::default(); peers] }
     }
 
     /// Whether the ROUND_CHANGE of `peer` for `round` gets an answer. Counts the answer.
     pub(crate) fn grant(&mut self, peer: PeerIndex, round: Round) -> bool {
-        let answered = &mut self.answered[usize::from(peer.0)];
-        let granted = round.number() > answered.last_round && answered.count < MAX_RESENDS;
+        let resent = &mut self.resent[usize::from(peer.0)];
+        let granted = round.number() > resent.last_round && resent.count < MAX_RESENDS;
         if granted {
-            *answered = Answered { last_round: round.number(), count: answered.count + 1 };
+            *resent = Resent { last_round: round.number(), count: resent.count + 1 };
         }
         granted
     }

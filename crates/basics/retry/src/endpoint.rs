@@ -146,7 +146,7 @@ impl EndpointState {
             (Some(due), _) => (due, Next::Send),
             (None, Some(overtaken_at)) => (overtaken_at + timeout, Next::Replace),
             (None, None) => {
-                ((latest.at.max(queue.answered_at) + timeout).max(queue.next_hedge_at), Next::Send)
+                ((latest.at.max(queue.last_response_at) + timeout).max(queue.next_hedge_at), Next::Send)
             }
         };
         let is_first = request.failures == 0 && request.hedges == 0;
@@ -176,7 +176,7 @@ impl EndpointState {
 
         let interval = 2 * hedge_after;
         let is_slow =
-            |queue: &Queue| queue.longest_gap > interval && now < queue.answered_at + SLOWNESS_LASTS;
+            |queue: &Queue| queue.longest_gap > interval && now < queue.last_response_at + SLOWNESS_LASTS;
         if self.queues.values().any(is_slow) {
             return Some(latest.at + 2 * latest.at.saturating_sub(request.main.at));
         }
@@ -189,7 +189,7 @@ impl EndpointState {
     }
 
     /// Notes that a try has brought the answer.
-    pub fn note_answer(&mut self, id: RequestId, by: Try, now: Duration) {
+    pub fn note_response(&mut self, id: RequestId, by: Try, now: Duration) {
         let request = &self.requests[&id];
         let RetryPolicy { kind, priority, .. } = request.policy;
         let sent = match (by, request.hedge) {
@@ -199,7 +199,7 @@ impl EndpointState {
         let useful_hedges = if by == Try::Hedge { request.hedges } else { 0 };
         self.budget.refund(priority, request.failures + useful_hedges);
         let queue = self.queues.entry(kind).or_default();
-        queue.note_answer(sent.at, request.was_alone, now);
+        queue.note_response(sent.at, request.was_alone, now);
         if by == Try::Hedge {
             queue.note_lost_request();
         }

@@ -15,7 +15,7 @@ const STEADY_INTERVALS_AFTER_LOSS: u32 = 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
-    pub(crate) answered_at: Duration,
+    pub(crate) last_response_at: Duration,
     /// The longest wait for the next answer, since the queue was last empty.
     pub(crate) longest_gap: Duration,
     /// No companion goes into the silence before this moment.
@@ -29,11 +29,11 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    pub(crate) fn note_answer(&mut self, sent_at: Duration, was_alone: bool, now: Duration) {
-        let gap = now.saturating_sub(sent_at.max(self.answered_at));
+    pub(crate) fn note_response(&mut self, sent_at: Duration, was_alone: bool, now: Duration) {
+        let gap = now.saturating_sub(sent_at.max(self.last_response_at));
         // A request that was sent later may have ended a moment earlier, so the gap alone would understate the party's time.
         self.longest_gap = if was_alone { now.saturating_sub(sent_at) } else { gap.max(self.longest_gap) };
-        self.answered_at = now;
+        self.last_response_at = now;
         self.next_hedge_at = now;
         self.probe_interval = Some(MIN_PROBE_INTERVAL.max(self.longest_gap * RESPONSES_PER_PROBE_INTERVAL));
         self.next_try_at = None;

@@ -128,10 +128,17 @@ pub fn brake(validators: &[ValidatorIndex]) -> Advice {
 
 /// What a starting node waits for, and until when.
 pub fn rollback_check(check: &StartCheck) -> Advice {
-    let StartCheck { answered, needed, is_time_confirmed, blocks_from, votes_from, all_from } = *check;
+    let StartCheck {
+        response_count: responded,
+        needed,
+        is_time_confirmed,
+        blocks_from,
+        votes_from,
+        all_from,
+    } = *check;
     let cause = format!(
         "this node is verifying its slashing protection database with its peers ({} of {needed} responses)",
-        answered.min(needed)
+        responded.min(needed)
     );
     if !is_time_confirmed {
         let step = format!(

@@ -167,15 +167,15 @@ impl Moment<'_> {
         let Moment { observed, now, spec, .. } = *self;
         let report = observed.peers.get(peer);
         let beacon_report = self.overview.reports.get(usize::from(peer.0)).and_then(Option::as_ref);
-        let answers_since = observed.liveness.answers_since(peer, now);
-        let linked = answers_since.unwrap_or(now);
+        let responsive_since = observed.liveness.responsive_since(peer, now);
+        let linked = responsive_since.unwrap_or(now);
         let is_within =
             |seconds: u64, slots: u64| seconds.saturating_mul(1_000) < slots * spec.slot_duration_ms;
         let mut node = NodeFacts {
             operator,
             has_reported: report.is_some(),
             is_connected: observed.connected.contains(&peer),
-            is_silent: answers_since.is_none(),
+            is_silent: responsive_since.is_none(),
             has_other_lock: observed.other_locks.contains(&peer),
             reached_through_me: observed.peers.reached_through(peer, self.me),
             says_unable: observed.peers.says_unable(peer),
@@ -422,7 +422,7 @@ mod tests {
         let unwitnessed = |is_time_confirmed, age_s| {
             let mut observed = Observations::new(2, Time(0));
             observed.start_check = Some(StartCheck {
-                answered: 0,
+                response_count: 0,
                 needed: 2,
                 is_time_confirmed,
                 blocks_from: Slot(1),

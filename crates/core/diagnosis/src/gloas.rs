@@ -7,7 +7,7 @@ mod line;
 use cluster::Network;
 use eth::{Epoch, FAR_FUTURE_EPOCH, Fork, Spec};
 
-pub use self::gaps::{Component, ExecutionProblem, Gap, GapKinds, Grade, TestAnswer};
+pub use self::gaps::{Component, ExecutionProblem, Gap, GapKinds, Grade, TestResponse};
 pub use self::line::{ForkReadiness, fork_line};
 use crate::step::Step;
 use crate::words::Advice;

@@ -243,9 +243,9 @@ impl Observations {
     }
 
     /// Begins or renews a lapse with the beacon node's answer, or ends it with `None`.
-    pub fn note_degradation(&mut self, degradation: Degradation, answer: Option<String>) {
-        match answer {
-            Some(answer) => _ = self.degradations.insert(degradation, answer),
+    pub fn note_degradation(&mut self, degradation: Degradation, response: Option<String>) {
+        match response {
+            Some(response) => _ = self.degradations.insert(degradation, response),
             None => {
                 self.degradations.remove(&degradation);
                 self.rule_out(Subject::Degradation(degradation));

@@ -187,7 +187,7 @@ impl Review<'_> {
         }
 
         let node = &self.facts.nodes[position];
-        let linked = self.observed.liveness.answers_since(peer, self.now);
+        let linked = self.observed.liveness.responsive_since(peer, self.now);
         let has_begun = node.age == Age::Settled
             || node.signed.iter().any(|(slot, has_signed)| *has_signed && *slot < duty.slot);
         has_begun && linked.is_some_and(|since| since.0 < self.spec.slot_start_ns(duty.slot))

@@ -11,8 +11,8 @@ use bls::ShareIndex;
 use cluster::GroupKey;
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
 use duty::{
-    Answer, AttesterDatum, ClientQuery, Combination, Config, ConsensusMessage, Content, Engine, EpochDuties,
-    Head, Input, Output, PartialSet, RequestId, Submission, Time, To, ValidatorConfig, Value,
+    AttesterDatum, ClientQuery, ClientResponse, Combination, Config, ConsensusMessage, Content, Engine,
+    EpochDuties, Head, Input, Output, PartialSet, RequestId, Submission, Time, To, ValidatorConfig, Value,
 };
 use eth::{
     AttestationData, AttesterDuty, Checkpoint, CommitteeIndex, Epoch, Fork, Genesis, Preset, PublicKeyBytes,
@@ -197,7 +197,7 @@ impl Cluster {
             Output::Permit { duty, request } => {
                 Input::Permitted { duty, permit: self.ledgers[node].permit(request) }
             }
-            Output::Answer { answer: Answer::AttestationData(data), .. } => {
+            Output::Respond { response: ClientResponse::AttestationData(data), .. } => {
                 let request = self.request();
                 Input::Submit { request, submission: self.sign(data) }
             }

@@ -68,7 +68,7 @@ pub(crate) struct Agreement {
     /// When to judge the open values again, because the weaker rules begin in the middle of a round.
     pub(crate) relax_at: Option<Time>,
     /// Until when a client waits for the duty.
-    answer_by: Time,
+    respond_by: Time,
 }
 
 /// What the local beacon node has reported for the duty.
@@ -95,7 +95,7 @@ pub(crate) struct OwnView {
     /// The round in which the beacon node first returned final payload attestation data, and the time. That may take some rounds.
     pub(crate) votes_since: Option<(Round, Time)>,
     /// When the first request for a value ended, with a value or without, or became overdue.
-    pub(crate) answered_at: Option<Time>,
+    pub(crate) responded_at: Option<Time>,
     /// Until when the request for a block was postponed, because this node's clock is fast.
     pub(crate) postponed_to: Option<Time>,
     /// When the first request becomes overdue, unless an inquiry has made it.
@@ -119,7 +119,7 @@ pub(crate) struct OwnView {
 impl OwnView {
     /// Whether the local beacon node has answered, but this node has nothing to propose.
     pub(crate) fn has_failed(&self) -> bool {
-        self.answered_at.is_some() && self.value.is_none()
+        self.responded_at.is_some() && self.value.is_none()
     }
 
     /// Whether this node still waits for a block that it requests later than its own clock says.
@@ -157,7 +157,7 @@ impl Agreement {
             owes_old_peers: false,
             may_skip: protocol == Protocol::Fast,
             relax_at: None,
-            answer_by: window.answer_by(duty),
+            respond_by: window.respond_by(duty),
         }
     }
 
@@ -286,7 +286,7 @@ impl Agreement {
         self.values.keep_only(hash);
         self.requests.keep_only(hash);
         let fetching = self.own.fetching && self.own.fan_out.since.is_none();
-        self.own = OwnView { fetching, answered_at: self.own.answered_at, ..OwnView::default() };
+        self.own = OwnView { fetching, responded_at: self.own.responded_at, ..OwnView::default() };
     }
 
     /// The content of the decided value, once it has arrived.
@@ -314,10 +314,10 @@ impl Agreement {
 
     /// Notes that a request to the local beacon node has ended. A value that was expected from it is now requested from peers, if it is
     /// still missing.
-    pub(crate) fn note_answer(&mut self, duty: Duty, now: Time) {
+    pub(crate) fn note_response(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
         self.own.overdue_at = None;
-        self.own.answered_at.get_or_insert(now);
+        self.own.responded_at.get_or_insert(now);
         if duty.kind.is_leaderless_at_first() {
             self.requests.hurry(now);
         }
@@ -327,7 +327,7 @@ impl Agreement {
     pub(crate) fn schedule_retry(&mut self, now: Time) {
         let own = &mut self.own;
         if self.decided.is_none() && own.retry_at.is_none() && !own.fetching {
-            let left = crate::window::time_between(now, self.answer_by);
+            let left = crate::window::time_between(now, self.respond_by);
             let delay_ms = if own.is_late {
                 LATE_RETRY_DELAY_MS
             } else {
@@ -365,7 +365,7 @@ mod tests {
         let window = Window::new(Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu));
         let duty = Duty::new(Slot(10), DutyKind::Attester);
         let config = ConsensusRules::CHARON.instance(duty, 4, Role::Voter, &window);
-        (Agreement::new(duty, PeerIndex(0), config, Protocol::Charon, 0, &window), window.answer_by(duty))
+        (Agreement::new(duty, PeerIndex(0), config, Protocol::Charon, 0, &window), window.respond_by(duty))
     }
 
     #[test]
@@ -389,15 +389,15 @@ mod tests {
 
     #[test]
     fn pauses_double_up_to_a_second_shrink_near_the_end_and_are_long_once_no_client_waits() {
-        let (mut agreement, answer_by) = agreement();
+        let (mut agreement, respond_by) = agreement();
         let mut delay = |now: Time| {
             agreement.schedule_retry(now);
             agreement.own.retry_at.take().map(|at| (at.0 - now.0) / 1_000_000)
         };
-        let last = Time(answer_by.0 - 1);
-        assert_eq!([answer_by.plus_ms(-3_000); 4].map(&mut delay), [250, 500, 1_000, 1_000].map(Some));
-        assert_eq!([answer_by.plus_ms(-1_500), last].map(&mut delay), [500, 250].map(Some));
-        assert_eq!([answer_by; 2].map(&mut delay), [250, 8_000].map(Some));
+        let last = Time(respond_by.0 - 1);
+        assert_eq!([respond_by.plus_ms(-3_000); 4].map(&mut delay), [250, 500, 1_000, 1_000].map(Some));
+        assert_eq!([respond_by.plus_ms(-1_500), last].map(&mut delay), [500, 250].map(Some));
+        assert_eq!([respond_by; 2].map(&mut delay), [250, 8_000].map(Some));
         agreement.schedule_retry(last);
         agreement.retry_now(last);
         agreement.own.retry_at = None;

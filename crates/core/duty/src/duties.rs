@@ -154,13 +154,13 @@ impl Duties {
     /// Drops the duties that are over: the only place where their state ends.
     pub(crate) fn sweep(&mut self, now: Time, window: &Window) {
         self.all.retain(|duty, state| {
-            if matches!(state.phase, Phase::AwaitingSelection) && now >= window.answer_by(*duty) {
+            if matches!(state.phase, Phase::AwaitingSelection) && now >= window.respond_by(*duty) {
                 state.phase = Phase::Idle;
             }
             // Selection proofs are kept for two epochs, and attestations for one. By now no peer is sent them again. A node that has not
             // decided still needs its peers' messages, to follow them.
             match (duty.kind, &state.phase) {
-                _ if now < window.answer_by(*duty) => {}
+                _ if now < window.respond_by(*duty) => {}
                 (DutyKind::PrepareAggregator | DutyKind::PrepareSyncContribution, _) => {
                     state.signatures.keep_only_complete();
                 }
@@ -283,7 +283,7 @@ mod tests {
             assert!(hold(&mut duties, 0, 0) && hold(&mut duties, 3, 1) && duties.is_quiet(Time(0), &window));
             duties.sweep(Time(swept_in * SLOT_NS), &window);
             let first = [0, 3].into_iter().find(|slot| duties.get(&duty(*slot)).is_some());
-            let expected = first.map_or(Time(i64::MAX), |slot| window.answer_by(duty(slot)));
+            let expected = first.map_or(Time(i64::MAX), |slot| window.respond_by(duty(slot)));
             assert_eq!(duties.deadline(&window), expected, "swept in slot {swept_in}");
         }
     }

@@ -56,8 +56,8 @@ use crate::selections::Selections;
 use crate::state::DutyState;
 use crate::window::Window;
 use crate::{
-    Answer, Assignment, ClientQuery, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output, Partial,
-    Reason, RequestId,
+    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, EngineEvent, Input, JobId, Output,
+    Partial, Reason, RequestId,
 };
 
 /// The most jobs that the workers may have at the same time. A submission beyond that is refused.
@@ -550,5 +550,5 @@ impl Engine {
 
 /// Answers a request with a refusal.
 fn refuse(request: RequestId, reason: Reason, out: &mut Vec<Output>) {
-    out.push(Output::Answer { request, answer: Answer::Refused(reason) });
+    out.push(Output::Respond { request, response: ClientResponse::Refused(reason) });
 }

@@ -498,7 +498,7 @@ pub struct Combination {
 
 /// The response to a validator client.
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum ClientResponse {
     /// Data to attest to.
     AttestationData(AttestationData),
     /// A block to sign.

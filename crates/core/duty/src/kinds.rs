@@ -32,8 +32,8 @@ use crate::schedule::Schedule;
 use crate::validation::Validity;
 use crate::window::Window;
 use crate::{
-    Answer, Assignment, BlockStatus, ClientQuery, Content, Duty, DutyKind, Fetch, ProposerSlot, Publication,
-    Reason, Signed, SyncMember,
+    Assignment, BlockStatus, ClientQuery, ClientResponse, Content, Duty, DutyKind, Fetch, ProposerSlot,
+    Publication, Reason, Signed, SyncMember,
 };
 
 /// The node's state, read-only, for the steps.
@@ -79,12 +79,12 @@ pub(crate) trait Steps: Sync {
     }
 
     /// The response to the validator client. For a slashable duty, `permitted` has the signing roots that the ledger permits.
-    fn answer(
+    fn response(
         &self,
         _decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
         _query: &ClientQuery,
-    ) -> Result<Answer, Reason> {
+    ) -> Result<ClientResponse, Reason> {
         Err(Reason::NotTheDecidedValue)
     }
 

@@ -90,8 +90,9 @@ pub use duty::{Duty, DutyKind};
 pub use engine::{Engine, Holdings, OpenDuty};
 pub use event::{DutyFault, DutyReport, EngineEvent, SkipCause, Tally};
 pub use input::{
-    Answer, BeaconNodeId, BlockPosition, BlockStatus, ClientQuery, Combination, EpochDuties, FetchInfo, Head,
-    HeadPayload, Input, JobId, PayloadMember, ProposerSlot, RequestId, Submission, SyncMember,
+    BeaconNodeId, BlockPosition, BlockStatus, ClientQuery, ClientResponse, Combination, EpochDuties,
+    FetchInfo, Head, HeadPayload, Input, JobId, PayloadMember, ProposerSlot, RequestId, Submission,
+    SyncMember,
 };
 pub use leader_shares::{Lead, LeaderShare};
 pub use output::{Combine, Fetch, Marker, Output, Publication, To, Verify, WantedContribution};

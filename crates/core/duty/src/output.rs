@@ -15,8 +15,8 @@ use slashing::{Request, Watermark};
 
 use crate::beacon_nodes::Ranking;
 use crate::{
-    Answer, Assignment, BeaconNodeId, BrakeRecord, Duty, EngineEvent, Head, JobId, PartialSet, PeerMemory,
-    PeerMessage, RequestId, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
+    Assignment, BeaconNodeId, BrakeRecord, ClientResponse, Duty, EngineEvent, Head, JobId, PartialSet,
+    PeerMemory, PeerMessage, RequestId, Value, WatermarkQuery, WatermarkQueryId, WatermarkReply,
 };
 
 /// What comes out of [`crate::Engine::step`].
@@ -160,11 +160,11 @@ pub enum Output {
     /// Send validator clients a head event for this block, which peers have and the local beacon node has not announced.
     AnnounceHead(Head),
     /// Respond to a validator client.
-    Answer {
+    Respond {
         /// The request.
         request: RequestId,
         /// The response.
-        answer: Answer,
+        response: ClientResponse,
     },
 
     /// Check a request against the ledger without recording it; respond with `Consulted`.

@@ -35,12 +35,16 @@ pub(crate) enum PermitStatus {
 }
 
 impl PermitStatus {
-    /// The status after the ledger's response. A validator client waits for the duty until `answer_by`.
-    pub(crate) fn from_permit(permit: Result<Permit, Rejection>, now: Time, answer_by: Time) -> PermitStatus {
+    /// The status after the ledger's response. A validator client waits for the duty until `respond_by`.
+    pub(crate) fn from_permit(
+        permit: Result<Permit, Rejection>,
+        now: Time,
+        respond_by: Time,
+    ) -> PermitStatus {
         let again = now.plus_ms(RETRY_MS);
         match permit {
             Err(rejection) => {
-                let retry_at = if again < answer_by { Some(again) } else { None };
+                let retry_at = if again < respond_by { Some(again) } else { None };
                 PermitStatus::Unavailable { retry_at, rejection }
             }
             Ok(permit) => PermitStatus::Granted {
@@ -199,8 +203,8 @@ mod tests {
     #[test]
     fn a_ledger_that_cannot_write_is_asked_again_while_a_client_waits() {
         let again = Time(0).plus_ms(RETRY_MS);
-        for (answer_by, expected) in [(Time(again.0 + 1), Some(again)), (again, None)] {
-            let status = PermitStatus::from_permit(Err(Rejection::LedgerClosed), Time(0), answer_by);
+        for (respond_by, expected) in [(Time(again.0 + 1), Some(again)), (again, None)] {
+            let status = PermitStatus::from_permit(Err(Rejection::LedgerClosed), Time(0), respond_by);
             let PermitStatus::Unavailable { retry_at, rejection: Rejection::LedgerClosed } = status else {
                 panic!("{status:?}")
             };

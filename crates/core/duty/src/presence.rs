@@ -138,8 +138,8 @@ impl Presence {
         let rank = |(index, peer): (&PeerIndex, &Peer)| {
             let place = senders.iter().position(|sender| sender == index);
             let is_silent = peer.status(now).is_none();
-            let may_answer = peer.connected_at.is_some() && (place.is_some() || !peer.is_surely_old(now));
-            if is_silent && !may_answer {
+            let may_respond = peer.connected_at.is_some() && (place.is_some() || !peer.is_surely_old(now));
+            if is_silent && !may_respond {
                 return None;
             }
             Some((place.unwrap_or(usize::MAX), is_silent, *index))

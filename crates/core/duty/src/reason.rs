@@ -407,14 +407,14 @@ mod tests {
     #[test]
     fn only_answers_to_a_validator_client_name_one() {
         let naming = Reason::ALL.into_iter().filter(|reason| reason.text().contains("validator client"));
-        let answers = [
+        let responses = [
             Reason::NotOurDuty,
             Reason::TooEarly,
             Reason::NotTheDecidedValue,
             Reason::TooManyRequests,
             Reason::SelectionIncomplete,
         ];
-        assert_eq!(Vec::from_iter(naming), answers, "a node that signs itself has none");
+        assert_eq!(Vec::from_iter(naming), responses, "a node that signs itself has none");
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub(crate) struct Selections(BTreeMap<RequestId, Held>);
 #[derive(Debug)]
 struct Held {
     selection_request: SelectionRequest,
-    answer_by: Time,
+    respond_by: Time,
     /// The proofs that are not complete yet.
     missing: BTreeSet<(Duty, Assignment)>,
 }
@@ -98,15 +98,15 @@ impl Selections {
         self.0.len() >= MAX_HELD
     }
 
-    /// Holds a request until the `missing` proofs are complete, or until `answer_by`.
+    /// Holds a request until the `missing` proofs are complete, or until `respond_by`.
     pub(crate) fn hold(
         &mut self,
         request: RequestId,
         selection_request: SelectionRequest,
         missing: BTreeSet<(Duty, Assignment)>,
-        answer_by: Time,
+        respond_by: Time,
     ) {
-        self.0.insert(request, Held { selection_request, answer_by, missing });
+        self.0.insert(request, Held { selection_request, respond_by, missing });
     }
 
     /// Notes that these proofs are complete. Removes and returns the requests that lack no proof any more.
@@ -124,7 +124,7 @@ impl Selections {
 
     /// Removes and returns the requests whose deadline has come.
     pub(crate) fn expired(&mut self, now: Time) -> Vec<(RequestId, SelectionRequest)> {
-        self.release(|held| held.answer_by <= now)
+        self.release(|held| held.respond_by <= now)
     }
 
     fn release(&mut self, leaves: impl Fn(&Held) -> bool) -> Vec<(RequestId, SelectionRequest)> {
@@ -134,7 +134,7 @@ impl Selections {
 
     /// The earliest deadline of any held request.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.0.values().map(|held| held.answer_by).min()
+        self.0.values().map(|held| held.respond_by).min()
     }
 
     /// How many requests are held.
@@ -181,9 +181,9 @@ mod tests {
     #[test]
     fn a_request_leaves_with_its_last_proof_or_in_time() {
         let mut selections = Selections::default();
-        let mut hold = |id, proofs: &[(Duty, Assignment)], answer_by| {
+        let mut hold = |id, proofs: &[(Duty, Assignment)], respond_by| {
             let missing = proofs.iter().copied().collect();
-            selections.hold(RequestId(id), SelectionRequest::Committee(vec![]), missing, Time(answer_by));
+            selections.hold(RequestId(id), SelectionRequest::Committee(vec![]), missing, Time(respond_by));
         };
         hold(1, &[proof(1, 1), proof(2, 1)], 10);
         hold(2, &[proof(2, 1)], 20);

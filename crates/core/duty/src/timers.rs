@@ -31,7 +31,7 @@ pub(crate) enum Timer {
     /// A ledger that could not write is asked again.
     PermitRetry,
     /// The validator client's requests have waited long enough.
-    Answer,
+    ResponseDeadline,
 }
 
 impl Timer {
@@ -46,7 +46,8 @@ impl Timer {
         Timer::Retry,
     ];
 
-    const OTHERS: [Timer; 4] = [Timer::ValueRequest, Timer::Step, Timer::PermitRetry, Timer::Answer];
+    const OTHERS: [Timer; 4] =
+        [Timer::ValueRequest, Timer::Step, Timer::PermitRetry, Timer::ResponseDeadline];
 }
 
 /// Clears the timer if it is due, and returns whether it was.
@@ -81,8 +82,8 @@ impl DutyState {
                 PermitStatus::Unavailable { retry_at, .. } => *retry_at,
                 _ => None,
             },
-            Timer::Answer if self.requests.is_empty() => None,
-            Timer::Answer => Some(window.answer_by(duty)),
+            Timer::ResponseDeadline if self.requests.is_empty() => None,
+            Timer::ResponseDeadline => Some(window.respond_by(duty)),
         }
     }
 

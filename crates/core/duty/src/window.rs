@@ -82,7 +82,7 @@ impl Window {
     /// When a validator client's request for the duty is refused if it is still waiting.
     ///
     /// An attestation stays useful for an epoch, but a client gives up long before. The client can repeat its request.
-    pub(crate) fn answer_by(&self, duty: Duty) -> Time {
+    pub(crate) fn respond_by(&self, duty: Duty) -> Time {
         self.deadline(duty).min(self.slot_start(Slot(duty.slot.0.saturating_add(2))))
     }
 
@@ -228,9 +228,9 @@ mod tests {
     #[test]
     fn a_client_waits_two_slots_at_most() {
         let window = window();
-        assert_eq!(window.answer_by(duty(10, DutyKind::Attester)), window.slot_start(Slot(12)));
+        assert_eq!(window.respond_by(duty(10, DutyKind::Attester)), window.slot_start(Slot(12)));
         assert_eq!(
-            window.answer_by(duty(10, DutyKind::Proposer)),
+            window.respond_by(duty(10, DutyKind::Proposer)),
             window.deadline(duty(10, DutyKind::Proposer))
         );
     }
@@ -259,7 +259,7 @@ mod tests {
             assert!(window.is_ahead(duty, Time(0)) && !window.admits(duty, Time(0)));
             assert_eq!(window.deadline(duty), Time(i64::MAX));
             assert!(window.selections_by(Time(i64::MAX), Some(duty)) <= Time(i64::MAX));
-            assert!(window.answer_by(duty) <= Time(i64::MAX) && window.due(duty) <= Time(i64::MAX));
+            assert!(window.respond_by(duty) <= Time(i64::MAX) && window.due(duty) <= Time(i64::MAX));
         }
         assert_eq!(window.slot_at(Time(i64::MIN)), Slot(0), "before genesis it is slot 0");
     }

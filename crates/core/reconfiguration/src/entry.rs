@@ -82,8 +82,8 @@ impl Entry {
 
     /// Returns the operators that have not answered.
     pub fn missing(&self) -> BTreeSet<PeerIndex> {
-        let answered = &self.approved() | &self.against();
-        &self.needed.operators - &answered
+        let responded = &self.approved() | &self.against();
+        &self.needed.operators - &responded
     }
 
     /// Whether this node's operator approved the suggestion on this machine.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::builders::BuilderReport;
 use crate::content::Content;
 use crate::entry::Entry;
-use crate::limits::{ANSWER_STATEMENTS, MESSAGE_BYTES, PER_AUTHOR};
+use crate::limits::{MESSAGE_BYTES, PER_AUTHOR, RESPONSE_MESSAGES};
 use crate::message::{Id, Kind, SignedMessage};
 use crate::pool::SuggestionPool;
 
@@ -72,11 +72,11 @@ impl Query {
 
     /// Returns the statements from `pool` that the asking node lacks, up to the size limit of one answer. The asking node can add them to
     /// its own board in the returned order.
-    pub fn answer<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a SignedMessage> {
+    pub fn response<'a>(&self, pool: &'a SuggestionPool) -> Vec<&'a SignedMessage> {
         if self.lock != pool.lock().lock_hash {
             return Vec::new();
         }
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let mut bytes = 0;
         for entry in self.entries_by_priority(pool) {
             for ((kind, operator), message) in &entry.messages {
@@ -85,15 +85,15 @@ impl Query {
                 }
                 // Stop once the answer reaches `MESSAGE_BYTES`. No single statement exceeds that size, so the answer stays below
                 // `2 * STATEMENT_BYTES`.
-                if answer.len() >= ANSWER_STATEMENTS || bytes >= MESSAGE_BYTES {
-                    return answer;
+                if response.len() >= RESPONSE_MESSAGES || bytes >= MESSAGE_BYTES {
+                    return response;
                 }
                 // The extra byte allows for a separator between statements.
                 bytes += message.to_json().len() + 1;
-                answer.push(message);
+                response.push(message);
             }
         }
-        answer
+        response
     }
 
     /// Returns the suggestions to put in the answer, most important first. Leaves out suggestions that the asking node would reject.

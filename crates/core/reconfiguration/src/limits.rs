@@ -41,10 +41,10 @@ pub const RECIPIENT_CHARACTERS: usize = 2_048;
 pub const MESSAGE_BYTES: usize = 4 << 20;
 
 /// The most statements in one answer to a peer.
-pub const ANSWER_STATEMENTS: usize = 64;
+pub const RESPONSE_MESSAGES: usize = 64;
 
 /// The most bytes in one answer to a peer.
-pub const ANSWER_BYTES: usize = 2 * MESSAGE_BYTES;
+pub const MAX_RESPONSE_BYTES: usize = 2 * MESSAGE_BYTES;
 
 /// The most bytes in one question to a peer.
 pub const QUERY_BYTES: usize = 1 << 20;

@@ -163,14 +163,14 @@ impl SuggestionPool {
 
     /// Whether this node's operator still has to answer the suggestion.
     pub fn waits_for_me(&self, entry: &Entry, now: u64) -> bool {
-        let accepts_answers = matches!(entry.state(now), State::Open | State::Agreed);
+        let accepts_responses = matches!(entry.state(now), State::Open | State::Agreed);
         let is_requested = entry.needed.operators.contains(&self.me);
         let has_refused = entry.against().contains(&self.me);
         // An approval counts only if the operator gave it on this machine. The signed approval does not prove that, because a restored node
         // can get it back from a peer. So also require `has_consent`, the record on the local disk.
         let has_approved_here = entry.has_consent && entry.has(Kind::Approval, self.me);
-        let has_answered = has_refused || has_approved_here;
-        accepts_answers && is_requested && !has_answered
+        let has_responded = has_refused || has_approved_here;
+        accepts_responses && is_requested && !has_responded
     }
 
     /// Adds a statement from a peer or from the disk to the board, after verifying it. Returns whether the statement is new.

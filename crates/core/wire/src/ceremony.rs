@@ -20,7 +20,7 @@ use crate::share_map::ShareMap;
 pub use broadcast::response;
 pub use channel::{Channel, IncomingMessage};
 pub use charon_version::CharonVersion;
-pub use proto::{SyncAnswer, SyncReport};
+pub use proto::{SyncReport, SyncResponse};
 
 /// Encodes and decodes the messages of one node in one ceremony.
 #[derive(Clone, Debug)]

@@ -70,7 +70,7 @@ pub use blocks::ProducedBlock;
 pub use call::Limits;
 pub(crate) use call::json_body;
 #[cfg(feature = "fuzzing")]
-pub(crate) use call::{Answer, Call};
+pub(crate) use call::{ApiResponse, Call};
 pub use config::ClientConfig;
 pub use events::{EventItem, Events};
 pub(crate) use forward::ForwardBody;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::client::{Answer, Call, encode_event, read_events};
+use crate::client::{ApiResponse, Call, encode_event, read_events};
 use crate::error::Problem;
 
 /// What a beacon node answers to every request.
@@ -26,14 +26,14 @@ thread_local! {
 }
 
 /// Makes every endpoint of this thread return this answer, without any connection.
-pub fn answer_everything_with(canned: Canned) {
+pub fn respond_to_everything_with(canned: Canned) {
     CANNED.set(Some(canned));
 }
 
 const GENESIS: &str = r#"{"data":{"genesis_time":"1700000000","genesis_validators_root":"0x4242424242424242424242424242424242424242424242424242424242424242","genesis_fork_version":"0x00000001"}}"#;
 
 /// The answer to a call, if one is canned.
-pub(crate) fn answer(call: &Call) -> Option<Result<Answer, Problem>> {
+pub(crate) fn response(call: &Call) -> Option<Result<ApiResponse, Problem>> {
     let canned = CANNED.with_borrow(Clone::clone)?;
     let status = StatusCode::OK;
     let mut headers = HeaderMap::new();
@@ -47,7 +47,7 @@ pub(crate) fn answer(call: &Call) -> Option<Result<Answer, Problem>> {
     if body.len() > call.limit {
         return Some(Err(Problem::TooLarge { limit: call.limit }));
     }
-    Some(Ok(Answer { status, headers, body }))
+    Some(Ok(ApiResponse { status, headers, body }))
 }
 
 /// Parses a stream of events that arrives in two pieces, encodes the events and parses them again.

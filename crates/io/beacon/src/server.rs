@@ -10,7 +10,6 @@
 
 mod admission;
 mod aggregators;
-mod answer;
 mod api_error;
 mod attestations;
 mod backend;
@@ -21,6 +20,7 @@ mod cached;
 mod client_settings;
 mod connections;
 mod duties;
+mod encoding;
 mod events;
 mod exits;
 mod listen;
@@ -49,7 +49,7 @@ use tokio_util::sync::CancellationToken;
 use crate::client::Client;
 use liveness::ClusterValidators;
 use metrics::ServerMetrics;
-use node::PolledAnswers;
+use node::PolledResponses;
 
 pub use api_error::ApiError;
 pub use backend::{Backend, ClientSettings, ProposalRequest};
@@ -70,7 +70,7 @@ pub(crate) struct App<B> {
     spec: Spec,
     config: ServerConfig,
     metrics: ServerMetrics,
-    polled_answers: PolledAnswers,
+    polled_responses: PolledResponses,
     members: ClusterValidators,
 }
 
@@ -85,10 +85,10 @@ impl<B: Backend> Server<B> {
         registry: &mut Registry,
     ) -> Server<B> {
         let metrics = ServerMetrics::register(registry);
-        let polled_answers = PolledAnswers::new(&spec, &metrics);
+        let polled_responses = PolledResponses::new(&spec, &metrics);
         let members = ClusterValidators::default();
         Server {
-            app: Arc::new(App { backend, client, shares, spec, config, metrics, polled_answers, members }),
+            app: Arc::new(App { backend, client, shares, spec, config, metrics, polled_responses, members }),
         }
     }
 

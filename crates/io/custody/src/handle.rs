@@ -13,10 +13,10 @@ use slashing::{Behind, Handover, Permit, Rejection, Watermark};
 use crate::keyring::OwnSignature;
 use crate::order::{Message, OrderedMessage};
 use crate::permit::SigningPermit;
-use crate::request::{Answer, Denial, Point, ReducedMessage, Request, Signatures};
+use crate::request::{Denial, Point, ReducedMessage, Request, Response, Signatures};
 use crate::signer_error::SignerError;
 
-type Transport = dyn Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync;
+type Transport = dyn Fn(Request) -> BoxFuture<'static, Option<Response>> + Send + Sync;
 
 /// A handle that sends requests to a node's [`Custody`](crate::Custody), which checks every request. Clones share the connection.
 #[derive(Clone)]
@@ -26,9 +26,9 @@ pub struct CustodyHandle {
 }
 
 impl CustodyHandle {
-    /// Creates a handle. `spec` describes the chain. `transport` must deliver each request to [`Custody::answer`](crate::Custody::answer).
+    /// Creates a handle. `spec` describes the chain. `transport` must deliver each request to [`Custody::response`](crate::Custody::response).
     pub fn new(
-        transport: impl Fn(Request) -> BoxFuture<'static, Option<Answer>> + Send + Sync + 'static,
+        transport: impl Fn(Request) -> BoxFuture<'static, Option<Response>> + Send + Sync + 'static,
         spec: Arc<Spec>,
     ) -> CustodyHandle {
         CustodyHandle { transport: Arc::new(transport), spec: Arc::new(spec.into()) }
@@ -63,11 +63,11 @@ impl CustodyHandle {
             }
         }
 
-        let Some(Answer::Signed(answers)) = (self.transport)(Request::Sign(to_sign)).await else {
+        let Some(Response::Signed(responses)) = (self.transport)(Request::Sign(to_sign)).await else {
             return results;
         };
-        for ((signing_root, positions), answer) in destinations.into_iter().zip(answers) {
-            let Signatures { hashed: root_on_curve, each: outcomes } = answer;
+        for ((signing_root, positions), response) in destinations.into_iter().zip(responses) {
+            let Signatures { hashed: root_on_curve, each: outcomes } = response;
             // The signatures of a group share one copy of the hashed root. `hashed_root` is `None` if nothing was signed.
             let hashed_root =
                 root_on_curve.map(|Point(point)| Arc::new((signing_root, HashedMessage::from_point(point))));
@@ -90,7 +90,7 @@ impl CustodyHandle {
     pub async fn check(&self, request: slashing::Request) -> Vec<Result<(), Rejection>> {
         let item_count = request.items.len();
         match (self.transport)(Request::Check(request)).await {
-            Some(Answer::Checked(verdicts)) => verdicts,
+            Some(Response::Checked(verdicts)) => verdicts,
             _ => vec![Err(Rejection::LedgerClosed); item_count],
         }
     }
@@ -102,7 +102,7 @@ impl CustodyHandle {
     /// but is listed in [`Permit::refused`].
     pub async fn permit(&self, request: slashing::Request) -> Result<Permit, Rejection> {
         match (self.transport)(Request::Permit(request)).await {
-            Some(Answer::Permit(permit)) => permit,
+            Some(Response::Permit(permit)) => permit,
             _ => Err(Rejection::LedgerClosed),
         }
     }
@@ -114,7 +114,7 @@ impl CustodyHandle {
     /// [`Rejection::LedgerClosed`]: the disk has failed.
     pub async fn permit_to_sign(&self, request: slashing::Request) -> Result<SigningPermit, Rejection> {
         match (self.transport)(Request::PermitToSign(request)).await {
-            Some(Answer::PermitToSign(permit)) => {
+            Some(Response::PermitToSign(permit)) => {
                 permit.map(|(granted, refused)| SigningPermit { granted, refused })
             }
             _ => Err(Rejection::LedgerClosed),
@@ -142,7 +142,7 @@ impl CustodyHandle {
     /// [`Rejection::StoreFailed`] and [`Rejection::LedgerClosed`]: the disk failed.
     pub async fn fast_forward(&self, seen: Vec<(GroupKey, Watermark)>) -> Result<Vec<Behind>, Rejection> {
         match (self.transport)(Request::FastForward(seen)).await {
-            Some(Answer::Behind(behind)) => behind,
+            Some(Response::Behind(behind)) => behind,
             _ => Err(Rejection::LedgerClosed),
         }
     }
@@ -153,7 +153,7 @@ impl CustodyHandle {
     /// The ledger cannot be opened.
     pub async fn promised_handover(&self) -> Result<Option<Handover>, Rejection> {
         match (self.transport)(Request::PromisedHandover).await {
-            Some(Answer::Handover(handover)) => Ok(handover),
+            Some(Response::Handover(handover)) => Ok(handover),
             _ => Err(Rejection::LedgerClosed),
         }
     }

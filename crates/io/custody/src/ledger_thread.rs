@@ -139,36 +139,36 @@ impl<S: LedgerStore, E: std::fmt::Display, F: Fn() -> Result<Ledger<S>, E>> Ledg
             ledger.set_present(present);
         }
         match message {
-            Message::Check(request, answer) => {
+            Message::Check(request, response) => {
                 let verdicts = match &self.ledger {
                     Some(ledger) => ledger.check(&request),
                     None => vec![Err(Rejection::LedgerClosed); request.items.len()],
                 };
-                let _ = answer.send(verdicts);
+                let _ = response.send(verdicts);
             }
-            Message::Permit(request, answer) => {
-                let _ = answer.send(self.permit(request));
+            Message::Permit(request, response) => {
+                let _ = response.send(self.permit(request));
             }
-            Message::PermitToSign(request, answer) => {
-                let _ = answer.send(self.permit_to_sign(request));
+            Message::PermitToSign(request, response) => {
+                let _ = response.send(self.permit_to_sign(request));
             }
-            Message::FastForward(seen, answer) => {
-                let _ = answer.send(self.fast_forward(seen, present));
+            Message::FastForward(seen, response) => {
+                let _ = response.send(self.fast_forward(seen, present));
             }
-            Message::Command(command, clock, answer) => {
+            Message::Command(command, clock, response) => {
                 let reply =
                     self.execute(command, &clock).unwrap_or_else(|error| Reply::Refused(error.to_string()));
-                let _ = answer.send(reply);
+                let _ = response.send(reply);
             }
             // If the ledger is closed, the two arms below send no reply. The handle reports the missing reply as an error.
-            Message::PromisedHandover(answer) => {
+            Message::PromisedHandover(response) => {
                 if let Some(ledger) = &self.ledger {
-                    let _ = answer.send(ledger.handover());
+                    let _ = response.send(ledger.handover());
                 }
             }
-            Message::Page(request, answer) => {
+            Message::Page(request, response) => {
                 if let Some(ledger) = &self.ledger {
-                    let _ = answer.send(Page::of(ledger, request));
+                    let _ = response.send(Page::of(ledger, request));
                 }
             }
             Message::Expire(last_epoch) => self.expire(last_epoch, present),

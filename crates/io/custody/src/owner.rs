@@ -23,7 +23,7 @@ use crate::ledger_page::{Page, PageRequest};
 use crate::ledger_thread::{self, Message};
 use crate::node_keyring::NodeKeyring;
 use crate::permit::LedgerStore;
-use crate::request::{Answer, Denial, Point, ReducedMessage, Request, Signatures};
+use crate::request::{Denial, Point, ReducedMessage, Request, Response, Signatures};
 
 /// The privileged interface to a node's ledger and key shares. The holder of this value supplies the chain's constants, and can set or
 /// withdraw a last epoch for the shares. Clones share the same state.
@@ -58,7 +58,7 @@ impl Custody {
         let state_for_handle = state.clone();
         // The handle calls this closure for each request. The returned future owns a clone of the state, so the future can outlive the
         // call.
-        let send = move |request| state_for_handle.clone().answer(request).boxed();
+        let send = move |request| state_for_handle.clone().respond(request).boxed();
         let handle = CustodyHandle { transport: Arc::new(send), spec: Arc::clone(&state.spec) };
         Custody { state, handle }
     }
@@ -81,13 +81,13 @@ impl Custody {
     }
 
     /// Answers a request from an untrusted caller. Returns `None` if the ledger is closed.
-    pub async fn answer(&self, request: Request) -> Option<Answer> {
-        self.state.clone().answer(request).await
+    pub async fn respond(&self, request: Request) -> Option<Response> {
+        self.state.clone().respond(request).await
     }
 
     /// Executes a command of a ceremony.
     pub async fn execute(&self, command: Command, clock: EpochClock) -> Reply {
-        let reply = self.state.request(|answer| Message::Command(command, clock, answer)).await;
+        let reply = self.state.request(|response| Message::Command(command, clock, response)).await;
         reply.unwrap_or_else(|| Reply::Refused(Rejection::LedgerClosed.to_string()))
     }
 
@@ -96,7 +96,7 @@ impl Custody {
     /// # Errors
     /// The ledger cannot be opened.
     pub async fn page(&self, request: PageRequest) -> Result<Page, Rejection> {
-        self.state.request(|answer| Message::Page(request, answer)).await.ok_or(Rejection::LedgerClosed)
+        self.state.request(|response| Message::Page(request, response)).await.ok_or(Rejection::LedgerClosed)
     }
 
     /// Waits until the ledger's thread has ended.
@@ -119,31 +119,33 @@ impl std::ops::Deref for Custody {
 }
 
 impl SharedState {
-    async fn answer(self, request: Request) -> Option<Answer> {
+    async fn respond(self, request: Request) -> Option<Response> {
         let notify = async |message| {
             self.requests.send(message).await.ok()?;
-            Some(Answer::Done)
+            Some(Response::Done)
         };
         match request {
             Request::Check(items) => {
-                self.request(|reply| Message::Check(items, reply)).await.map(Answer::Checked)
+                self.request(|reply| Message::Check(items, reply)).await.map(Response::Checked)
             }
             // Records the items in the ledger.
             Request::Permit(items) => {
-                self.request(|reply| Message::Permit(items, reply)).await.map(Answer::Permit)
+                self.request(|reply| Message::Permit(items, reply)).await.map(Response::Permit)
             }
             // Checks that the items are recorded, and writes nothing.
             Request::PermitToSign(items) => {
                 let result = self.request(|reply| Message::PermitToSign(items, reply)).await?;
-                Some(Answer::PermitToSign(result.map(|permit| (permit.granted, permit.refused))))
+                Some(Response::PermitToSign(result.map(|permit| (permit.granted, permit.refused))))
             }
-            Request::Sign(messages) => self.sign(messages).await.map(Answer::Signed),
+            Request::Sign(messages) => self.sign(messages).await.map(Response::Signed),
             Request::SetSlashed(validators) => notify(Message::Slashed(validators)).await,
             Request::Expire(last) => notify(Message::Expire(last)).await,
             Request::FastForward(watermarks) => {
-                self.request(|reply| Message::FastForward(watermarks, reply)).await.map(Answer::Behind)
+                self.request(|reply| Message::FastForward(watermarks, reply)).await.map(Response::Behind)
             }
-            Request::PromisedHandover => self.request(Message::PromisedHandover).await.map(Answer::Handover),
+            Request::PromisedHandover => {
+                self.request(Message::PromisedHandover).await.map(Response::Handover)
+            }
             Request::Compact => notify(Message::Compact).await,
         }
     }
@@ -182,7 +184,8 @@ impl SharedState {
             let request = slashing::Request { duty, items };
             // `PermitToSign` records nothing. Its answer lists the items that the ledger has already recorded and still permits. If the
             // request fails, none of the duty's items is added to `granted`, so none is signed.
-            if let Some(Ok(permit)) = self.request(|answer| Message::PermitToSign(request, answer)).await {
+            if let Some(Ok(permit)) = self.request(|response| Message::PermitToSign(request, response)).await
+            {
                 granted.extend(permit.granted.iter().map(|item| (item.key, item.what, item.signing_root)));
             }
         }
@@ -191,9 +194,9 @@ impl SharedState {
 
     /// Sends the ledger's thread a message, and waits for its answer.
     async fn request<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Message) -> Option<T> {
-        let (answer, answered) = oneshot::channel();
-        self.requests.send(message(answer)).await.ok()?;
-        answered.await.ok()
+        let (response, receiver) = oneshot::channel();
+        self.requests.send(message(response)).await.ok()?;
+        receiver.await.ok()
     }
 }
 

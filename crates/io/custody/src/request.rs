@@ -29,7 +29,7 @@ pub enum Request {
 /// The answer to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the methods of `CustodyHandle` document the variants")]
-pub enum Answer {
+pub enum Response {
     Checked(Vec<Result<(), Rejection>>),
     Permit(Result<Permit, Rejection>),
     PermitToSign(Result<Grants, Rejection>),

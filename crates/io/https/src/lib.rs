@@ -69,12 +69,12 @@ pub enum BodyError {
 ///
 /// # Errors
 /// See [`BodyError`].
-pub async fn read_body(mut answer: Response, max_bytes: usize) -> Result<Vec<u8>, BodyError> {
-    if answer.content_length().is_some_and(|length| length > max_bytes as u64) {
+pub async fn read_body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, BodyError> {
+    if response.content_length().is_some_and(|length| length > max_bytes as u64) {
         return Err(BodyError::TooLarge);
     }
-    let mut body = Vec::with_capacity(answer.content_length().unwrap_or(0) as usize);
-    while let Some(chunk) = answer.chunk().await.map_err(BodyError::Broken)? {
+    let mut body = Vec::with_capacity(response.content_length().unwrap_or(0) as usize);
+    while let Some(chunk) = response.chunk().await.map_err(BodyError::Broken)? {
         if body.len() + chunk.len() > max_bytes {
             return Err(BodyError::TooLarge);
         }
@@ -93,13 +93,13 @@ mod tests {
     use super::*;
 
     /// Asks a server that gives this answer, whatever is asked.
-    async fn send_request(answer: &'static str) -> Result<Response, reqwest::Error> {
+    async fn send_request(response: &'static str) -> Result<Response, reqwest::Error> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let url = format!("http://user:secret@{}/key", listener.local_addr().expect("it listens"));
         let server = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().expect("the client connects");
             let _ = stream.read(&mut [0; 1024]);
-            stream.write_all(answer.as_bytes()).expect("the client reads");
+            stream.write_all(response.as_bytes()).expect("the client reads");
         });
         let result = client(None).build().expect("a client").get(url).send().await;
         server.join().expect("it has answered");
@@ -108,13 +108,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_is_read_up_to_its_limit() {
-        for answer in [
+        for response in [
             "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nbody",
             "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nbo\r\n2\r\ndy\r\n0\r\n\r\n",
         ] {
-            let whole = read_body(send_request(answer).await.expect("an answer"), 4).await;
+            let whole = read_body(send_request(response).await.expect("an answer"), 4).await;
             assert_eq!(whole.expect("as long as allowed"), b"body");
-            let longer = read_body(send_request(answer).await.expect("an answer"), 3).await;
+            let longer = read_body(send_request(response).await.expect("an answer"), 3).await;
             assert!(matches!(longer, Err(BodyError::TooLarge)), "{longer:?}");
         }
     }

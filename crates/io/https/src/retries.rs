@@ -55,7 +55,7 @@ impl RetriedRequest<'_> {
         // would fill all connections.
         let mut hedges = FuturesUnordered::<F>::new();
         let note_hedge_response =
-            |_: &T| self.retrier.rule.lock().note_answer(self.id, Try::Hedge, self.now());
+            |_: &T| self.retrier.rule.lock().note_response(self.id, Try::Hedge, self.now());
 
         loop {
             tokio::select! {
@@ -68,7 +68,7 @@ impl RetriedRequest<'_> {
                             }
                         }
                     }
-                    return result.inspect(|_| self.note_answer());
+                    return result.inspect(|_| self.note_response());
                 }
                 Some(result) = hedges.next() => match result {
                     Ok(_) => return result.inspect(note_hedge_response),
@@ -86,8 +86,8 @@ impl RetriedRequest<'_> {
     }
 
     /// Notes the success of a try that did not go through [`RetriedRequest::send`].
-    pub fn note_answer(&self) {
-        self.retrier.rule.lock().note_answer(self.id, Try::Main, self.now());
+    pub fn note_response(&self) {
+        self.retrier.rule.lock().note_response(self.id, Try::Main, self.now());
     }
 
     /// Notes a failure that may pass, and waits until the next try is due. Returns false if there is none.
@@ -200,7 +200,7 @@ mod tests {
         let hedge = || async {
             let _connection = connection.lock().await;
             if sent.fetch_add(1, Ordering::Relaxed) == 0 {
-                retrier.start(policy).note_answer();
+                retrier.start(policy).note_response();
                 std::future::pending::<()>().await;
             }
             Ok::<_, ()>(7)

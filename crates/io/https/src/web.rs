@@ -107,12 +107,12 @@ pub enum Failure {
     Status(StatusCode),
     /// No usable answer has come, for this reason.
     #[error("{0}")]
-    NoAnswer(String),
+    NoResponse(String),
 }
 
 impl From<String> for Failure {
     fn from(why: String) -> Failure {
-        Failure::NoAnswer(why)
+        Failure::NoResponse(why)
     }
 }
 
@@ -141,12 +141,12 @@ async fn send_request(request: RequestBuilder, max_bytes: usize, cause: Cause) -
 }
 
 async fn exchange(request: RequestBuilder, max_bytes: usize, cause: Cause) -> Result<Vec<u8>, Failure> {
-    let answer = request.send().await.map_err(|error| problem(&error, cause))?;
-    let status = answer.status();
+    let response = request.send().await.map_err(|error| problem(&error, cause))?;
+    let status = response.status();
     if !status.is_success() {
         return Err(Failure::Status(status));
     }
-    crate::read_body(answer, max_bytes).await.map_err(|error| match error {
+    crate::read_body(response, max_bytes).await.map_err(|error| match error {
         BodyError::TooLarge => format!("the response is larger than {max_bytes} bytes").into(),
         BodyError::Broken(error) => problem(&error, cause).into(),
     })

@@ -36,7 +36,7 @@ use crate::streams::{self, Control, Inbound};
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/phalanx/joining/1");
 
 /// A question has a node record and some addresses. The addresses of 65,536 validators take half of an answer.
-const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, answer_bytes: 16 << 20 };
+const JOINING: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 16 << 20 };
 /// The largest questions of one peer that are read at once.
 const PARALLEL: usize = 8;
 /// How long a question and its answer may take.
@@ -55,7 +55,7 @@ pub struct QueryLimits {
     /// The largest question of a peer.
     pub query_bytes: usize,
     /// The largest answer of a peer.
-    pub answer_bytes: usize,
+    pub response_bytes: usize,
 }
 
 /// A running host. It ends with [`Host::shutdown`] or when it is dropped.
@@ -63,7 +63,7 @@ pub struct Host {
     peer_map: Arc<PeerMap>,
     control: Control,
     listening: Vec<Multiaddr>,
-    answer_bytes: usize,
+    response_bytes: usize,
     connected: watch::Receiver<ConnectedPeers>,
     was_connected: Arc<AtomicBool>,
     tasks: TaskTracker,
@@ -77,19 +77,19 @@ pub struct Query {
     pub from: PeerIndex,
     /// The question.
     pub bytes: Bytes,
-    answer: oneshot::Sender<Vec<u8>>,
+    response: oneshot::Sender<Vec<u8>>,
 }
 
 impl Query {
     /// Answers it. Does nothing if the peer has gone.
-    pub fn answer(self, answer: Vec<u8>) {
-        let _ = self.answer.send(answer);
+    pub fn respond(self, response: Vec<u8>) {
+        let _ = self.response.send(response);
     }
 }
 
 /// Why a question was not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unanswered {
+pub enum QueryError {
     /// No connection was made yet.
     #[error("the node is unreachable")]
     Unreachable,
@@ -137,7 +137,7 @@ impl Host {
         mut config: HostConfig,
         limits: QueryLimits,
     ) -> Result<(Host, mpsc::Receiver<Query>), Error> {
-        let QueryLimits { query_bytes, answer_bytes } = limits;
+        let QueryLimits { query_bytes, response_bytes } = limits;
         let shutdown = CancellationToken::new();
         let tasks = TaskTracker::new();
         config.limits.redial_cap = config.limits.redial_cap.min(REDIAL_CAP);
@@ -162,7 +162,7 @@ impl Host {
         tasks.spawn(track_connections(connected.clone(), Arc::clone(&was_connected), shutdown.clone()));
         tasks.close();
         Ok((
-            Host { peer_map, control, listening, answer_bytes, connected, was_connected, tasks, shutdown },
+            Host { peer_map, control, listening, response_bytes, connected, was_connected, tasks, shutdown },
             queries,
         ))
     }
@@ -200,12 +200,12 @@ impl Host {
     ///
     /// # Errors
     /// It did not answer. The caller may ask again after a pause.
-    pub async fn query(&self, peer: PeerIndex, query: &[u8]) -> Result<Bytes, Unanswered> {
-        let answer = timeout(TIMEOUT, self.try_query(peer, query)).await;
-        match answer {
-            Ok(Some(answer)) => Ok(answer),
-            _ if self.was_connected.load(Ordering::Relaxed) => Err(Unanswered::Refused),
-            _ => Err(Unanswered::Unreachable),
+    pub async fn query(&self, peer: PeerIndex, query: &[u8]) -> Result<Bytes, QueryError> {
+        let response = timeout(TIMEOUT, self.try_query(peer, query)).await;
+        match response {
+            Ok(Some(response)) => Ok(response),
+            _ if self.was_connected.load(Ordering::Relaxed) => Err(QueryError::Refused),
+            _ => Err(QueryError::Unreachable),
         }
     }
 
@@ -214,8 +214,8 @@ impl Host {
         let (_, mut stream) = self.control.open(id, vec![PROTOCOL]).await.ok()?;
         Frame::new(query).write(&mut stream).await.ok()?;
         stream.close().await.ok()?;
-        let answer = frame::read(&mut stream, self.answer_bytes, &budget(self.answer_bytes, 1)).await;
-        Some(answer.inspect_err(|error| tracing::debug!(%error, "No response")).ok()?.bytes)
+        let response = frame::read(&mut stream, self.response_bytes, &budget(self.response_bytes, 1)).await;
+        Some(response.inspect_err(|error| tracing::debug!(%error, "No response")).ok()?.bytes)
     }
 
     /// Closes its subprotocol, or all connections and the ports.
@@ -254,18 +254,18 @@ impl Server {
     async fn serve(&self, inbound: Inbound) {
         let Inbound { peer, mut stream, slot, .. } = inbound;
         let Some(from) = self.peer_map.index(&peer) else { return };
-        if timeout(TIMEOUT, self.answer(from, &mut stream)).await.ok().flatten().is_none() {
+        if timeout(TIMEOUT, self.respond(from, &mut stream)).await.ok().flatten().is_none() {
             tracing::debug!(peer = self.peer_map.name(from), "Request not answered");
         }
         drop(slot);
     }
 
-    async fn answer(&self, from: PeerIndex, stream: &mut Stream) -> Option<()> {
+    async fn respond(&self, from: PeerIndex, stream: &mut Stream) -> Option<()> {
         let query = frame::read(stream, self.query_bytes, self.budgets.get(&from)?).await.ok()?;
         self.rates.wait(from, query.bytes.len()).await;
-        let (answer, answered) = oneshot::channel();
-        self.queries.send(Query { from, bytes: query.bytes, answer }).await.ok()?;
-        Frame::new(&answered.await.ok()?).write(stream).await.ok()?;
+        let (response, receiver) = oneshot::channel();
+        self.queries.send(Query { from, bytes: query.bytes, response }).await.ok()?;
+        Frame::new(&receiver.await.ok()?).write(stream).await.ok()?;
         stream.close().await.ok()
     }
 }

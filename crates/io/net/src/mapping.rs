@@ -138,7 +138,7 @@ impl PortMapping {
     }
 
     /// Blocks until the first attempt is over. That takes three seconds without a router. After each such time it asks `keeps_waiting`.
-    pub fn first_answer(&self, mut keeps_waiting: impl FnMut() -> bool) -> Mapping {
+    pub fn first_response(&self, mut keeps_waiting: impl FnMut() -> bool) -> Mapping {
         while self.progress.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
             if !keeps_waiting() {
                 break;

@@ -98,7 +98,7 @@ pub(crate) struct Client {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PeerReading {
     /// Whether the peer is connected and the latest ping succeeded.
-    pub answers_pings: bool,
+    pub responds_to_pings: bool,
     /// The peer's clock minus this node's; 0 while that is unknown.
     pub clock_offset_s: f64,
     /// The seconds that all successful pings took, and their number.
@@ -244,7 +244,7 @@ impl Metrics {
     pub(crate) fn read(&self, peer: &str) -> PeerReading {
         let peer = Peer { peer: peer.to_owned() };
         PeerReading {
-            answers_pings: self.ping_success.get(&peer).is_some_and(|success| success.get() == 1),
+            responds_to_pings: self.ping_success.get(&peer).is_some_and(|success| success.get() == 1),
             clock_offset_s: self.peer_info.clock_offset.get(&peer).map_or(0.0, |offset| offset.get()),
             round_trips: self.ping_totals.get(&peer).map_or((0.0, 0), |sums| (sums.0.get(), sums.1.get())),
             last_round_trip: self

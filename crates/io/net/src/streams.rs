@@ -123,12 +123,12 @@ impl Control {
         peer: PeerId,
         protocols: Vec<StreamProtocol>,
     ) -> Result<(StreamProtocol, Stream), OpenError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.requests
             .send((peer, OpenRequest { protocols, uses_recovery_link: self.has_recovery_links, reply }))
             .await
             .map_err(|_| OpenError::NotConnected)?;
-        answer.await.unwrap_or(Err(OpenError::ConnectionClosed))
+        response.await.unwrap_or(Err(OpenError::ConnectionClosed))
     }
 }
 

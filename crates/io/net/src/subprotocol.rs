@@ -127,8 +127,8 @@ impl Carrier {
     }
 
     async fn request<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.requests.send(request(reply)).await.ok()?;
-        answer.await.ok()
+        response.await.ok()
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout_at;
 use url::Url;
 
-use self::connection::{Answer, Connection, Reuse, shown};
+use self::connection::{Connection, HttpResponse, Reuse, shown};
 pub use self::gloas::GloasSupport;
 use self::request::Request;
 
@@ -136,14 +136,14 @@ impl RemoteSigner {
     /// All keys that the signer has.
     pub(crate) async fn list(&self) -> Result<BTreeSet<PublicKeyBytes>, SignerError> {
         let signer = || self.connection.signer.clone();
-        let answer =
+        let response =
             timeout_at((Instant::now() + KEYS_TIMEOUT).into(), self.connection.get("publicKeys", KEYS_MAX));
-        let answer = answer.await.map_err(|_| SignerError::TimedOut { signer: signer() })??;
-        if answer.status != StatusCode::OK {
-            return Err(answer.failure(signer()));
+        let response = response.await.map_err(|_| SignerError::TimedOut { signer: signer() })??;
+        if response.status != StatusCode::OK {
+            return Err(response.failure(signer()));
         }
         let no_list = |why: String| SignerError::NoKeyList { signer: signer(), why };
-        let body = answer.body().map_err(no_list)?;
+        let body = response.body().map_err(no_list)?;
         let keys: Vec<String> = serde_json::from_slice(body).map_err(|error| no_list(error.to_string()))?;
         // What is no BLS key is no key of the lock either.
         Ok(keys.iter().filter_map(|key| key.parse().ok()).collect())
@@ -192,24 +192,26 @@ impl RemoteSigner {
             |request: &Request<'_>| self.connection.post(&path, request.to_json(), SIGNATURE_MAX, reuse);
         let request = Request::new(message, self.spec.get())
             .ok_or_else(|| SignerError::NoRequest { signer: signer() })?;
-        let mut answer = send(&request).await?;
-        if let (400 | 422, Some(older)) = (answer.status.as_u16(), request.older_form()) {
-            answer = send(&older).await?;
+        let mut response = send(&request).await?;
+        if let (400 | 422, Some(older)) = (response.status.as_u16(), request.older_form()) {
+            response = send(&older).await?;
         }
         if let Some(kind) = request.gloas_kind() {
-            self.gloas.lock().note(kind, answer.status.as_u16());
+            self.gloas.lock().note(kind, response.status.as_u16());
         }
-        match answer.status.as_u16() {
-            200 => match signature_in(&answer) {
+        match response.status.as_u16() {
+            200 => match signature_in(&response) {
                 Ok(signature) if self.verifies && !is_by(share, message, &signature) => {
                     Err(SignerError::WrongSignature { signer: signer(), key })
                 }
                 signature => signature.map_err(|why| SignerError::NoSignature { signer: signer(), why }),
             },
-            400 | 422 if request.gloas_kind().is_some() => Err(answer.lacks_gloas(signer())),
+            400 | 422 if request.gloas_kind().is_some() => Err(response.lacks_gloas(signer())),
             404 => Err(SignerError::UnknownKey { signer: signer(), key }),
-            412 => Err(SignerError::SlashingProtection { signer: signer(), key, message: answer.message() }),
-            _ => Err(answer.failure(signer())),
+            412 => {
+                Err(SignerError::SlashingProtection { signer: signer(), key, message: response.message() })
+            }
+            _ => Err(response.failure(signer())),
         }
     }
 }
@@ -262,12 +264,12 @@ fn is_by(share: &ShareKey, message: &OrderedMessage, signature: &SignatureBytes)
 }
 
 /// Signers answer with JSON (`{"signature":"0x…"}`) or with the signature alone.
-fn signature_in(answer: &Answer) -> Result<SignatureBytes, String> {
+fn signature_in(response: &HttpResponse) -> Result<SignatureBytes, String> {
     #[derive(serde::Deserialize)]
     struct Signed {
         signature: SignatureBytes,
     }
-    let body = answer.body()?;
+    let body = response.body()?;
     if body.trim_ascii_start().starts_with(b"{") {
         let signed: Result<Signed, _> = serde_json::from_slice(body);
         return signed.map(|signed| signed.signature).map_err(|error| error.to_string());

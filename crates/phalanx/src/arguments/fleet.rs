@@ -86,7 +86,7 @@ pub(crate) enum Fleet {
         #[arg(long)]
         number: Option<String>,
         #[command(flatten)]
-        answer: FleetAnswer,
+        consent: FleetConsent,
     },
     /// Join many clusters using one invitations file
     ///
@@ -135,14 +135,14 @@ pub(crate) enum FleetSuggest {
         #[arg(long, value_name = "GAS", group = "wanted")]
         gas_limit: Option<Gas>,
         #[command(flatten)]
-        answer: FleetAnswer,
+        consent: FleetConsent,
     },
     /// Set the builders to request bids from after the Gloas fork
     Builders {
         #[command(flatten)]
         list: super::changes::BuilderFlags,
         #[command(flatten)]
-        answer: FleetAnswer,
+        consent: FleetConsent,
     },
     /// Pre-sign exits to broadcast later, for example with Lido's ejector
     ///
@@ -152,10 +152,10 @@ pub(crate) enum FleetSuggest {
         #[arg(value_name = "DIR")]
         directory: PathToWrite,
         #[command(flatten)]
-        answer: FleetAnswer,
+        consent: FleetConsent,
     },
     /// Reshare: generate new key shares for the same operators
-    NewShares(FleetAnswer),
+    NewShares(FleetConsent),
     /// Replace an operator
     ///
     /// Writes an invitations file for the joining operator to pass to `phalanx fleet join`.
@@ -178,7 +178,7 @@ pub(crate) enum FleetSuggest {
         #[arg(value_name = "OPERATOR")]
         leaving: Operator,
         #[command(flatten)]
-        answer: FleetAnswer,
+        consent: FleetConsent,
     },
 }
 
@@ -205,7 +205,7 @@ pub(crate) struct FleetFlags {
 
 /// Flags of the commands that approve.
 #[derive(Debug, Args)]
-pub(crate) struct FleetAnswer {
+pub(crate) struct FleetConsent {
     /// Skip the confirmation prompt. Other operators' suggestions must then be given by ID
     #[arg(long)]
     pub(crate) yes: bool,

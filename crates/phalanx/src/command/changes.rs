@@ -6,9 +6,9 @@
 //!
 //! **Never here:** who has to approve what (`reconfiguration`); a connection to a peer, which only the node has.
 
-mod answer;
 mod builders;
 mod consent;
+mod decision;
 mod exit_directory;
 pub(super) mod exit_files;
 mod invite;
@@ -19,10 +19,10 @@ mod screen;
 mod suggest;
 mod suggested_exits;
 
-pub(super) use answer::waiting;
-pub(crate) use answer::{approve, decline, retract};
 pub(super) use consent::summary::{Consequence, Summary};
 pub(super) use consent::{CheckedSuggestion, SAFE_DIGITS, print_for_decision, warn_if_short};
+pub(super) use decision::waiting;
+pub(crate) use decision::{approve, decline, retract};
 pub(super) use invite::Invited;
 pub(crate) use list::list;
 pub(super) use pending_changes::{before_first_epoch, prefix};
@@ -30,7 +30,7 @@ pub(super) use screen::{comparison, operators, whole_keys};
 pub(super) use suggest::{Draft, draft, keeps_the_builders};
 pub(super) use suggested_exits::{SuggestedExit, suggested_exits};
 
-use self::consent::FlagAnswers;
+use self::consent::ConsentFlags;
 use crate::arguments::Suggest;
 use crate::terminal;
 
@@ -51,7 +51,7 @@ pub(crate) fn suggest(arguments: &Suggest) -> anyhow::Result<std::process::ExitC
                 checked.approve(
                     &mut pending_changes,
                     (&entry, new),
-                    FlagAnswers { yes: common.yes, number: None },
+                    ConsentFlags { yes: common.yes, number: None },
                 )
             }
             Draft::Wait { id, text } => {

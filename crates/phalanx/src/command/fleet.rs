@@ -37,8 +37,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         }
         Arguments::Report { from, to, fleet } => fronts::report(fleet, *from, *to),
         Arguments::Suggest(suggest) => changes::suggest(suggest),
-        Arguments::Approve { ids, number, answer } => {
-            changes::approve(ids, number.as_deref(), (&answer.choice, answer.yes))
+        Arguments::Approve { ids, number, consent } => {
+            changes::approve(ids, number.as_deref(), (&consent.choice, consent.yes))
         }
         Arguments::Join { invitations, number, fleet_dir } => {
             join::join(fleet_dir, invitations, number.as_deref())

@@ -34,7 +34,7 @@ pub(super) fn read(named: &[PathBuf]) -> anyhow::Result<Interchange> {
 /// which limits the size of the files.
 pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
     #[derive(Deserialize)]
-    struct Answer {
+    struct Response {
         data: Vec<Deletion>,
     }
     #[derive(Deserialize)]
@@ -45,10 +45,10 @@ pub(super) fn failed_deletions(named: &[PathBuf]) -> Vec<String> {
     let mut failures = Vec::new();
     for path in files(named).iter().filter(|path| path.is_file()) {
         let bytes = std::fs::read(path).unwrap_or_default();
-        let answers = Format::HISTORY.documents(&bytes).into_iter().flatten();
-        let deletions = answers
-            .flat_map(|json| serde_json::from_str::<Answer>(&json))
-            .flat_map(|answer| answer.data.into_iter().zip(1..));
+        let responses = Format::HISTORY.documents(&bytes).into_iter().flatten();
+        let deletions = responses
+            .flat_map(|json| serde_json::from_str::<Response>(&json))
+            .flat_map(|response| response.data.into_iter().zip(1..));
         for (Deletion { status, message }, number) in
             deletions.filter(|(one, _)| ["error", "not_found"].contains(&one.status.to_lowercase().as_str()))
         {

@@ -222,9 +222,9 @@ fn line(output: &Output, is_fast: bool) -> Option<String> {
         Output::SendPartials { to, set } => {
             format!("{}: send {} partial signatures to {}", set.duty, set.partials.len(), recipient(*to))
         }
-        Output::Answer { request, answer } => {
-            let answer = format!("{answer:?}");
-            format!("respond to request {}: {}", request.0, answer.chars().take(100).collect::<String>())
+        Output::Respond { request, response } => {
+            let response = format!("{response:?}");
+            format!("respond to request {}: {}", request.0, response.chars().take(100).collect::<String>())
         }
         Output::Consult { duty, .. } => format!("{duty}: check the value against the slashing DB"),
         Output::Permit { duty, request } => {

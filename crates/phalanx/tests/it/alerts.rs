@@ -13,7 +13,7 @@ use crate::beacon_node;
 use crate::process::wait_until;
 use crate::program::{Running, create_arguments, finish, node_directory, phalanx, run, run_in};
 use crate::run_ends::free_address;
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 const SECRET: &str = "Hunter2";
 
@@ -30,7 +30,7 @@ impl Inbox {
         let kept = Arc::clone(&bodies);
         let url = serve(move |body| {
             kept.lock().expect("no thread panics").push(body.to_owned());
-            Answer::good("")
+            HttpResponse::good("")
         });
         Inbox { url: form.replace("http://HOST", &url), bodies }
     }
@@ -161,7 +161,8 @@ fn a_node_that_waits_for_its_beacon_node_says_so_and_sends_no_heartbeat() {
 #[test]
 fn a_test_names_each_receiver_with_its_outcome_and_no_output_has_a_secret() {
     let (place, inbox) = (tempfile::tempdir().expect("a directory"), Inbox::new("ntfy+http://HOST/Hunter2"));
-    let refusing = serve(|_| Answer { status: "404 Not Found", ..Answer::good("there is no /Hunter2") });
+    let refusing =
+        serve(|_| HttpResponse { status: "404 Not Found", ..HttpResponse::good("there is no /Hunter2") });
     let command = |arguments: &[&str]| {
         let said = finish(phalanx().current_dir(place.path()).args(arguments));
         assert!(
@@ -206,7 +207,7 @@ fn a_heartbeat_that_the_service_drops_with_status_200_fails_the_test() {
         ("OK (rate limited)", 1, "rate limited"),
         ("OK (Hunter2)", 1, "did not count"),
     ] {
-        let said = run(["notify", "test", "--heartbeat", &serve(move |_| Answer::good(body))]);
+        let said = run(["notify", "test", "--heartbeat", &serve(move |_| HttpResponse::good(body))]);
         assert!(
             said.code == Some(code) && said.stdout.contains(text) && !said.stdout.contains(SECRET),
             "{}",

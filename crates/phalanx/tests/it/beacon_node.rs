@@ -151,16 +151,16 @@ fn serve(stream: TcpStream, world: &World) {
         return;
     }
     let path = request.split(' ').nth(1).unwrap_or_default();
-    let (status, answer) = answer(path.split('?').next().unwrap_or_default(), &body, world);
-    let length = answer.len();
+    let (status, response) = response(path.split('?').next().unwrap_or_default(), &body, world);
+    let length = response.len();
     let head = format!(
         "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n"
     );
     // The client may have closed the connection.
-    let _ = (&stream).write_all(head.as_bytes()).and_then(|()| (&stream).write_all(answer.as_bytes()));
+    let _ = (&stream).write_all(head.as_bytes()).and_then(|()| (&stream).write_all(response.as_bytes()));
 }
 
-fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
+fn response(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
     let reported = world.reported.lock().expect("no test panics here").clone();
     let spec = reported.unwrap_or_else(|| Spec { genesis: world.genesis, ..hoodi() });
     let genesis = spec.genesis;
@@ -215,10 +215,10 @@ fn answer(path: &str, body: &[u8], world: &World) -> (&'static str, String) {
         path if path.starts_with("/eth/v1/validator/duties/") => json!([]),
         _ => return ("404 Not Found", r#"{"code":404,"message":"not here"}"#.to_owned()),
     };
-    let answer = json!({
+    let response = json!({
         "data": data, "execution_optimistic": false, "finalized": true, "dependent_root": Root([1; 32]).to_string(),
     });
-    ("200 OK", answer.to_string())
+    ("200 OK", response.to_string())
 }
 
 /// A validator on the chain. Some beacon nodes do not report the activation epoch.

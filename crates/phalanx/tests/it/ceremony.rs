@@ -13,7 +13,7 @@ use crate::cluster_files::execution_node;
 use crate::pace::step_limit;
 use crate::program::{Running, Said, create, finish, phalanx, run, run_in};
 use crate::run_ends::free_address;
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 #[test]
 fn a_node_without_any_reachable_peer_does_not_wait() {
@@ -133,7 +133,7 @@ fn the_validator_client_gets_its_keystores() {
     let (sender, imported) = channel();
     let manager = serve(move |body| {
         if body.is_empty() {
-            return Answer::good(r#"{"data":[]}"#);
+            return HttpResponse::good(r#"{"data":[]}"#);
         }
         let body: serde_json::Value = serde_json::from_str(body).expect("JSON");
         let list = |name: &str| body[name].as_array().expect("a list").clone();
@@ -143,7 +143,7 @@ fn the_validator_client_gets_its_keystores() {
         for keystore in keystores {
             sender.send(keystore.as_str().expect("a keystore is text").to_owned()).expect("the test listens");
         }
-        Answer::good(format!(r#"{{"data":[{}]}}"#, verdicts.join(",")))
+        HttpResponse::good(format!(r#"{{"data":[{}]}}"#, verdicts.join(",")))
     });
     let give = |mut command: Command| {
         command.args(["--keymanager-address", &manager, "--keymanager-auth-token", "secret"]);
@@ -163,7 +163,8 @@ fn the_validator_client_gets_its_keystores() {
 #[test]
 fn a_validator_client_that_refuses_the_token_is_reported_before_keys_are_made() {
     let operators = Operators::new(1);
-    let manager = serve(|_| Answer { status: "401 Unauthorized", ..Answer::good("who are you?") });
+    let manager =
+        serve(|_| HttpResponse { status: "401 Unauthorized", ..HttpResponse::good("who are you?") });
     let mut command = operators.dkg(0);
     command.args(["--keymanager-address", &manager, "--keymanager-auth-token", "wrong"]);
     finish(&mut command).refused(&["the keymanager at", "401 Unauthorized"]);

@@ -47,10 +47,10 @@ impl Scene {
     }
 
     /// Runs a command at a terminal, types the answer, and returns the screen.
-    fn typed(&self, node: usize, words: &str, answer: &str) -> String {
+    fn typed(&self, node: usize, words: &str, response: &str) -> String {
         let mut command = phalanx();
         command.args(words.split(' ')).current_dir(self.node(node));
-        crate::terminal::answered(command, answer)
+        crate::terminal::answered(command, response)
     }
 
     fn pool(&self, node: usize) -> StoredPool {
@@ -180,8 +180,8 @@ fn nothing_is_stored_without_a_yes_and_a_script_has_to_name_what_it_approves() {
     scene.at(1, &format!("approve {} --yes", &id[..4])).refused(&["at least 8"]);
     scene.at(1, "approve 0123456789ab --yes").refused(&["not found on this node"]);
     scene.at(1, &format!("approve {id} --yes --number 12345")).refused(&["adds no operator"]);
-    for (answer, approved) in [("no", json!([0])), ("yes", json!([0, 1]))] {
-        let screen = scene.typed(1, "approve", answer);
+    for (response, approved) in [("no", json!([0])), ("yes", json!([0, 1]))] {
+        let screen = scene.typed(1, "approve", response);
         assert_has(
             &screen,
             &[

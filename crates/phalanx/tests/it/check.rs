@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::beacon_node::{self, HOODI};
 use crate::program::{Running, create, finish, foreign_directory, keys, node_directory, phalanx, run_in};
 use crate::run_ends::{free_address, get};
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 struct Report {
     code: Option<i32>,
@@ -47,7 +47,7 @@ impl Report {
 #[test]
 fn each_part_of_a_node_is_examined_by_itself() {
     let (place, nowhere) = (node_directory(), beacon_node::nowhere());
-    let open = serve(|_| Answer::good(""));
+    let open = serve(|_| HttpResponse::good(""));
     let peers = format!("--p2p-peers=1={open},3={nowhere}").replace("http://", "");
     let report = Report::of_node(
         place.path(),
@@ -148,7 +148,7 @@ fn what_cannot_sign_is_wrong() {
     let shares = [0, 1].map(|validator| keys(&node, validator).1.remove(0));
     let signer = |shares: &[String]| {
         let list = Value::from(shares).to_string();
-        format!("--web3signer-url={}", serve(move |_| Answer::good(list.clone())))
+        format!("--web3signer-url={}", serve(move |_| HttpResponse::good(list.clone())))
     };
     Report::of_node(&node, &[&signer(&[])]).says("remote signer", "wrong", "0 of 2");
     Report::of_node(&node, &[&signer(&shares[..1])]).says("remote signer", "poor", "1 of 2");
@@ -206,7 +206,7 @@ fn a_running_node_tells_what_its_peers_see() {
         _ => String::new(),
     };
     let page: String = get(&address, "/metrics").1.lines().map(changed).collect();
-    let address = serve(move |_| Answer::good(page.clone())).replace("http://", "");
+    let address = serve(move |_| HttpResponse::good(page.clone())).replace("http://", "");
     let report = Report::of_node(place.path(), &["--monitoring-address", &address]);
     report.says("port", "good", "from outside").says("clock", "wrong", "peers").says(
         "builders",

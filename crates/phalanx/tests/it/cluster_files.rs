@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::create_dkg::{create_dkg, key, records};
 use crate::program::{Said, json as read_json, node_directory, run};
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 /// The chain id of Hoodi.
 const CHAIN_ID: u64 = 560_048;
@@ -171,10 +171,10 @@ pub(crate) fn execution_node(contract: Address) -> String {
             }
             _ => {
                 let error = json!({ "code": 3, "message": "execution reverted" });
-                return Answer::good(json!({ "jsonrpc": "2.0", "id": 1, "error": error }).to_string());
+                return HttpResponse::good(json!({ "jsonrpc": "2.0", "id": 1, "error": error }).to_string());
             }
         };
-        Answer::good(json!({ "jsonrpc": "2.0", "id": 1, "result": result }).to_string())
+        HttpResponse::good(json!({ "jsonrpc": "2.0", "id": 1, "result": result }).to_string())
     })
 }
 
@@ -199,7 +199,7 @@ fn only_its_contract_verifies_a_smart_contract_wallet() {
     assert_eq!(said.code, Some(1), "{}", said.stdout);
     assert!(said.stdout.contains("To verify a smart-contract wallet"), "{}", said.stdout);
     cluster("verify", &scene.file(), &[&node]).well();
-    let elsewhere = serve(|_| Answer::good(r#"{"jsonrpc":"2.0","id":1,"result":"0x1"}"#));
+    let elsewhere = serve(|_| HttpResponse::good(r#"{"jsonrpc":"2.0","id":1,"result":"0x1"}"#));
     let elsewhere = format!("--execution-client-rpc-endpoint={elsewhere}");
     let said = cluster("verify", &scene.file(), &[&elsewhere]);
     assert!(said.code == Some(1) && said.stdout.contains("its chain ID is 0x1"), "{}", said.stdout);
@@ -248,19 +248,19 @@ fn a_file_may_be_fetched_but_redirects_are_refused() {
     let text = fs::read_to_string(scene.file()).expect("a file");
     let url = |url: String| url.replace("http://", "HTTP://name:secret@") + "/v1/definition?token=secret";
     let served = text.clone();
-    let good = url(serve(move |_| Answer::good(served.clone())));
+    let good = url(serve(move |_| HttpResponse::good(served.clone())));
     let said = run(["cluster", "show", "--json", &good]).well();
     assert_eq!(said.stdout.trim_end(), text);
     assert!(run(["cluster", "show", &good]).well().stdout.contains("3 of 4 operators needed to sign"));
 
-    let moved = url(serve(|_| Answer {
+    let moved = url(serve(|_| HttpResponse {
         status: "302 Found",
         headers: "Location: http://127.0.0.1:1/\r\n".to_owned(),
         text: String::new(),
     }));
     let gone =
-        url(serve(|_| Answer { status: "404 Not Found", headers: String::new(), text: String::new() }));
-    let endless = url(serve(|_| Answer::good(" ".repeat((16 << 20) + 1))));
+        url(serve(|_| HttpResponse { status: "404 Not Found", headers: String::new(), text: String::new() }));
+    let endless = url(serve(|_| HttpResponse::good(" ".repeat((16 << 20) + 1))));
     for (url, part) in
         [(moved, "redirects to another URL"), (gone, "404"), (endless, "larger than 16777216 bytes")]
     {

@@ -7,7 +7,7 @@ use cluster::{Definition, DefinitionCheck, Enr, NodeKey};
 use eth::Address;
 
 use crate::program::{ADDRESS, Said, json, run};
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 /// A well-known test key.
 pub(crate) fn key(number: u8) -> NodeKey {
@@ -165,6 +165,6 @@ fn no_ceremony_begins_before_all_wallets_have_signed() {
     let place = tempfile::tempdir().expect("a temporary directory");
     create_dkg(place.path(), &records(), &[&format!("--creator-address={ADDRESS}")]).well();
     let text = fs::read_to_string(place.path().join("cluster-definition.json")).expect("it was written");
-    let url = format!("--definition-file={}", serve(move |_| Answer::good(text.clone())));
+    let url = format!("--definition-file={}", serve(move |_| HttpResponse::good(text.clone())));
     run(["dkg", &url]).refused(&["creator.config_signature is missing", &format!("sign it with {ADDRESS}")]);
 }

@@ -52,8 +52,11 @@ fn every_page_has_the_strict_policy_and_only_reads() {
         "/status/events",
     ] {
         let request = format!("GET {path}");
-        let answer = head(&request, "Host: localhost");
-        assert!(answer[0].contains("200") && answer.iter().any(|line| line == policy), "{path}: {answer:?}");
+        let response = head(&request, "Host: localhost");
+        assert!(
+            response[0].contains("200") && response.iter().any(|line| line == policy),
+            "{path}: {response:?}"
+        );
         assert!(head(&request, "Host: other.example")[0].contains("403"), "{path}");
         assert!(
             head(&request, "Host: localhost\r\nOrigin: http://other.example")[0].contains("403"),

@@ -267,7 +267,7 @@ fn the_list_shows_the_signers_that_the_node_knows_and_that_their_epochs_differ()
         &scene.validators[0]: { "signers": { "7": [2], "8": [1, 3] }, "outcome": null },
         &scene.validators[1]: { "signers": { "7": [1, 2, 4] }, "outcome": "waiting" },
     });
-    let node = crate::web::serve(move |_| crate::web::Answer::good(known.to_string()));
+    let node = crate::web::serve(move |_| crate::web::HttpResponse::good(known.to_string()));
     let list = |node: &str| {
         run([
             "exit",

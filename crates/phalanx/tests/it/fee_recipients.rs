@@ -171,11 +171,11 @@ fn the_change_is_shown_once_and_signed_at_a_terminal_only_after_yes() {
     assert!(said.stdout.starts_with(&shown) && said.stdout.matches(NEW).count() == 1, "{}", said.stdout);
     let keystores = scene.node(1).join("validator_keys");
     let (from, to) = (scene.file(0), scene.file(1));
-    for (answer, is_signed) in [("no", false), ("yes", true)] {
+    for (response, is_signed) in [("no", false), ("yes", true)] {
         let mut sign = crate::program::phalanx();
         sign.args(["fee-recipient", "sign", &from, &scene.lock(), "--output", &to, "--validator-keys-dir"])
             .arg(&keystores);
-        let screen = crate::terminal::answered(sign, answer);
+        let screen = crate::terminal::answered(sign, response);
         assert!(screen.contains(&shown) && screen.contains("Sign?"), "{screen}");
         assert_eq!(fs::exists(&to).expect("a directory"), is_signed, "{screen}");
     }

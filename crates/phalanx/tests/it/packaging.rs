@@ -306,10 +306,10 @@ fn the_dappnode_package_gives_exactly_the_written_answer_and_only_once() {
         .replace("\nchown ", "\n: ")
         .replace("/var/lib/phalanx", &home.display().to_string());
     let programs = Path::new(env!("CARGO_BIN_EXE_phalanx")).with_file_name("");
-    let start = |answer: &str| {
+    let start = |response: &str| {
         let mut start = std::process::Command::new("/bin/sh");
         start.current_dir(&home).env("PATH", format!("{}:/usr/bin:/bin", programs.display()));
-        start.env("SUGGESTION_ANSWER", answer).args(["-c", &script, "start", "enr"]);
+        start.env("SUGGESTION_ANSWER", response).args(["-c", &script, "start", "enr"]);
         let said = crate::program::finish(&mut start).well();
         assert!(said.stdout.contains("enr:"), "the node starts whatever the answer is");
         said.stdout + &said.stderr

@@ -43,9 +43,9 @@ impl Chain {
         let mut stream = std::net::TcpStream::connect(&self.1).expect("the chain runs");
         let headers = format!("Host: chain\r\nContent-Length: {}\r\nConnection: close", index.len() + 2);
         write!(stream, "POST /rehearsal/slashing HTTP/1.1\r\n{headers}\r\n\r\n{index:?}").expect("sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("an answer");
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).expect("an answer");
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
 
     pub(crate) fn pay(&self, file: &Path) -> Said {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::beacon_node::nowhere;
 use crate::program::{Said, node_directory, run};
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/screens").join(name)
@@ -29,7 +29,7 @@ fn status(name: &str) -> Value {
 
 /// Runs a command against a node with this status. The output shows the default address, in place of the random one.
 fn with_status(status: Value, words: &[&str]) -> Said {
-    let node = serve(move |_| Answer::good(status.to_string())).replace("http://", "");
+    let node = serve(move |_| HttpResponse::good(status.to_string())).replace("http://", "");
     let mut said = run([words, &["--monitoring-address", &node]].concat());
     said.stdout = said.stdout.replace(&node, "127.0.0.1:3620");
     said

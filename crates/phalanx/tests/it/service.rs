@@ -75,7 +75,7 @@ fn a_proxy_in_the_environment_is_named_and_not_used() {
 
 #[test]
 fn a_beacon_node_is_reached_through_the_proxy_on_request() {
-    let (place, proxy) = (node_directory(), crate::web::serve(|_| crate::web::Answer::good("no JSON")));
+    let (place, proxy) = (node_directory(), crate::web::serve(|_| crate::web::HttpResponse::good("no JSON")));
     let mut command = run_in(place.path(), "http://beacon.invalid");
     let mut running = Running::start(command.arg("--use-proxy").env("HTTP_PROXY", proxy));
     running.wait_for("using the proxy in HTTP_PROXY");

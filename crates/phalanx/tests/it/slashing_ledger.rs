@@ -196,8 +196,8 @@ fn empty_lists_do_not_count_as_never_signed() {
 fn the_answer_of_a_keymanager_is_a_history() {
     let place = undeclared_directory();
     let inside = by_share_keys(place.path()).to_string();
-    let answer = json!({ "data": [{ "status": "deleted", "message": "" }], "slashing_protection": inside });
-    let path = write(place.path(), &answer);
+    let response = json!({ "data": [{ "status": "deleted", "message": "" }], "slashing_protection": inside });
+    let path = write(place.path(), &response);
     let said = slashing(place.path(), &["import", &path]).well();
     assert!(said.stdout.starts_with("Imported the history of 2 validators into"), "{}", said.stdout);
 }

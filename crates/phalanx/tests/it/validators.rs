@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::beacon_node::{BEHIND, start_with_queue, validator};
 use crate::program::{ADDRESS, Running, Said, create, keys, phalanx, run};
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 /// [`ADDRESS`] as it is shown.
 const OWNER: &str = "0x00000000219ab540356cBB839Cbe05303d7705Fa";
@@ -51,7 +51,7 @@ impl Scene {
 fn execution_node(result: String) -> String {
     let url = serve(move |request| {
         let result = if request.contains("eth_chainId") { "0x88bb0" } else { &result };
-        Answer::good(json!({ "jsonrpc": "2.0", "id": 1, "result": result }).to_string())
+        HttpResponse::good(json!({ "jsonrpc": "2.0", "id": 1, "result": result }).to_string())
     });
     format!("--execution-client-rpc-endpoint={url}")
 }
@@ -159,11 +159,11 @@ fn a_request_is_printed_with_the_fee_of_the_execution_node() {
 #[test]
 fn nothing_is_printed_if_the_fee_is_high_or_the_contract_is_missing() {
     let scene = Scene::new();
-    for (answer, why) in [
+    for (response, why) in [
         (format!("0x{}", "ff".repeat(32)), "try again later"),
         ("0x".to_owned(), "is missing or did not return a fee"),
     ] {
-        assert_eq!(scene.run(&format!("exit 1001 {}", execution_node(answer))).refused(&[why]).stdout, "");
+        assert_eq!(scene.run(&format!("exit 1001 {}", execution_node(response))).refused(&[why]).stdout, "");
     }
     scene.run(&format!("exit {}", ["1001"; 65].join(","))).refused(&["at most 64"]);
 }

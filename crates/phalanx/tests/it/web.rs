@@ -5,34 +5,34 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
 /// An HTTP answer.
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: &'static str,
     pub(crate) headers: String,
     pub(crate) text: String,
 }
 
-impl Answer {
+impl HttpResponse {
     /// An answer with status 200.
-    pub(crate) fn good(text: impl Into<String>) -> Answer {
-        Answer { status: "200 OK", headers: String::new(), text: text.into() }
+    pub(crate) fn good(text: impl Into<String>) -> HttpResponse {
+        HttpResponse { status: "200 OK", headers: String::new(), text: text.into() }
     }
 }
 
 /// Starts a server and returns its URL. It runs as long as the test program.
-pub(crate) fn serve(answer: impl Fn(&str) -> Answer + Send + Sync + 'static) -> String {
+pub(crate) fn serve(response: impl Fn(&str) -> HttpResponse + Send + Sync + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
-    let answer = Arc::new(answer);
+    let response = Arc::new(response);
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let answer = Arc::clone(&answer);
-            std::thread::spawn(move || speak(&stream, &*answer));
+            let response = Arc::clone(&response);
+            std::thread::spawn(move || speak(&stream, &*response));
         }
     });
     url
 }
 
-fn speak(stream: &TcpStream, answer: &(impl Fn(&str) -> Answer + ?Sized)) {
+fn speak(stream: &TcpStream, response: &(impl Fn(&str) -> HttpResponse + ?Sized)) {
     let mut reader = BufReader::new(stream);
     let (mut length, mut line) = (0, String::new());
     while reader.read_line(&mut line).is_ok_and(|read| read > 2) {
@@ -45,7 +45,7 @@ fn speak(stream: &TcpStream, answer: &(impl Fn(&str) -> Answer + ?Sized)) {
     if reader.read_exact(&mut body).is_err() {
         return;
     }
-    let Answer { status, headers, text } = answer(&String::from_utf8_lossy(&body));
+    let HttpResponse { status, headers, text } = response(&String::from_utf8_lossy(&body));
     let length = text.len();
     let head = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n{headers}\r\n");
     let mut stream = stream;

@@ -22,8 +22,8 @@ const MAX_BYTES: usize = 16 << 20;
 /// [`Error::Rehearsal`]: no such chain answers, or it refuses a deposit.
 pub async fn deposit(chain: SocketAddr, deposits: &[DepositData]) -> Result<u64, Error> {
     let request = |client: Client| client.post(format!("http://{chain}/rehearsal/deposits")).json(deposits);
-    let answer: Value = send_request(chain, request).await?;
-    Ok(answer["top_ups"].as_u64().unwrap_or_default())
+    let response: Value = send_request(chain, request).await?;
+    Ok(response["top_ups"].as_u64().unwrap_or_default())
 }
 
 /// Has the chain carry out a transaction.
@@ -66,9 +66,9 @@ async fn send_request<T: DeserializeOwned>(
     };
     let failed = |error: reqwest::Error| absent(&https::innermost(&error));
     let client = https::client(None).timeout(TIMEOUT).build().map_err(failed)?;
-    let answer = request(client).send().await.map_err(failed)?;
-    let status = answer.status();
-    let body = https::read_body(answer, MAX_BYTES)
+    let response = request(client).send().await.map_err(failed)?;
+    let status = response.status();
+    let body = https::read_body(response, MAX_BYTES)
         .await
         .map_err(|_| absent("the response is truncated or too long"))?;
     let mut body: Value = serde_json::from_slice(&body).unwrap_or_default();

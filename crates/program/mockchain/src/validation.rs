@@ -97,7 +97,7 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
     let proposal = contents::assemble(preset, &plan);
     let root = proposal.block_root();
     // The chain keeps what will not come back with the signature: a builder's payload before Gloas, the beacon node's own since.
-    let (answer, kept) = match (plan.fork >= Fork::Gloas, plan.by_builder) {
+    let (response, kept) = match (plan.fork >= Fork::Gloas, plan.by_builder) {
         (true, false) => (proposal.clone(), Some(proposal)),
         (false, true) => {
             (contents::blind(&proposal).map_err(|_| Rejection::WrongContent("encoding"))?, Some(proposal))
@@ -109,7 +109,7 @@ pub(crate) async fn produce(shared: &Arc<Shared>, request: BlockRequest) -> Resu
     if now_ns < due_ns {
         shared.clock.until(due_ns).await;
     }
-    Ok(answer)
+    Ok(response)
 }
 
 async fn validate_block(

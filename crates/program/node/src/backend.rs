@@ -6,7 +6,7 @@ use std::time::Duration;
 use beacon::api::HeadEvent;
 use beacon::client::Client;
 use beacon::server::{ApiError, Backend, ClientSettings, ProposalRequest};
-use duty::{Answer, ClientQuery, Reason, Submission};
+use duty::{ClientQuery, ClientResponse, Reason, Submission};
 use eth::{
     AggregatorQuery, Attestation, AttestationData, BeaconCommitteeSelection, CommitteeIndex, OwnPayload,
     PayloadAttestationData, PayloadAttestationMessage, PayloadSignature, Proposal, Root,
@@ -33,8 +33,8 @@ const PROPOSERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request to the engine, and the channel for its answer.
 pub(crate) enum EngineRequest {
-    Query(ClientQuery, oneshot::Sender<Answer>),
-    Submission(Submission, oneshot::Sender<Answer>),
+    Query(ClientQuery, oneshot::Sender<ClientResponse>),
+    Submission(Submission, oneshot::Sender<ClientResponse>),
 }
 
 impl EngineRequest {
@@ -78,18 +78,18 @@ impl EngineBackend {
 
     async fn query(
         &self,
-        send: impl FnOnce(oneshot::Sender<Answer>) -> EngineRequest,
-    ) -> Result<Answer, ApiError> {
-        let (answer, answered) = oneshot::channel();
-        self.requests.send(send(answer)).await.map_err(|_| validator_client::node_stopping())?;
-        answered.await.map_err(|_| validator_client::node_stopping())
+        send: impl FnOnce(oneshot::Sender<ClientResponse>) -> EngineRequest,
+    ) -> Result<ClientResponse, ApiError> {
+        let (response, receiver) = oneshot::channel();
+        self.requests.send(send(response)).await.map_err(|_| validator_client::node_stopping())?;
+        receiver.await.map_err(|_| validator_client::node_stopping())
     }
 
     /// Asks the engine. `wanted` extracts the expected kind of answer.
     async fn query_engine<T>(
         &self,
         query: ClientQuery,
-        wanted: impl FnOnce(Answer) -> Option<T>,
+        wanted: impl FnOnce(ClientResponse) -> Option<T>,
     ) -> Result<T, ApiError> {
         self.query_keeping_reason(query, wanted).await?.map_err(api_error)
     }
@@ -98,19 +98,21 @@ impl EngineBackend {
     async fn query_keeping_reason<T>(
         &self,
         query: ClientQuery,
-        wanted: impl FnOnce(Answer) -> Option<T>,
+        wanted: impl FnOnce(ClientResponse) -> Option<T>,
     ) -> Result<Result<T, Reason>, ApiError> {
-        match self.query(|answer| EngineRequest::Query(query, answer)).await? {
-            Answer::Refused(reason) => Ok(Err(reason)),
-            answer => wanted(answer).map(Ok).ok_or_else(wrong_answer_error),
+        match self.query(|response| EngineRequest::Query(query, response)).await? {
+            ClientResponse::Refused(reason) => Ok(Err(reason)),
+            response => wanted(response).map(Ok).ok_or_else(wrong_response_error),
         }
     }
 
     /// Submits `count` items. Returns one result for each.
     async fn submit(&self, count: usize, submission: Submission) -> Vec<Result<(), ApiError>> {
-        match self.query(|answer| EngineRequest::Submission(submission, answer)).await {
-            Ok(Answer::Received(items)) => items.into_iter().map(|item| item.map_err(api_error)).collect(),
-            Ok(_) => vec![Err(wrong_answer_error()); count],
+        match self.query(|response| EngineRequest::Submission(submission, response)).await {
+            Ok(ClientResponse::Received(items)) => {
+                items.into_iter().map(|item| item.map_err(api_error)).collect()
+            }
+            Ok(_) => vec![Err(wrong_response_error()); count],
             Err(error) => vec![Err(error); count],
         }
     }
@@ -144,9 +146,9 @@ impl EngineBackend {
             count => self.submit(count, submission(allowed)).await,
         };
         let mut submitted = results.into_iter();
-        let answer =
+        let response =
             |verdict: Result<(), ApiError>| verdict.and_then(|()| submitted.next().unwrap_or(Ok(())));
-        verdicts.into_iter().map(answer).collect()
+        verdicts.into_iter().map(response).collect()
     }
 
     /// Refuses a slashed validator, and one for which the node signs itself.
@@ -180,17 +182,17 @@ impl Backend for EngineBackend {
         committee: CommitteeIndex,
     ) -> Result<AttestationData, ApiError> {
         let query = ClientQuery::AttestationData { slot, committee };
-        let wanted = |answer| match answer {
-            Answer::AttestationData(data) => Some(data),
+        let wanted = |response| match response {
+            ClientResponse::AttestationData(data) => Some(data),
             _ => None,
         };
-        let answer = self.query_engine(query, wanted).await;
+        let response = self.query_engine(query, wanted).await;
         // Vero asks in slots without a duty too, and repeats at once until the slot is over. The pause keeps it from
         // flooding the engine.
-        if answer.as_ref().is_err_and(|error| error.reason == Reason::NotOurDuty.code()) {
+        if response.as_ref().is_err_and(|error| error.reason == Reason::NotOurDuty.code()) {
             tokio::time::sleep(NOTHING_TO_DO).await;
         }
-        answer
+        response
     }
 
     async fn submit_attestations(&self, items: Vec<SingleAttestation>) -> Vec<Result<(), ApiError>> {
@@ -199,8 +201,8 @@ impl Backend for EngineBackend {
 
     async fn propose(&self, request: ProposalRequest) -> Result<Proposal, ApiError> {
         let query = ClientQuery::Block { slot: request.slot, randao_reveal: request.randao_reveal };
-        let wanted = |answer| match answer {
-            Answer::Block(proposal) => Some(Proposal::clone(&proposal)),
+        let wanted = |response| match response {
+            ClientResponse::Block(proposal) => Some(Proposal::clone(&proposal)),
             _ => None,
         };
         self.query_engine(query, wanted).await
@@ -215,8 +217,8 @@ impl Backend for EngineBackend {
         &self,
         items: Vec<BeaconCommitteeSelection>,
     ) -> Result<Vec<BeaconCommitteeSelection>, ApiError> {
-        let wanted = |answer| match answer {
-            Answer::CommitteeSelections(complete) => Some(complete),
+        let wanted = |response| match response {
+            ClientResponse::CommitteeSelections(complete) => Some(complete),
             _ => None,
         };
         self.query_engine(ClientQuery::CommitteeSelections(items), wanted).await
@@ -226,16 +228,16 @@ impl Backend for EngineBackend {
         &self,
         items: Vec<SyncCommitteeSelection>,
     ) -> Result<Vec<SyncCommitteeSelection>, ApiError> {
-        let wanted = |answer| match answer {
-            Answer::SyncSelections(complete) => Some(complete),
+        let wanted = |response| match response {
+            ClientResponse::SyncSelections(complete) => Some(complete),
             _ => None,
         };
         self.query_engine(ClientQuery::SyncSelections(items), wanted).await
     }
 
     async fn are_aggregators(&self, items: Vec<AggregatorQuery>) -> Result<Vec<bool>, ApiError> {
-        let wanted = |answer| match answer {
-            Answer::Aggregators(verdicts) => Some(verdicts),
+        let wanted = |response| match response {
+            ClientResponse::Aggregators(verdicts) => Some(verdicts),
             _ => None,
         };
         self.query_engine(ClientQuery::Aggregators(items), wanted).await
@@ -247,13 +249,13 @@ impl Backend for EngineBackend {
         data_root: Root,
         committee: CommitteeIndex,
     ) -> Result<Attestation, ApiError> {
-        let wanted = |answer| match answer {
-            Answer::Aggregate(aggregate) => Some(*aggregate),
+        let wanted = |response| match response {
+            ClientResponse::Aggregate(aggregate) => Some(*aggregate),
             _ => None,
         };
-        let answer =
+        let response =
             self.query_keeping_reason(ClientQuery::Aggregate { slot, data_root, committee }, wanted).await?;
-        answer.map_err(|reason| {
+        response.map_err(|reason| {
             not_found_error("attestation is available for the requested attestation_data_root", reason)
         })
     }
@@ -296,14 +298,14 @@ impl Backend for EngineBackend {
         subcommittee: SubcommitteeIndex,
         block: Root,
     ) -> Result<SyncCommitteeContribution, ApiError> {
-        let wanted = |answer| match answer {
-            Answer::Contribution(contribution) => Some(*contribution),
+        let wanted = |response| match response {
+            ClientResponse::Contribution(contribution) => Some(*contribution),
             _ => None,
         };
-        let answer = self
+        let response = self
             .query_keeping_reason(ClientQuery::Contribution { slot, subcommittee, block }, wanted)
             .await?;
-        answer.map_err(|reason| {
+        response.map_err(|reason| {
             not_found_error(
                 "sync committee contribution is available for the requested beacon_block_root",
                 reason,
@@ -324,12 +326,12 @@ impl Backend for EngineBackend {
     }
 
     async fn payload(&self, slot: Slot, block: Root) -> Result<OwnPayload, ApiError> {
-        let wanted = |answer| match answer {
-            Answer::Payload(payload) => Some(payload),
+        let wanted = |response| match response {
+            ClientResponse::Payload(payload) => Some(payload),
             _ => None,
         };
-        let answer = self.query_keeping_reason(ClientQuery::Payload { slot, block }, wanted).await?;
-        answer.map_err(|reason| {
+        let response = self.query_keeping_reason(ClientQuery::Payload { slot, block }, wanted).await?;
+        response.map_err(|reason| {
             not_found_error("payload is available for the requested beacon_block_root", reason)
         })
     }
@@ -339,13 +341,13 @@ impl Backend for EngineBackend {
     }
 
     async fn payload_attestation_data(&self, slot: Slot) -> Result<Option<PayloadAttestationData>, ApiError> {
-        let wanted = |answer| match answer {
-            Answer::PayloadAttestationData(data) => Some(data),
+        let wanted = |response| match response {
+            ClientResponse::PayloadAttestationData(data) => Some(data),
             _ => None,
         };
         match self.query_keeping_reason(ClientQuery::PayloadAttestationData { slot }, wanted).await? {
             Err(Reason::NoBlock) => Ok(None),
-            answer => answer.map(Some).map_err(api_error),
+            response => response.map(Some).map_err(api_error),
         }
     }
 
@@ -417,13 +419,13 @@ impl validator_client::Node for EngineBackend {
     async fn head(&self) -> Result<Root, ApiError> {
         match self.client.head_root().await {
             Err(error) if error.is_unverified() => Err(validator_client::optimistic_head()),
-            answer => Ok(answer?),
+            response => Ok(response?),
         }
     }
 
     async fn sync_head(&self, slot: Slot, local: Root) -> Root {
-        let wanted = |answer| match answer {
-            Answer::SyncHead(head) => Some(head),
+        let wanted = |response| match response {
+            ClientResponse::SyncHead(head) => Some(head),
             _ => None,
         };
         self.query_engine(ClientQuery::SyncHead { slot, local }, wanted).await.unwrap_or(local)
@@ -461,7 +463,7 @@ fn not_found_error(what: &str, reason: Reason) -> ApiError {
     }
 }
 
-fn wrong_answer_error() -> ApiError {
+fn wrong_response_error() -> ApiError {
     tracing::error!(
         topic = "vapi",
         help = "this is a bug, please report it",
@@ -498,21 +500,22 @@ mod tests {
         let backend = backend(to_engine).for_clients(Some(Arc::new(signers)));
         backend.progress.set_slashed([ValidatorIndex(2)]);
         let engine = async {
-            let Some(EngineRequest::Submission(Submission::SyncMessages(items), answer)) =
+            let Some(EngineRequest::Submission(Submission::SyncMessages(items), response)) =
                 requests.recv().await
             else {
                 panic!("the engine gets sync committee messages")
             };
             assert_eq!(items.iter().map(|item| item.validator_index.0).collect::<Vec<_>>(), [0, 3]);
-            answer
-                .send(Answer::Received(vec![Ok(()), Err(Reason::WrongSignature)]))
+            response
+                .send(ClientResponse::Received(vec![Ok(()), Err(Reason::WrongSignature)]))
                 .expect("the client waits");
         };
         let message =
             |index| SyncCommitteeMessage { validator_index: ValidatorIndex(index), ..Default::default() };
-        let (answers, ()) = tokio::join!(backend.submit_sync_messages((0..4).map(message).collect()), engine);
+        let (responses, ()) =
+            tokio::join!(backend.submit_sync_messages((0..4).map(message).collect()), engine);
         let reasons: Vec<_> =
-            answers.into_iter().map(|answer| answer.map_err(|error| error.reason)).collect();
+            responses.into_iter().map(|response| response.map_err(|error| error.reason)).collect();
         assert_eq!(
             reasons,
             [Ok(()), Err("signed_by_node"), Err("validator_slashed"), Err("wrong_signature")]
@@ -525,9 +528,10 @@ mod tests {
         let chain = crate::chain::tests::chain_of(eth::Fork::Fulu, axum::Router::new()).await;
         let (to_engine, mut requests) = mpsc::channel(1);
         let backend = backend(to_engine).on_chain(chain.clone());
-        for (answer, expected) in
-            [(Answer::SyncHead(chosen), chosen), (Answer::Refused(Reason::TooManyRequests), local)]
-        {
+        for (response, expected) in [
+            (ClientResponse::SyncHead(chosen), chosen),
+            (ClientResponse::Refused(Reason::TooManyRequests), local),
+        ] {
             let before = chain.current_slot();
             let engine = async {
                 let request = requests.recv().await.expect("the engine is asked");
@@ -537,7 +541,7 @@ mod tests {
                     panic!("the engine is asked for the head")
                 };
                 assert!(named == local && (before..=chain.current_slot()).contains(&slot));
-                client.send(answer).expect("the client waits");
+                client.send(response).expect("the client waits");
             };
             assert_eq!(tokio::join!(backend.current_sync_head(local), engine).0, expected);
         }
@@ -547,16 +551,16 @@ mod tests {
     async fn requested(reason: Reason) -> ApiError {
         let (to_engine, mut requests) = mpsc::channel(1);
         let engine = tokio::spawn(async move {
-            let Some(EngineRequest::Query(ClientQuery::Aggregate { .. }, answer)) = requests.recv().await
+            let Some(EngineRequest::Query(ClientQuery::Aggregate { .. }, response)) = requests.recv().await
             else {
                 panic!("the engine is asked for an aggregate")
             };
-            answer.send(Answer::Refused(reason)).expect("the client waits");
+            response.send(ClientResponse::Refused(reason)).expect("the client waits");
         });
         let backend = backend(to_engine);
-        let answer = backend.aggregate(Slot(5), Root([1; 32]), CommitteeIndex(0)).await;
+        let response = backend.aggregate(Slot(5), Root([1; 32]), CommitteeIndex(0)).await;
         engine.await.expect("it answered");
-        answer.expect_err("there is none")
+        response.expect_err("there is none")
     }
 
     #[tokio::test]

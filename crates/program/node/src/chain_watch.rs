@@ -23,7 +23,7 @@ use crate::restart::{RestartReason, RestartRequest};
 use crate::status::Status;
 
 /// Answers in a row that must report another schedule before the node restarts.
-const ANSWERS: u32 = 3;
+const CONFIRMATIONS: u32 = 3;
 
 /// How long a starting node waits for the finalized epoch. Any other request is overdue after the same time.
 const SETTLING_AT_START: Duration = Duration::from_secs(2);
@@ -72,10 +72,10 @@ impl BeaconNodes {
         let is_late = |reported: &ReportedSpec| {
             reported.as_ref().is_err_and(|failure| matches!(failure.problem, beacon::Problem::TimedOut(_)))
         };
-        if choose(known, &names, &answers(&reported)).is_none() && reported.iter().any(is_late) {
+        if choose(known, &names, &responses(&reported)).is_none() && reported.iter().any(is_late) {
             reported = self.client.specs_until(is_enough).await;
         }
-        let Some(mut chain) = choose(known, &names, &answers(&reported)) else {
+        let Some(mut chain) = choose(known, &names, &responses(&reported)) else {
             return Err(self.explain(known, reported));
         };
         self.client.follow(&chain.spec);
@@ -132,11 +132,11 @@ impl BeaconNodes {
             |position: &usize| reported[*position].as_ref().is_ok_and(|spec| chain.admit(spec).is_ok());
         let requested =
             (0..self.main).filter(is_admitted).map(|position| self.client.finalized_epoch_at(position));
-        let answers = join_all(requested).await;
-        if let Some(finalized) = answers.iter().copied().min().flatten() {
+        let responses = join_all(requested).await;
+        if let Some(finalized) = responses.iter().copied().min().flatten() {
             chain.settle(finalized, present(&chain.spec));
         }
-        answers.into_iter().max().flatten()
+        responses.into_iter().max().flatten()
     }
 
     /// Asks the beacon nodes once a slot, and requests a restart when the main ones have another fork schedule. `wait_for_turn`
@@ -163,7 +163,7 @@ impl BeaconNodes {
                 self.client.recheck_idle_spares();
             }
             // A restart is due exactly when a start would choose another schedule.
-            let main = answers(&announced[..self.main]);
+            let main = responses(&announced[..self.main]);
             if chain.record_forks(&names, &main) {
                 self.store(chain.clone()).await;
             }
@@ -174,7 +174,7 @@ impl BeaconNodes {
                 changed =
                     if reported.require_same(&spec, FAR_FUTURE_EPOCH).is_ok() { changed + 1 } else { 1 };
                 reported = spec.clone();
-                if changed == ANSWERS {
+                if changed == CONFIRMATIONS {
                     // The next start may not wait for this schedule if a main one confirms the old one. Otherwise it waits for all, and
                     // one that is away now keeps its say.
                     if main
@@ -273,7 +273,7 @@ fn choose(known: Option<&KnownChain>, names: &[String], reported: &[Option<&Spec
     if reported.iter().copied().flatten().any(agrees) { Some(known) } else { None }
 }
 
-fn answers(reported: &[ReportedSpec]) -> Vec<Option<&Spec>> {
+fn responses(reported: &[ReportedSpec]) -> Vec<Option<&Spec>> {
     reported.iter().map(|reported| reported.as_ref().ok()).collect()
 }
 

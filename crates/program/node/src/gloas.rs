@@ -59,7 +59,7 @@ pub(crate) async fn watch(
         join_all(beacon_nodes),
         client::watch(&chain),
         repeat(&chain, GloasTest::BuilderKeys, known_keys, || builders::test_keys(&chain)),
-        repeat(&chain, GloasTest::BuilderAnswers, list, || builders::test_answers(
+        repeat(&chain, GloasTest::BuildersRespond, list, || builders::test_responses(
             &chain,
             &reachable_builders
         )),
@@ -90,15 +90,15 @@ pub(crate) async fn watch_signer(chain: ChainClient, position: usize, signer: Ar
     let has_refused = || status.read(|state| state.attempts.failures().any(|it| it.component == component));
     tokio::join!(
         repeat(&chain, GloasTest::RemoteSigner(position), has_refused, test),
-        note_real_answers(&chain, &signer)
+        note_real_responses(&chain, &signer)
     );
 }
 
 /// A signer may pass the test, and still refuse a real message. Never returns.
-async fn note_real_answers(chain: &ChainClient, signer: &RemoteSigner) {
+async fn note_real_responses(chain: &ChainClient, signer: &RemoteSigner) {
     loop {
         let slot = chain.quiet_moment().await;
-        for (kind, support) in signer.take_gloas_answers() {
+        for (kind, support) in signer.take_gloas_responses() {
             let gaps = Vec::from_iter(gap_of_signer(&signer.name(), support));
             chain.config.status.note_gloas_attempt(
                 Component::Signer(signer.name()),

@@ -45,7 +45,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::keystores::Keystores;
 use self::link::Link;
-use self::request::{Answer, Decryption, Ended, PreloadedFiles, Request};
+use self::request::{Decryption, Ended, PreloadedFiles, Request, Response};
 use self::startup_checks::StartupChecks;
 use crate::error::Failure;
 use crate::{Config, Error};
@@ -116,17 +116,17 @@ impl Keeper {
         let keeper = Arc::clone(self);
         Link::new(move |request| {
             let keeper = Arc::clone(&keeper);
-            async move { keeper.answer(request).await.map_err(|error| Failure::of(&error)) }.boxed()
+            async move { keeper.handle(request).await.map_err(|error| Failure::of(&error)) }.boxed()
         })
     }
 
     /// Answers one request of the node. The node is not trusted, so requests may come in any order and may contain false data.
-    async fn answer(&self, request: Request) -> Result<Answer, Error> {
-        let done = |result: Result<(), Error>| result.map(|()| Answer::Done);
+    async fn handle(&self, request: Request) -> Result<Response, Error> {
+        let done = |result: Result<(), Error>| result.map(|()| Response::Done);
         match request {
             Request::Custody(custody_request) => {
                 let (custody, _) = self.opened()?;
-                Ok(Answer::Custody(custody.answer(custody_request).await))
+                Ok(Response::Custody(custody.respond(custody_request).await))
             }
             // Load the cluster lock, the identity key and the keystores.
             Request::Prepare(PreloadedFiles(preloaded)) => done(block_in_place(|| self.prepare(preloaded))),
@@ -140,7 +140,7 @@ impl Keeper {
                 {
                     tokio::task::spawn_blocking(move || writer.create_early());
                 }
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Request::DecryptAhead => {
                 block_in_place(|| {
@@ -148,10 +148,10 @@ impl Keeper {
                         keystores.decrypt_ahead();
                     }
                 });
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Request::Open { chain, has_new_shares, is_unused } => {
-                self.open(&chain, has_new_shares, is_unused).await.map(Answer::StartupChecks)
+                self.open(&chain, has_new_shares, is_unused).await.map(Response::StartupChecks)
             }
             // The node asks to be told when more key shares have been decrypted.
             Request::Shares(last_seen) => self.await_decryption_progress(last_seen).await,
@@ -159,7 +159,7 @@ impl Keeper {
                 if let Some(urgent) = self.urgent_validators.get() {
                     urgent.replace(validators);
                 }
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Request::StoreChain(chain) => {
                 // Refuse the request until the ledger is open.
@@ -174,14 +174,14 @@ impl Keeper {
                 self.opened()?;
                 let mut writer = Arc::clone(&self.member()?.proposer_config).lock_owned().await;
                 let outcome = tokio::task::spawn_blocking(move || writer.update(facts)).await;
-                outcome.map(Answer::ProposerConfig).map_err(refused)
+                outcome.map(Response::ProposerConfig).map_err(refused)
             }
             Request::ExposedSecrets => {
-                Ok(Answer::ExposedSecrets(block_in_place(|| self.secret_files().exposed())))
+                Ok(Response::ExposedSecrets(block_in_place(|| self.secret_files().exposed())))
             }
             Request::Seal(recipients) => {
                 let _guard = self.sealing.lock().await;
-                block_in_place(|| self.seal(&recipients)).map(Answer::ShareBundle)
+                block_in_place(|| self.seal(&recipients)).map(Response::ShareBundle)
             }
             // Delete the key shares of former cluster locks.
             Request::DeleteOldShares => done(block_in_place(|| self.delete_old_shares())),
@@ -194,25 +194,25 @@ impl Keeper {
                 // Measure only the keeper's process, without the node's.
                 let keeper_usage = store::usage::Usage::alone(std::process::id()).unwrap_or_default();
                 let logged_since_last_request = self.config.log_counters.take_new_counts();
-                Ok(Answer::Usage { processor: keeper_usage.processor, logged: logged_since_last_request })
+                Ok(Response::Usage { processor: keeper_usage.processor, logged: logged_since_last_request })
             }
             Request::AwaitStop => {
                 self.stop.cancelled().await;
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Request::AwaitClosed => {
                 let (custody, _) = self.opened()?;
                 custody.ended().await;
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Request::Close => {
                 self.close().await;
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
             Request::End(exit_reason) => {
                 // Keep only the node's first report of why it exits.
                 self.ended.get_or_init(|| exit_reason);
-                Ok(Answer::Done)
+                Ok(Response::Done)
             }
         }
     }
@@ -231,7 +231,7 @@ impl Keeper {
     }
 
     /// Waits until the progress of decryption differs from `last_seen`. Returns that progress, and the validators whose shares can sign.
-    async fn await_decryption_progress(&self, last_seen: Option<Decryption>) -> Result<Answer, Error> {
+    async fn await_decryption_progress(&self, last_seen: Option<Decryption>) -> Result<Response, Error> {
         let mut decryption = self.decryption.subscribe();
         let (custody, _) = self.opened()?;
         // `wait_for` fails only if the sender is dropped, but `self` holds the sender. So the default is never used.
@@ -240,7 +240,7 @@ impl Keeper {
             .await
             .map(|progress| *progress)
             .unwrap_or_default();
-        Ok(Answer::Shares(progress, custody.validators()))
+        Ok(Response::Shares(progress, custody.validators()))
     }
 
     /// Closes the ledger permanently, so that the operator can move its file as soon as the node has stopped.

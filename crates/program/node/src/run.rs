@@ -14,7 +14,7 @@ use crate::keeper::Keeper;
 use crate::keeper::child::{self, Program};
 use crate::keeper::link::Link;
 use crate::keeper::openness::{UnconfinedReason, note_confinement};
-use crate::keeper::request::{Answer, Ended, Request};
+use crate::keeper::request::{Ended, Request, Response};
 use crate::start::{check_settings, start_and_run};
 use crate::{Config, Error};
 
@@ -119,7 +119,7 @@ pub fn run_confined(config: Config, socket: UnixStream) -> LocalBoxFuture<'stati
 }
 
 async fn report_keeper_usage(keeper: Link, counters: telemetry::logging::Counters) {
-    while let Ok(Answer::Usage { processor, logged }) = keeper.request(Request::Usage).await {
+    while let Ok(Response::Usage { processor, logged }) = keeper.request(Request::Usage).await {
         telemetry::usage::note_keeper(processor);
         counters.add(logged);
         log_refused_calls();

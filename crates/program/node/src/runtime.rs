@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use custody::CustodyHandle;
 use duty::{
-    Answer, ConsensusMessage, Engine, Input, Output, PartialSet, PeerMemory, Reason, RequestId, StartCheck,
-    WatermarkQueryId,
+    ClientResponse, ConsensusMessage, Engine, Input, Output, PartialSet, PeerMemory, Reason, RequestId,
+    StartCheck, WatermarkQueryId,
 };
 use eth::SignedVoluntaryExit;
 use recording::Recorder;
@@ -86,7 +86,7 @@ pub(crate) struct Components {
 pub(crate) struct Runtime {
     parts: Components,
     /// Where the answers to validator clients' requests go.
-    waiting: BTreeMap<RequestId, oneshot::Sender<Answer>>,
+    waiting: BTreeMap<RequestId, oneshot::Sender<ClientResponse>>,
     next_request: u64,
     /// The peer's watermark query that the engine is answering.
     query: Option<(WatermarkQueryId, net::WatermarkResponder)>,

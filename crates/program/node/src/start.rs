@@ -99,7 +99,7 @@ pub(crate) async fn start_and_run(
         return Ok(registrations.require_valid()?);
     };
 
-    setup.alerts.beacon_node_answers();
+    setup.alerts.note_beacon_node_online();
     let has_new_shares = setup.first_start.is_some();
     let mut unused_since = None;
     if let Some(first_start) = setup.first_start.take() {
@@ -307,12 +307,12 @@ async fn wait_for_beacon_node(
     let began = Instant::now();
     let mut logged: Option<(Instant, String)> = None;
     loop {
-        let answer = tokio::select! {
+        let response = tokio::select! {
             () = shutdown.cancelled() => return Ok(None),
             chain = beacon_nodes.find_chain(known) => chain,
         };
         let waited_s = began.elapsed().as_secs();
-        match answer {
+        match response {
             Ok(chain) => {
                 if logged.is_some() {
                     tracing::info!(topic = "app", waited_s, "Beacon node is now reachable");

@@ -52,8 +52,8 @@ impl Status {
         read(&self.observations.lock())
     }
 
-    pub(crate) fn note_degradation(&self, degradation: Degradation, answer: Option<String>) {
-        self.update(|state| state.note_degradation(degradation, answer));
+    pub(crate) fn note_degradation(&self, degradation: Degradation, response: Option<String>) {
+        self.update(|state| state.note_degradation(degradation, response));
     }
 
     pub(crate) fn note_risk(&self, risk: Risk, is_present: bool) {

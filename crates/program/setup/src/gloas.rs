@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use beacon::{Client, Problem};
 use cluster::builders::{Builder, BuilderList};
 use custody::Signer as _;
-use diagnosis::gloas::{ExecutionProblem, Gap, TestAnswer, first_epoch, public_network};
+use diagnosis::gloas::{ExecutionProblem, Gap, TestResponse, first_epoch, public_network};
 use eth::{Address, PublicKeyBytes, Slot, Spec};
 use https::execution::Rpc;
 use https::web;
@@ -27,15 +27,15 @@ pub async fn test_signer(signer: &RemoteSigner, spec: &Spec) -> Option<Gap> {
 
 /// What the signer with this name lacks.
 pub fn gap_of_signer(name: &str, support: GloasSupport) -> Option<Gap> {
-    let answer = match support {
+    let response = match support {
         GloasSupport::Complete => return None,
         GloasSupport::Lacks(kinds) => {
             return Some(Gap::SignerRefuses(name.to_string(), kinds.into_iter().map(String::from).collect()));
         }
         GloasSupport::LimitsSize => return Some(Gap::SignerLimitsSize(name.to_string())),
-        GloasSupport::Unknown { status } => status.map_or(TestAnswer::Nothing, TestAnswer::Status),
+        GloasSupport::Unknown { status } => status.map_or(TestResponse::Nothing, TestResponse::Status),
     };
-    Some(Gap::SignerUntested(name.to_string(), answer))
+    Some(Gap::SignerUntested(name.to_string(), response))
 }
 
 /// Tests whether the beacon node at this position has scheduled Gloas like `spec`, and has that fork's routes.
@@ -64,13 +64,13 @@ pub async fn test_beacon_node(client: &Client, position: usize, spec: &Spec) -> 
 }
 
 /// What a beacon node has done, without its own words.
-fn behaviour(problem: &Problem) -> TestAnswer {
+fn behaviour(problem: &Problem) -> TestResponse {
     match problem {
-        Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => TestAnswer::Status(*code),
+        Problem::Status { code, .. } | Problem::NoGenesis { code, .. } => TestResponse::Status(*code),
         Problem::Unreachable(_) | Problem::Certificate(_) | Problem::Broke(_) | Problem::TimedOut(_) => {
-            TestAnswer::Nothing
+            TestResponse::Nothing
         }
-        _ => TestAnswer::Unusable,
+        _ => TestResponse::Unusable,
     }
 }
 
@@ -106,7 +106,7 @@ impl BuilderKeys {
             return BuilderKeys::Registered(keys);
         }
         let mut registered: Option<BTreeSet<PublicKeyBytes>> = None;
-        let mut without_answer = BuilderKeys::NotServed;
+        let mut without_response = BuilderKeys::NotServed;
         for client in clients {
             for position in client.positions() {
                 if client.is_idle(position) || registered.as_ref() == Some(&keys) {
@@ -115,11 +115,11 @@ impl BuilderKeys {
                 match client.registered_builders_at(position, &keys).await {
                     Ok(Some(found)) => registered.get_or_insert_default().extend(found),
                     Ok(None) => {}
-                    Err(_) => without_answer = BuilderKeys::Unknown,
+                    Err(_) => without_response = BuilderKeys::Unknown,
                 }
             }
         }
-        registered.map_or(without_answer, BuilderKeys::Registered)
+        registered.map_or(without_response, BuilderKeys::Registered)
     }
 
     /// What is wrong with a builder's keys, or unknown about them.

@@ -99,7 +99,7 @@ pub enum Progress {
     /// The others may be unable to reach the first operator's node, with what to do then.
     Advice(String),
     /// The first operator's node does not answer.
-    NoAnswer(String),
+    NoResponse(String),
     /// The set-up has ended for all, and the others are being informed.
     Ended(String),
 }

@@ -42,7 +42,7 @@ struct Import<'a> {
 }
 
 #[derive(Deserialize)]
-struct Answer<T> {
+struct Response<T> {
     data: Option<Vec<T>>,
 }
 
@@ -70,9 +70,9 @@ impl KeyManager {
     /// # Errors
     /// The validator client does not answer, or refuses the token.
     pub async fn keys(&self) -> Result<BTreeSet<PublicKeyBytes>, Error> {
-        let answer = web::get_as(self.token(), &self.keystores_url()?, MAX_BYTES).await;
-        let body = answer.map_err(|why| self.error(why))?;
-        let list = serde_json::from_slice::<Answer<Listed>>(&body);
+        let response = web::get_as(self.token(), &self.keystores_url()?, MAX_BYTES).await;
+        let body = response.map_err(|why| self.error(why))?;
+        let list = serde_json::from_slice::<Response<Listed>>(&body);
         let listed = list.ok().and_then(|list| list.data).unwrap_or_default();
         Ok(listed.into_iter().filter_map(|key| key.validating_pubkey?.parse().ok()).collect())
     }
@@ -109,11 +109,11 @@ impl KeyManager {
     /// Sends one import request. Succeeds only if the client reports every keystore as imported or as a duplicate.
     async fn import_batch(&self, keystores: &[String], passwords: &[Passphrase]) -> Result<(), Error> {
         let import = Import { keystores, passwords: passwords.iter().map(Passphrase::expose).collect() };
-        let answer = web::post_as(self.token(), &self.keystores_url()?, &import, MAX_BYTES).await;
-        let answer = answer.map_err(|why| self.error(why))?;
-        let answer: Answer<Verdict> =
-            serde_json::from_slice(&answer).map_err(|why| self.error(format!("invalid response: {why}")))?;
-        let verdicts = answer.data.unwrap_or_default();
+        let response = web::post_as(self.token(), &self.keystores_url()?, &import, MAX_BYTES).await;
+        let response = response.map_err(|why| self.error(why))?;
+        let response: Response<Verdict> = serde_json::from_slice(&response)
+            .map_err(|why| self.error(format!("invalid response: {why}")))?;
+        let verdicts = response.data.unwrap_or_default();
         for verdict in &verdicts {
             if !matches!(verdict.status.to_lowercase().as_str(), "imported" | "duplicate") {
                 let status = shown(&verdict.status);

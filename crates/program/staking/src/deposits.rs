@@ -99,8 +99,8 @@ impl ClusterView {
         let send =
             |url: &url::Url| self.observe(Endpoints { urls: vec![url.clone()], ..endpoints.clone() }, lock);
         let mut report = ChainReport::default();
-        for answer in join_all(endpoints.urls.iter().map(send)).await {
-            let (observation, problem) = answer.unwrap_or_else(|error| (None, Some(error.to_string())));
+        for response in join_all(endpoints.urls.iter().map(send)).await {
+            let (observation, problem) = response.unwrap_or_else(|error| (None, Some(error.to_string())));
             report.observations.extend(observation);
             report.problems.extend(problem);
         }

@@ -48,7 +48,7 @@ const BETWEEN_STEPS: Duration = Duration::from_secs(1);
 const BETWEEN_HEARTBEATS: Duration = Duration::from_secs(60);
 
 /// The longest answer to a heartbeat.
-const HEARTBEAT_ANSWER_BYTES: usize = 64 << 10;
+const HEARTBEAT_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Who is told. It has no `Debug`, because the addresses are secrets.
 #[derive(Clone, Default)]
@@ -115,7 +115,7 @@ impl Alerts {
     }
 
     /// Ends the alert about the wait for a beacon node. A new operator's node may wait for its first epoch after that.
-    pub fn beacon_node_answers(&self) {
+    pub fn note_beacon_node_online(&self) {
         self.0.has_beacon_node.store(true, Ordering::Relaxed);
     }
 
@@ -231,10 +231,10 @@ fn warn_unless_stored(written: Result<(), store::Error>) {
 }
 
 async fn heartbeat(url: &Url) -> Result<(), String> {
-    let answer =
-        web::get(url, HEARTBEAT_ANSWER_BYTES).await.map_err(|why| receiver::without_subdomain(why, url))?;
+    let response =
+        web::get(url, HEARTBEAT_RESPONSE_BYTES).await.map_err(|why| receiver::without_subdomain(why, url))?;
     // The hosted Healthchecks answers with status 200 also when it drops a heartbeat. The body is not shown: it could repeat the address.
-    let why = match answer.trim_ascii() {
+    let why = match response.trim_ascii() {
         b"OK (not found)" => "the service does not recognise this check; copy its URL again",
         b"OK (rate limited)" => {
             "the service dropped the heartbeat because this check is rate limited; give each node its own check"

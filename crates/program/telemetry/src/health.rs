@@ -42,7 +42,7 @@ const CHECKS: [Check; 14] = [
         "critical",
         "insufficient_connected_peers",
         "Too few peers are connected for a quorum. Check their addresses and the P2P relays.",
-        |Window { now, .. }| now.peers.iter().filter(|peer| peer.answers_pings).count() + 1 < now.quorum,
+        |Window { now, .. }| now.peers.iter().filter(|peer| peer.responds_to_pings).count() + 1 < now.quorum,
     ),
     (
         "info",

@@ -23,7 +23,7 @@ const LOG_TARGET: &str = "validator::attesting";
 const HEAD_START: Duration = Duration::from_millis(250);
 
 /// The node answers a request for attestation data in the attestation's slot and in the next one.
-const ANSWERED_SLOTS: u64 = 2;
+const SERVED_SLOTS: u64 = 2;
 
 /// Attests with every validator on duty in the slot, and aggregates with those that were selected. A duty that becomes known late is done
 /// as long as the node would answer for it.
@@ -40,7 +40,7 @@ pub(crate) async fn attest<N: Node>(client: Arc<Client<N>>, slot: Slot) {
             }
             if duties != failed { Some(duties) } else { None }
         };
-        let Some(duties) = client.find_duties(Slot(slot.0 + ANSWERED_SLOTS), other_attesters).await else {
+        let Some(duties) = client.find_duties(Slot(slot.0 + SERVED_SLOTS), other_attesters).await else {
             return;
         };
         match sign_attestations(&client, slot).await {

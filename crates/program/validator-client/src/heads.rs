@@ -56,12 +56,12 @@ impl<N: Node> Client<N> {
         // The last moment at which a message still reaches the aggregators before their contributions are due.
         let due_ns = spec.slot_start_ns(slot) + spec.contribution_due_ns(slot) - spec.slot_duration_ns() / 12;
         loop {
-            let answer = self.parts.node.head().await;
+            let response = self.parts.node.head().await;
             let announced = *self.heads.borrow();
             let now_ns = clock.now_ns();
             // Another beacon node may answer that has not got the slot's block yet. That block is worth waiting for.
             let awaits_other = |block| announced.slot == slot && announced.block != block && now_ns < due_ns;
-            let why = match answer {
+            let why = match response {
                 Ok(block) if awaits_other(block) => Failure::HeadOptimistic,
                 Ok(block) => return Ok(block),
                 Err(error) => error.into(),

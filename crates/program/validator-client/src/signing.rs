@@ -172,10 +172,10 @@ pub(crate) async fn submit_batches<Name, Item, Submission>(
 where
     Submission: Future<Output = Vec<Result<(), ApiError>>>,
 {
-    let answers = for_each_batch(batches, |batch| submit(batch.into_iter().map(&complete).collect())).await;
+    let responses = for_each_batch(batches, |batch| submit(batch.into_iter().map(&complete).collect())).await;
     let mut taken = 0;
-    for answer in answers.into_iter().flatten() {
-        match answer {
+    for response in responses.into_iter().flatten() {
+        match response {
             Ok(()) => taken += 1,
             Err(refused) => report(slot, &refused.into()),
         }

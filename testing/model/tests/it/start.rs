@@ -34,7 +34,7 @@ fn each_wrong_rule_is_found() {
         (StoredSource, 0, NoNeedlessSilence),
         (NothingStored, 0, CoveredOnDisk),
         (NothingStoredAfterWaiting, 0, NothingSlashable),
-        (OneAnswer, 0, NothingSlashable),
+        (OneResponse, 0, NothingSlashable),
         (RestoredPeer, 0, NothingSlashable),
         (HalfTheTruth, 0, NothingSlashable),
         (NoWaitWithoutFaults, 0, NothingSlashable),

@@ -358,12 +358,12 @@ impl Simulation {
                 None => self.node(from).interruption = Some(Interruption::Refused),
             },
             Output::PromiseHandover(last) => {
-                let answer = match self.node(from).old.promise_handover(last) {
+                let response = match self.node(from).old.promise_handover(last) {
                     Ok(Ok(())) => Input::HandoverPromised,
                     Ok(Err(signed)) => Input::HandoverTooLate(signed),
                     Err(_) => return self.node(from).interruption = Some(Interruption::Disk),
                 };
-                self.in_flight.push_back((from, answer));
+                self.in_flight.push_back((from, response));
             }
             Output::WithdrawHandover => {
                 if self.node(from).old.withdraw_handover().is_err() {

@@ -61,14 +61,14 @@ impl Liar<'_> {
     /// An answer for each of so many nodes.
     pub(super) fn lie_to(&mut self, lie: Lie, nodes: usize) -> Vec<Vec<SignedMessage>> {
         match lie {
-            Lie::Suggests | Lie::ApprovesAll => vec![self.answer(lie); nodes],
+            Lie::Suggests | Lie::ApprovesAll => vec![self.response(lie); nodes],
             _ => (0..nodes)
-                .map(|_| if self.random.one_in(3) { Vec::new() } else { self.answer(lie) })
+                .map(|_| if self.random.one_in(3) { Vec::new() } else { self.response(lie) })
                 .collect(),
         }
     }
 
-    fn answer(&mut self, lie: Lie) -> Vec<SignedMessage> {
+    fn response(&mut self, lie: Lie) -> Vec<SignedMessage> {
         let recent: Vec<Id> = self.topics.iter().rev().take(4).copied().collect();
         let id = recent.get(self.random.below(4)).or(recent.first()).copied().unwrap_or(Id(Root([0; 32])));
         let nodes = self.cluster.nodes.len() as u8;

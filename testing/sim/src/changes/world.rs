@@ -158,19 +158,19 @@ impl World<'_> {
     }
 
     fn query(&mut self, requester: PeerIndex, requested: PeerIndex) {
-        let answer = Query::of(&self.nodes[&requester].pool).answer(&self.nodes[&requested].pool);
-        if self.nodes[&requested].is_up && !answer.is_empty() {
-            self.overheard.extend(answer.iter().copied().cloned());
-            self.in_flight.push((requester, answer.into_iter().cloned().collect()));
+        let response = Query::of(&self.nodes[&requester].pool).response(&self.nodes[&requested].pool);
+        if self.nodes[&requested].is_up && !response.is_empty() {
+            self.overheard.extend(response.iter().copied().cloned());
+            self.in_flight.push((requester, response.into_iter().cloned().collect()));
         }
     }
 
     /// Answers overtake each other, and some are lost.
     fn deliver_any(&mut self) {
         if !self.in_flight.is_empty() {
-            let answer = self.in_flight.swap_remove(self.random.below(self.in_flight.len()));
+            let response = self.in_flight.swap_remove(self.random.below(self.in_flight.len()));
             if !self.random.one_in(8) {
-                self.deliver(answer);
+                self.deliver(response);
             }
         }
     }
@@ -196,8 +196,8 @@ impl World<'_> {
     fn operate(&mut self, peer: PeerIndex) {
         let Some(&id) = self.topics.iter().rev().nth(self.random.below(3)) else { return };
         let (declines, is_cut_short) = (self.random.one_in(12), self.random.one_in(20));
-        let has_answered = self.nodes[&peer].pool.entry(id).is_some_and(|entry| entry.has_consent());
-        let _ = match (declines, has_answered && self.random.one_in(2)) {
+        let has_responded = self.nodes[&peer].pool.entry(id).is_some_and(|entry| entry.has_consent());
+        let _ = match (declines, has_responded && self.random.one_in(2)) {
             (true, _) => self.at(peer, &format!("declines {id}"), |node, checker| node.decline(id, checker)),
             (false, true) => return,
             (false, false) => {
@@ -246,9 +246,9 @@ impl World<'_> {
         let lie = Lie::draw(&mut self.random);
         self.note(format!("liar {me}: {lie:?}"));
         let World { cluster, now, overheard, topics, checker, random, nodes, in_flight, .. } = self;
-        let answers =
+        let responses =
             Liar { me, cluster, now: *now, overheard, topics, checker, random }.lie_to(lie, nodes.len());
-        in_flight.extend(nodes.keys().copied().zip(answers).filter(|(_, answer)| !answer.is_empty()));
+        in_flight.extend(nodes.keys().copied().zip(responses).filter(|(_, response)| !response.is_empty()));
     }
 
     /// All nodes run with the right time. Their operators end ceremonies of which nobody can have a lock.
@@ -272,7 +272,7 @@ impl World<'_> {
         for requester in self.honest() {
             for requested in self.honest().into_iter().filter(|requested| *requested != requester) {
                 self.query(requester, requested);
-                std::mem::take(&mut self.in_flight).into_iter().for_each(|answer| self.deliver(answer));
+                std::mem::take(&mut self.in_flight).into_iter().for_each(|response| self.deliver(response));
             }
             self.act(requester);
         }

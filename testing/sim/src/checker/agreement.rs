@@ -67,9 +67,9 @@ impl Agreement {
     }
 
     /// Duties without a permit have one decision, too: all clients get the same answer to one request.
-    pub(crate) fn given(&mut self, query: (ClientAction, Root), answer: Root) -> Verdict {
-        let known = self.given.entry(query).or_insert(answer);
-        ensure(*known == answer, Invariant::OneDecision, || format!("{query:?} has two different answers"))
+    pub(crate) fn given(&mut self, query: (ClientAction, Root), response: Root) -> Verdict {
+        let known = self.given.entry(query).or_insert(response);
+        ensure(*known == response, Invariant::OneDecision, || format!("{query:?} has two different answers"))
     }
 
     /// A node signs a vote or a block.

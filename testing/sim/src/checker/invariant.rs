@@ -33,13 +33,13 @@ pub enum Invariant {
     MemoryIsBounded,
     NoBusyLoop,
     NotesAreCurrent,
-    RequestsAreAnsweredOnce,
+    AtMostOneResponse,
     NoPanic,
     DecidedByTheFirstAbleLeader,
     EveryNodeDecides,
     EveryNodeCompletesEveryVote,
     EveryDutyIsPublished,
-    EveryRequestIsAnswered,
+    EveryRequestGetsResponse,
     SameSeedSameEvents,
 }
 
@@ -102,7 +102,7 @@ impl Invariant {
             }
             Invariant::NoBusyLoop => "the timer of a node is in the future",
             Invariant::NotesAreCurrent => "an engine's caches and notes equal a new computation",
-            Invariant::RequestsAreAnsweredOnce => "each request of a client is answered once",
+            Invariant::AtMostOneResponse => "each request of a client is answered once",
             Invariant::NoPanic => "no input makes a node panic",
             Invariant::DecidedByTheFirstAbleLeader => {
                 "after the faults every duty is decided in the first round whose leader runs and has a value in time"
@@ -113,7 +113,7 @@ impl Invariant {
             }
             Invariant::EveryDutyIsPublished => "after the faults every duty is published",
             Invariant::SameSeedSameEvents => "the same seed gives the same events",
-            Invariant::EveryRequestIsAnswered => {
+            Invariant::EveryRequestGetsResponse => {
                 "every request of a client is answered before its duty is over"
             }
         }

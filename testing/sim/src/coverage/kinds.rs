@@ -2,9 +2,9 @@
 
 use duty::beacon_nodes::{Condition, Ranking};
 use duty::{
-    Answer, BeaconNodeId, BlockStatus, ClientQuery, DoppelgangerEnd, DuplicateStatus, DutyFault, DutyKind,
-    DutyReport, EngineEvent, Fetch, FetchInfo, Head, Input, Marker, Output, PeerMessage, Publication,
-    SkipCause, Submission, To, TrustReason, WatermarkReply,
+    BeaconNodeId, BlockStatus, ClientQuery, ClientResponse, DoppelgangerEnd, DuplicateStatus, DutyFault,
+    DutyKind, DutyReport, EngineEvent, Fetch, FetchInfo, Head, Input, Marker, Output, PeerMessage,
+    Publication, SkipCause, Submission, To, TrustReason, WatermarkReply,
 };
 use qbft::{Kind, Missing};
 use slashing::Rejection;
@@ -160,18 +160,18 @@ kinds! {
         Output::WatermarkReply { .. } => SendWatermarkReply,
         Output::FastForward(_) => FastForward,
         Output::StoreWatermarks(_) => StoreWatermarks,
-        Output::Answer { answer: Answer::AttestationData(_), .. } => AnswerAttestationData,
-        Output::Answer { answer: Answer::Block(_), .. } => AnswerBlock,
-        Output::Answer { answer: Answer::Aggregate(_), .. } => AnswerAggregate,
-        Output::Answer { answer: Answer::Contribution(_), .. } => AnswerContribution,
-        Output::Answer { answer: Answer::CommitteeSelections(_), .. } => AnswerCommitteeSelections,
-        Output::Answer { answer: Answer::SyncSelections(_), .. } => AnswerSyncSelections,
-        Output::Answer { answer: Answer::Aggregators(_), .. } => AnswerAggregators,
-        Output::Answer { answer: Answer::Payload(_), .. } => AnswerPayload,
-        Output::Answer { answer: Answer::PayloadAttestationData(_), .. } => AnswerPayloadVote,
-        Output::Answer { answer: Answer::SyncHead(_), .. } => AnswerSyncHead,
-        Output::Answer { answer: Answer::Received(_), .. } => AnswerReceived,
-        Output::Answer { answer: Answer::Refused(_), .. } => AnswerRefused,
+        Output::Respond { response: ClientResponse::AttestationData(_), .. } => ResponseAttestationData,
+        Output::Respond { response: ClientResponse::Block(_), .. } => ResponseBlock,
+        Output::Respond { response: ClientResponse::Aggregate(_), .. } => ResponseAggregate,
+        Output::Respond { response: ClientResponse::Contribution(_), .. } => ResponseContribution,
+        Output::Respond { response: ClientResponse::CommitteeSelections(_), .. } => ResponseCommitteeSelections,
+        Output::Respond { response: ClientResponse::SyncSelections(_), .. } => ResponseSyncSelections,
+        Output::Respond { response: ClientResponse::Aggregators(_), .. } => ResponseAggregators,
+        Output::Respond { response: ClientResponse::Payload(_), .. } => ResponsePayload,
+        Output::Respond { response: ClientResponse::PayloadAttestationData(_), .. } => ResponsePayloadVote,
+        Output::Respond { response: ClientResponse::SyncHead(_), .. } => ResponseSyncHead,
+        Output::Respond { response: ClientResponse::Received(_), .. } => ResponseReceived,
+        Output::Respond { response: ClientResponse::Refused(_), .. } => ResponseRefused,
         Output::Consult { .. } => Consult,
         Output::Permit { .. } => Permit,
         Output::Verify { .. } => Verify,

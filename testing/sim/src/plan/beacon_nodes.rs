@@ -46,7 +46,7 @@ impl Plan {
             first_ms: random.between(3_500, 4_000),
             spread_ms: random.between(300, 1_500),
         };
-        for fault in std::iter::repeat_n(Fault::CachesAnswers, self.settings.nodes).chain([late]) {
+        for fault in std::iter::repeat_n(Fault::CachesResponses, self.settings.nodes).chain([late]) {
             let node = random.below(self.settings.nodes);
             self.faults.push(Planned { number: self.faults.len(), at: Time(0), node, fault });
         }

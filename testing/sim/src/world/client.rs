@@ -1,7 +1,7 @@
 //! Validator clients: they request data in time, sign it, and submit the signatures.
 
 use cluster::GroupKey;
-use duty::{Answer, ClientQuery, Input, RequestId, Signed, Submission, Time};
+use duty::{ClientQuery, ClientResponse, Input, RequestId, Signed, Submission, Time};
 use eth::{
     AttestationData, CommitteeIndex, Epoch, Proposal, Root, SignatureBytes, SignedVoluntaryExit,
     SingleAttestation, Slot, SubcommitteeIndex, ValidatorIndex, VoluntaryExit,
@@ -183,31 +183,32 @@ impl World {
         Some(request)
     }
 
-    pub(super) fn answered(&mut self, node: usize, request: RequestId, answer: Answer) {
+    pub(super) fn on_response(&mut self, node: usize, request: RequestId, response: ClientResponse) {
         let requested = self.nodes[node].actions.remove(&request);
-        self.checks.ensure(requested.is_some(), Invariant::RequestsAreAnsweredOnce, || {
+        self.checks.ensure(requested.is_some(), Invariant::AtMostOneResponse, || {
             format!("node {node} answers {request:?} twice")
         });
         let Some((_, what)) = requested else { return };
         let is_observed = self.settings.is_observed;
-        match answer {
-            Answer::Refused(_) | Answer::Received(_) | Answer::Aggregators(_) if !is_observed => {}
-            Answer::Refused(reason) => self.nodes[node].rejections.push((self.now, what, reason)),
-            Answer::Received(items) => self.nodes[node].received.push((what, items)),
-            Answer::AttestationData(data) => self.client_attests(node, data),
-            Answer::Block(proposal) => self.client_proposes(node, &proposal),
-            Answer::CommitteeSelections(proofs) => self.client_learns_selections(node, &proofs),
-            Answer::SyncSelections(proofs) => self.client_learns_sync_selections(node, &proofs),
-            Answer::Aggregate(aggregate) => self.client_aggregates(node, what, &aggregate),
-            Answer::Contribution(contribution) => self.client_contributes(node, what, &contribution),
-            Answer::Aggregators(verdicts) => self.nodes[node].verdicts.push((what, verdicts)),
-            Answer::Payload(payload) => self.client_signs_payload(node, &payload),
-            Answer::SyncHead(head) => {
+        match response {
+            ClientResponse::Refused(_) | ClientResponse::Received(_) | ClientResponse::Aggregators(_)
+                if !is_observed => {}
+            ClientResponse::Refused(reason) => self.nodes[node].rejections.push((self.now, what, reason)),
+            ClientResponse::Received(items) => self.nodes[node].received.push((what, items)),
+            ClientResponse::AttestationData(data) => self.client_attests(node, data),
+            ClientResponse::Block(proposal) => self.client_proposes(node, &proposal),
+            ClientResponse::CommitteeSelections(proofs) => self.client_learns_selections(node, &proofs),
+            ClientResponse::SyncSelections(proofs) => self.client_learns_sync_selections(node, &proofs),
+            ClientResponse::Aggregate(aggregate) => self.client_aggregates(node, what, &aggregate),
+            ClientResponse::Contribution(contribution) => self.client_contributes(node, what, &contribution),
+            ClientResponse::Aggregators(verdicts) => self.nodes[node].verdicts.push((what, verdicts)),
+            ClientResponse::Payload(payload) => self.client_signs_payload(node, &payload),
+            ClientResponse::SyncHead(head) => {
                 if let ClientAction::SyncMessages(slot) = what {
                     self.client_signs_the_head(node, slot, head);
                 }
             }
-            Answer::PayloadAttestationData(data) => self.client_votes_on_payload(node, data),
+            ClientResponse::PayloadAttestationData(data) => self.client_votes_on_payload(node, data),
         }
     }
 

@@ -16,8 +16,8 @@ fn choose<T>(
     is_preferred: impl Fn(&T) -> bool,
 ) -> Option<(BeaconNodeId, T)> {
     let running = (0..).map(BeaconNodeId).zip(beacons).filter(|(_, beacon)| beacon.responds());
-    let answers = running.filter_map(|(source, beacon)| Some((source, request(beacon)?)));
-    answers.min_by_key(|(_, answer)| !is_preferred(answer))
+    let responses = running.filter_map(|(source, beacon)| Some((source, request(beacon)?)));
+    responses.min_by_key(|(_, response)| !is_preferred(response))
 }
 
 impl Chain {
@@ -25,9 +25,9 @@ impl Chain {
     pub fn check_block(&self, duty: Duty, block: Root, beacons: &[&Beacon]) -> Input {
         let (mut check, mut source) = (BlockCheck::new(duty, block, &self.spec), None);
         loop {
-            let answer = self.header(check.query(), duty.slot, beacons);
-            source = source.or(answer.map(|(source, _)| source));
-            match check.answer(answer.map(|(_, header)| header)) {
+            let response = self.header(check.query(), duty.slot, beacons);
+            source = source.or(response.map(|(source, _)| source));
+            match check.on_header(response.map(|(_, header)| header)) {
                 ControlFlow::Continue(next) => check = next,
                 ControlFlow::Break((status, position)) => {
                     return Input::BlockChecked { duty, block, source, status, position };

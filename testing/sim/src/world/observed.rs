@@ -265,7 +265,7 @@ impl World {
         let long_ago = Time(self.now.0 - 3 * self.spec.slot_duration_ns());
         let requested = self.nodes.iter().flat_map(|node| node.actions.values());
         for (since, what) in requested {
-            ensure(*since > long_ago, Invariant::EveryRequestIsAnswered, || {
+            ensure(*since > long_ago, Invariant::EveryRequestGetsResponse, || {
                 format!("{what:?} waits since {since:?}")
             })?;
         }

@@ -63,7 +63,7 @@ impl World {
             }
             Output::SendMessage { to, message } => self.send_message(node, to, message),
             Output::SendPartials { to, set } => self.send_partials(node, to, set),
-            Output::Answer { request, answer } => self.answered(node, request, answer),
+            Output::Respond { request, response } => self.on_response(node, request, response),
             Output::Consult { duty, value, request } => self.consult(node, duty, value, &request),
             Output::Permit { duty, request } => self.permit(node, duty, request),
             Output::Verify { .. } | Output::Combine { .. } if self.nodes[node].workers_are_lost => {}
@@ -272,7 +272,7 @@ impl World {
     fn permit(&mut self, node: usize, duty: Duty, request: Request) {
         if self.is_honest(node) {
             self.checks.decided(node, duty, &request);
-            self.check_ledger_covers_answers(node, duty);
+            self.check_ledger_covers_responses(node, duty);
         }
         if self.settings.is_observed {
             self.nodes[node]

@@ -86,10 +86,10 @@ impl World {
             }
             None => (it.response_ms(), it.ranked().collect()),
         };
-        let answer = requested
+        let response = requested
             .iter()
             .find_map(|(id, beacon)| Some((*id, *beacon, self.chain.value(duty, what, beacon)?)));
-        let (busy_ms, input) = match answer {
+        let (busy_ms, input) = match response {
             None => (busy_ms, Input::FetchFailed { duty, source: named }),
             Some((source, beacon, value)) => {
                 let beacons: Vec<&Beacon> = requested.iter().map(|(_, beacon)| *beacon).collect();

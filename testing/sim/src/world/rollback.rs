@@ -75,7 +75,7 @@ impl World {
     }
 
     /// The ledger of a node that may sign covers all targets and slots that the honest peers which replied have seen.
-    pub(super) fn check_ledger_covers_answers(&mut self, node: usize, duty: Duty) {
+    pub(super) fn check_ledger_covers_responses(&mut self, node: usize, duty: Duty) {
         let Node { engine: Some(engine), ledger: Some(ledger), disk: Disk::Good, .. } = &self.nodes[node]
         else {
             return;
@@ -99,7 +99,7 @@ impl World {
         if self.checks.liars.contains(&self.nodes[node].peer) || self.checks.has_too_many_liars() {
             return;
         }
-        let nodes = engine.answered_by().into_iter().flat_map(|peer| self.nodes_of(peer));
+        let nodes = engine.peers_that_responded().into_iter().flat_map(|peer| self.nodes_of(peer));
         let honest = nodes.filter(|other| !self.checks.liars.contains(&self.nodes[*other].peer));
         let held = |key: &GroupKey| ledger.watermark(key).unwrap_or_default();
         let lacks = |other: usize| {

@@ -1,6 +1,6 @@
 //! The stage of a node's duties, to count which faults hit which stage.
 
-use duty::{Answer, DutyKind, Output};
+use duty::{ClientResponse, DutyKind, Output};
 use qbft::Kind;
 
 use super::World;
@@ -57,7 +57,10 @@ impl Stage {
                 Kind::Decided => return None,
             },
             Output::Permit { .. } => Stage::Recording,
-            Output::Answer { answer: Answer::AttestationData(_) | Answer::Block(_), .. } => Stage::Signing,
+            Output::Respond {
+                response: ClientResponse::AttestationData(_) | ClientResponse::Block(_),
+                ..
+            } => Stage::Signing,
             Output::SendPartials { set, .. } if of_votes(set.duty.kind) => Stage::Gathering,
             Output::Publish { duty, .. } if of_votes(duty.kind) => Stage::Published,
             _ => return None,

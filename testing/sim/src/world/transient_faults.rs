@@ -31,7 +31,7 @@ impl World {
                 return self
                     .input_from_beacon(node, duty::Input::Published { duty, assignments, accepted: true });
             }
-            let is_refused = !matches!(fault, TransientFault::NoAnswer | TransientFault::Late);
+            let is_refused = !matches!(fault, TransientFault::NoResponse | TransientFault::Late);
             let backoff_ms = if is_refused { 250 } else { 0 };
             let restarts = self.nodes[node].restarts;
             let again = Event::PublishAgain { node, restarts, duty, assignments, what: Box::new(what) };
@@ -42,7 +42,7 @@ impl World {
         let beacon = &mut self.nodes[node].beacon;
         beacon.delay_ms += delay_ms;
         match fault {
-            TransientFault::NoAnswer | TransientFault::Late => {}
+            TransientFault::NoResponse | TransientFault::Late => {}
             TransientFault::Refused | TransientFault::CutOff | TransientFault::Empty => beacon.is_up = false,
             TransientFault::OneSlotOld => {
                 beacon.lacks_block = Some(slot);

@@ -20,14 +20,14 @@ impl Spec {
     /// genesis answer or the preset it names. A scheduled unknown fork is no error before it begins: see
     /// [`Spec::check_known`].
     pub fn from_api(spec: &BTreeMap<String, Value>, genesis: Genesis) -> Result<Spec, SpecError> {
-        let answer = Answer(spec);
-        let preset: Preset = answer.text("PRESET_BASE")?.parse()?;
-        answer.check_sizes(preset)?;
-        let forks = answer.forks()?;
+        let response = SpecFields(spec);
+        let preset: Preset = response.text("PRESET_BASE")?.parse()?;
+        response.check_sizes(preset)?;
+        let forks = response.forks()?;
         check_genesis(&forks, &genesis)?;
         check_order(&forks)?;
-        let slot_duration_ms = answer.slot_duration_ms()?;
-        let slots_per_epoch = answer.positive("SLOTS_PER_EPOCH")?;
+        let slot_duration_ms = response.slot_duration_ms()?;
+        let slots_per_epoch = response.positive("SLOTS_PER_EPOCH")?;
         if slot_duration_ms.saturating_mul(slots_per_epoch) > LONGEST_EPOCH_MS {
             return Err(malformed(
                 "SLOT_DURATION_MS",
@@ -44,18 +44,18 @@ impl Spec {
         }
         Ok(Spec {
             preset,
-            config_name: answer.text("CONFIG_NAME").unwrap_or(preset.name()).to_owned(),
+            config_name: response.text("CONFIG_NAME").unwrap_or(preset.name()).to_owned(),
             genesis,
             slot_duration_ms,
             slots_per_epoch,
-            epochs_per_sync_committee_period: answer.positive("EPOCHS_PER_SYNC_COMMITTEE_PERIOD")?,
-            shard_committee_period: answer.shard_committee_period(preset)?,
+            epochs_per_sync_committee_period: response.positive("EPOCHS_PER_SYNC_COMMITTEE_PERIOD")?,
+            shard_committee_period: response.shard_committee_period(preset)?,
             forks,
-            newer_fork: answer.newer_fork()?,
-            due: answer.due("", DueTimes::DEFAULT)?,
-            due_gloas: answer.due("_GLOAS", DueTimes::DEFAULT_GLOAS)?,
-            payload_due_bps: answer.basis_points("PAYLOAD_DUE_BPS", PAYLOAD_DUE_BPS)?,
-            payload_attestation_due_bps: answer
+            newer_fork: response.newer_fork()?,
+            due: response.due("", DueTimes::DEFAULT)?,
+            due_gloas: response.due("_GLOAS", DueTimes::DEFAULT_GLOAS)?,
+            payload_due_bps: response.basis_points("PAYLOAD_DUE_BPS", PAYLOAD_DUE_BPS)?,
+            payload_attestation_due_bps: response
                 .basis_points("PAYLOAD_ATTESTATION_DUE_BPS", PAYLOAD_ATTESTATION_DUE_BPS)?,
             gas_limit_schedule: crate::GasLimitSchedule::from_api(spec),
         })
@@ -89,9 +89,9 @@ const LATEST_GENESIS: u64 = 4_102_444_799;
 /// The newest fork that every usable beacon node must know.
 const NEWEST_REQUIRED: Fork = Fork::Electra;
 
-struct Answer<'a>(&'a BTreeMap<String, Value>);
+struct SpecFields<'a>(&'a BTreeMap<String, Value>);
 
-impl Answer<'_> {
+impl SpecFields<'_> {
     /// The program does not use the value, so a beacon node may lack it.
     fn shard_committee_period(&self, preset: Preset) -> Result<u64, SpecError> {
         let key = "SHARD_COMMITTEE_PERIOD";
@@ -153,7 +153,7 @@ impl Answer<'_> {
         let entries: Vec<BTreeMap<String, Value>> =
             serde_json::from_value(value.clone()).map_err(|_| unreadable())?;
         let read = |entry: &BTreeMap<String, Value>| {
-            let entry = Answer(entry);
+            let entry = SpecFields(entry);
             Some((entry.parse("EPOCH", "an epoch").ok()?, entry.positive("SLOT_DURATION_MS").ok()?))
         };
         let mut entries: Vec<(Epoch, u64)> =

@@ -12,36 +12,36 @@ impl Spec {
     /// configuration back. It also has the preset's constants, which validator clients compare with their own.
     /// `BLOB_SCHEDULE`, the only value that is not a string, is left out.
     pub fn to_api(&self) -> BTreeMap<String, String> {
-        let mut answer = Answer(BTreeMap::new());
+        let mut response = SpecFields(BTreeMap::new());
         for (key, mainnet, minimal) in CONSTANTS {
-            answer.set(key, self.preset.choose(mainnet, minimal));
+            response.set(key, self.preset.choose(mainnet, minimal));
         }
-        answer.set("PRESET_BASE", self.preset);
-        answer.set("CONFIG_NAME", &self.config_name);
-        answer.set("SLOTS_PER_EPOCH", self.slots_per_epoch);
-        answer.set("EPOCHS_PER_SYNC_COMMITTEE_PERIOD", self.epochs_per_sync_committee_period);
-        answer.set("SHARD_COMMITTEE_PERIOD", self.shard_committee_period);
-        answer.set("SYNC_COMMITTEE_SIZE", self.preset.sync_committee_size());
-        answer.set("MAX_COMMITTEES_PER_SLOT", self.preset.committees_per_slot());
-        answer.set("MAX_VALIDATORS_PER_COMMITTEE", self.preset.validators_per_committee());
-        answer.set("MAX_WITHDRAWALS_PER_PAYLOAD", self.preset.withdrawals_per_payload());
-        answer.set("SLOT_DURATION_MS", self.slot_duration_ms);
+        response.set("PRESET_BASE", self.preset);
+        response.set("CONFIG_NAME", &self.config_name);
+        response.set("SLOTS_PER_EPOCH", self.slots_per_epoch);
+        response.set("EPOCHS_PER_SYNC_COMMITTEE_PERIOD", self.epochs_per_sync_committee_period);
+        response.set("SHARD_COMMITTEE_PERIOD", self.shard_committee_period);
+        response.set("SYNC_COMMITTEE_SIZE", self.preset.sync_committee_size());
+        response.set("MAX_COMMITTEES_PER_SLOT", self.preset.committees_per_slot());
+        response.set("MAX_VALIDATORS_PER_COMMITTEE", self.preset.validators_per_committee());
+        response.set("MAX_WITHDRAWALS_PER_PAYLOAD", self.preset.withdrawals_per_payload());
+        response.set("SLOT_DURATION_MS", self.slot_duration_ms);
         if self.slot_duration_ms.is_multiple_of(1000) {
-            answer.set("SECONDS_PER_SLOT", self.slot_duration_ms / 1000);
+            response.set("SECONDS_PER_SLOT", self.slot_duration_ms / 1000);
         }
-        answer.set_forks(self);
-        answer.set_due("", &self.due);
-        answer.set_due("_GLOAS", &self.due_gloas);
-        answer.set("PAYLOAD_DUE_BPS", self.payload_due_bps);
-        answer.set("PAYLOAD_ATTESTATION_DUE_BPS", self.payload_attestation_due_bps);
-        answer.set_domains();
-        answer.0
+        response.set_forks(self);
+        response.set_due("", &self.due);
+        response.set_due("_GLOAS", &self.due_gloas);
+        response.set("PAYLOAD_DUE_BPS", self.payload_due_bps);
+        response.set("PAYLOAD_ATTESTATION_DUE_BPS", self.payload_attestation_due_bps);
+        response.set_domains();
+        response.0
     }
 }
 
-struct Answer(BTreeMap<String, String>);
+struct SpecFields(BTreeMap<String, String>);
 
-impl Answer {
+impl SpecFields {
     fn set(&mut self, key: &str, value: impl ToString) {
         self.0.insert(key.to_owned(), value.to_string());
     }

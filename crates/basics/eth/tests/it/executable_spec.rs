@@ -95,7 +95,7 @@ fn constants_are_those_of_the_specification() {
         let theirs = &chain.duties.constants;
         let shared: Vec<_> = ours.iter().filter(|(key, _)| theirs.contains_key(*key)).collect();
         for (key, value) in &shared {
-            let expected = chain.answer[*key].as_str().expect("constants are text");
+            let expected = chain.response[*key].as_str().expect("constants are text");
             assert!(value.eq_ignore_ascii_case(expected), "{chain}: {key} is {value}, not {expected}");
         }
         assert!(shared.len() > 130, "{chain}: {} constants", shared.len());
@@ -108,7 +108,7 @@ const NS_PER_MS: i64 = 1_000_000;
 struct Chain {
     preset: Preset,
     fork: Fork,
-    answer: BTreeMap<String, Value>,
+    response: BTreeMap<String, Value>,
     spec: Spec,
     duties: Duties,
 }
@@ -116,19 +116,20 @@ struct Chain {
 impl Chain {
     fn new(preset: Preset, fork: Fork, duties: Duties) -> Chain {
         let text = |value: &str| Value::String(value.to_owned());
-        let mut answer: BTreeMap<_, _> =
+        let mut response: BTreeMap<_, _> =
             duties.constants.iter().map(|(key, value)| (key.clone(), text(value))).collect();
         for earlier in Fork::ALL.into_iter().filter(|each| *each <= fork && *each != Fork::Phase0) {
             let epoch = if earlier == fork { duties.fork_epoch } else { Epoch(0) };
-            answer.insert(format!("{}_FORK_EPOCH", earlier.name().to_uppercase()), text(&epoch.to_string()));
+            response
+                .insert(format!("{}_FORK_EPOCH", earlier.name().to_uppercase()), text(&epoch.to_string()));
         }
         let genesis = Genesis {
             genesis_time: 0,
             genesis_validators_root: duties.genesis_validators_root,
             genesis_fork_version: duties.constants["GENESIS_FORK_VERSION"].parse().expect("a version"),
         };
-        let spec = Spec::from_api(&answer, genesis).expect("the specification's configuration");
-        Chain { preset, fork, answer, spec, duties }
+        let spec = Spec::from_api(&response, genesis).expect("the specification's configuration");
+        Chain { preset, fork, response, spec, duties }
     }
 
     fn signing_root(&self, what: &str, ssz: &[u8]) -> Root {

@@ -17,10 +17,10 @@ fn fulu() -> Spec {
 }
 
 fn read(key: &str, value: Value) -> Result<Spec, SpecError> {
-    let mut answer: BTreeMap<_, _> =
+    let mut response: BTreeMap<_, _> =
         fulu().to_api().into_iter().map(|(key, text)| (key, json!(text))).collect();
-    answer.insert(key.to_owned(), value);
-    Spec::from_api(&answer, fulu().genesis)
+    response.insert(key.to_owned(), value);
+    Spec::from_api(&response, fulu().genesis)
 }
 
 fn with(key: &str, value: impl ToString) -> Spec {
@@ -140,8 +140,8 @@ fn a_fork_is_withdrawn_when_the_first_beacon_node_or_most_of_them_take_it_back()
     let (none, fork, later, unknown) =
         (fulu(), gloas_at(2_000), gloas_at(3_000), with("ZETA_FORK_EPOCH", 2_000));
     let (n, f, l, u) = (Some(&none), Some(&fork), Some(&later), Some(&unknown));
-    type Answers<'a> = &'a [Option<&'a Spec>];
-    let stories: [(&str, &[Answers<'_>], &Spec); 11] = [
+    type Responses<'a> = &'a [Option<&'a Spec>];
+    let stories: [(&str, &[Responses<'_>], &Spec); 11] = [
         ("the first one drops it", &[&[f, f], &[n, f]], &none),
         ("it is an unknown one", &[&[u, u], &[n, u]], &none),
         ("the first one moves it", &[&[f, f], &[l, f]], &later),
@@ -154,9 +154,9 @@ fn a_fork_is_withdrawn_when_the_first_beacon_node_or_most_of_them_take_it_back()
         ("the first one takes its rollback back", &[&[f, f], &[n, f], &[f, f]], &fork),
         ("it gets a new date", &[&[f, f], &[n, f], &[n, l]], &later),
     ];
-    for (story, answers, expected) in stories {
+    for (story, responses, expected) in stories {
         let mut chain = known(fulu());
-        for main in answers {
+        for main in responses {
             let names: Vec<String> = (0..main.len()).map(|position| format!("http://{position}")).collect();
             chain.record_forks(&names, main);
             assert!(!chain.record_forks(&names, main), "{story}: the same answers are no news");

@@ -26,17 +26,17 @@ fn mainnet_forks_when_it_did() {
 
 #[test]
 fn a_beacon_node_that_knows_no_fork_after_electra_is_usable() {
-    let mut answer = mainnet();
-    answer.retain(|key, _| !key.starts_with("FULU") && !key.starts_with("GLOAS"));
-    let spec = Spec::from_api(&answer, genesis()).expect("Electra is enough");
+    let mut response = mainnet();
+    response.retain(|key, _| !key.starts_with("FULU") && !key.starts_with("GLOAS"));
+    let spec = Spec::from_api(&response, genesis()).expect("Electra is enough");
     assert_eq!(spec.fork_at(Epoch(411_392)), Fork::Electra);
 }
 
 #[test]
 fn an_unknown_fork_is_refused_from_its_first_epoch_on() {
-    let mut answer = with("HEZE_FORK_EPOCH", json!("600000"));
-    answer.insert("EIP9999_FORK_EPOCH".to_owned(), json!("700000"));
-    let spec = Spec::from_api(&answer, genesis()).expect("usable until then");
+    let mut response = with("HEZE_FORK_EPOCH", json!("600000"));
+    response.insert("EIP9999_FORK_EPOCH".to_owned(), json!("700000"));
+    let spec = Spec::from_api(&response, genesis()).expect("usable until then");
     assert_eq!(spec.check_known(Epoch(599_999)), Ok(()));
     let refused = spec.check_known(Epoch(600_000)).expect_err("nothing of ours");
     assert_eq!(
@@ -72,9 +72,9 @@ fn a_schedule_is_outdated_by_what_another_knows_and_not_by_what_it_lacks() {
 fn the_schedule_alone_tells_the_duration_of_a_slot_if_it_begins_at_genesis() {
     for (first_epoch, expected) in [("0", Some(12_000)), ("5", None)] {
         let schedule = json!([{ "EPOCH": "900000", "SLOT_DURATION_MS": "10000" }, { "EPOCH": first_epoch, "SLOT_DURATION_MS": "12000" }]);
-        let mut answer = with("SLOT_DURATION_SCHEDULE", schedule);
-        answer.retain(|key, _| key != "SLOT_DURATION_MS" && key != "SECONDS_PER_SLOT");
-        assert_eq!(Spec::from_api(&answer, genesis()).ok().map(|spec| spec.slot_duration_ms), expected);
+        let mut response = with("SLOT_DURATION_SCHEDULE", schedule);
+        response.retain(|key, _| key != "SLOT_DURATION_MS" && key != "SECONDS_PER_SLOT");
+        assert_eq!(Spec::from_api(&response, genesis()).ok().map(|spec| spec.slot_duration_ms), expected);
     }
 }
 
@@ -95,8 +95,8 @@ fn duties_are_due_at_whole_milliseconds_rounded_down() {
 
 #[test]
 fn duties_are_due_earlier_from_gloas_on_and_not_before() {
-    let answer = with("GLOAS_FORK_EPOCH", json!("500000"));
-    let spec = Spec::from_api(&answer, genesis()).expect("a chain that schedules Gloas");
+    let response = with("GLOAS_FORK_EPOCH", json!("500000"));
+    let spec = Spec::from_api(&response, genesis()).expect("a chain that schedules Gloas");
     let first = spec.first_slot(Epoch(500_000));
     assert_eq!(spec.attestation_due_ns(Slot(first.0 - 1)), 3_999_000_000);
     assert_eq!(spec.attestation_due_ns(first), 3_000_000_000);
@@ -195,7 +195,7 @@ fn genesis() -> Genesis {
 
 /// Mainnet's answer: this program's answer for a local chain, with mainnet's fork epochs.
 fn mainnet() -> BTreeMap<String, Value> {
-    let mut answer = values(Spec::local(Preset::Mainnet, genesis(), 12_000, Fork::Fulu).to_api());
+    let mut response = values(Spec::local(Preset::Mainnet, genesis(), 12_000, Fork::Fulu).to_api());
     let epochs = [
         ("ALTAIR", 74_240),
         ("BELLATRIX", 144_896),
@@ -205,23 +205,23 @@ fn mainnet() -> BTreeMap<String, Value> {
         ("FULU", 411_392),
     ];
     for (fork, epoch) in epochs {
-        answer.insert(format!("{fork}_FORK_EPOCH"), json!(epoch.to_string()));
+        response.insert(format!("{fork}_FORK_EPOCH"), json!(epoch.to_string()));
     }
-    answer
+    response
 }
 
 fn with(key: &str, value: Value) -> BTreeMap<String, Value> {
-    let mut answer = mainnet();
-    answer.insert(key.to_owned(), value);
-    answer
+    let mut response = mainnet();
+    response.insert(key.to_owned(), value);
+    response
 }
 
 fn without(key: &str) -> BTreeMap<String, Value> {
-    let mut answer = mainnet();
-    assert!(answer.remove(key).is_some(), "{key} is part of the answer");
-    answer
+    let mut response = mainnet();
+    assert!(response.remove(key).is_some(), "{key} is part of the answer");
+    response
 }
 
-fn values(answer: BTreeMap<String, String>) -> BTreeMap<String, Value> {
-    answer.into_iter().map(|(key, value)| (key, Value::String(value))).collect()
+fn values(response: BTreeMap<String, String>) -> BTreeMap<String, Value> {
+    response.into_iter().map(|(key, value)| (key, Value::String(value))).collect()
 }

@@ -42,14 +42,14 @@ impl Instance {
         assert!(!self.decided, "an instance decides once");
         self.decided = true;
         out.push(Output::Decide { value, round, leader: self.config.leader(round) });
-        self.answer_wishes_after(round, out);
+        self.resend_to_skippers_after(round, out);
         self.forget_all_but_the_proof();
     }
 
     /// Algorithm 3:17, upon a ROUND_CHANGE after the decision: send Qcommit to its source.
     ///
     /// Each peer gets a limited number of answers. Other messages no longer matter, unless they prove another decision.
-    pub(super) fn answer(&mut self, message: &Message, out: &mut Vec<Output>) {
+    pub(super) fn resend_decision(&mut self, message: &Message, out: &mut Vec<Output>) {
         let Message { kind, source, round, .. } = *message;
         if kind == Kind::RoundChange && source != self.me && self.resends.grant(source, round) {
             self.send_proof(source, out);

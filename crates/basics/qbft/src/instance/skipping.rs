@@ -51,7 +51,7 @@ impl Instance {
     }
 
     /// Gives the proof to the peers that had left the decided round, or asked to, before this node decided.
-    pub(super) fn answer_wishes_after(&mut self, decided: Round, out: &mut Vec<Output>) {
+    pub(super) fn resend_to_skippers_after(&mut self, decided: Round, out: &mut Vec<Output>) {
         for (peer, wish) in (0..=u8::MAX).map(PeerIndex).zip(self.wishes.clone()) {
             if peer != self.me && wish > decided && self.resends.grant(peer, wish) {
                 self.send_proof(peer, out);

@@ -34,14 +34,14 @@ pub(crate) struct Liar {
     config: Config,
     received: Vec<Message>,
     /// How many more received messages it may answer with lies. Without a limit, liars would answer each other endlessly.
-    answers_left: u32,
+    responses_left: u32,
 }
 
 type Lies = Vec<(PeerIndex, Message)>;
 
 impl Liar {
     pub(crate) fn new(lie: Lie, inner: Instance, me: PeerIndex, config: Config) -> Liar {
-        Liar { lie, inner, me, config, received: Vec::new(), answers_left: 200 }
+        Liar { lie, inner, me, config, received: Vec::new(), responses_left: 200 }
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {
@@ -53,7 +53,7 @@ impl Liar {
         let lie = self.mood(random);
         let mut lies = Lies::new();
         if let Input::Receive(message) = &input {
-            self.answer(lie, message, random, &mut lies);
+            self.respond(lie, message, random, &mut lies);
             self.received.push(message.clone());
         }
         for message in self.honest_part(now, input) {
@@ -64,11 +64,13 @@ impl Liar {
 
     /// The SKIPs that it sends after a step, with their receivers. They name the next rounds, or one that no timer ever reaches.
     pub(crate) fn skips(&mut self, random: &mut Random) -> Vec<(PeerIndex, Round)> {
-        if !matches!(self.lie, Lie::Skipping | Lie::Everything) || self.answers_left == 0 || random.chance(80)
+        if !matches!(self.lie, Lie::Skipping | Lie::Everything)
+            || self.responses_left == 0
+            || random.chance(80)
         {
             return Vec::new();
         }
-        self.answers_left -= 1;
+        self.responses_left -= 1;
         let current = self.inner.round().map_or(1, Round::number);
         let wish = |to| {
             let number = if random.chance(10) { u64::MAX } else { current + random.below(4) };
@@ -125,7 +127,7 @@ impl Liar {
     }
 
     /// Sends lies in response to a received message.
-    fn answer(&mut self, lie: Lie, message: &Message, random: &mut Random, lies: &mut Lies) {
+    fn respond(&mut self, lie: Lie, message: &Message, random: &mut Random, lies: &mut Lies) {
         let speaks = match lie {
             Lie::VoteForAll => !self
                 .received
@@ -134,10 +136,10 @@ impl Liar {
             Lie::Forgery | Lie::Replay => random.chance(30),
             _ => false,
         };
-        if !speaks || self.answers_left == 0 {
+        if !speaks || self.responses_left == 0 {
             return;
         }
-        self.answers_left -= 1;
+        self.responses_left -= 1;
         match lie {
             Lie::VoteForAll => self.vote(message, lies),
             Lie::Forgery => self.forge(message, random, lies),

@@ -32,11 +32,11 @@ fn an_excess_names_what_is_too_much() {
 fn a_peer_gets_the_proof_once_for_each_later_round_and_at_most_sixteen_times() {
     let mut node = Node::started(3);
     node.receive_all(commits(&[0, 1, 2], 1, A));
-    let mut is_answered = |round| !sent(&node.receive(round_change(1, round))).is_empty();
-    assert!(is_answered(5));
-    assert!(!is_answered(5) && !is_answered(4), "it has asked from a later round");
-    let answers = (6..100).filter(|round| is_answered(*round)).count();
-    assert_eq!(answers, 15, "with the first one sixteen");
+    let mut has_response = |round| !sent(&node.receive(round_change(1, round))).is_empty();
+    assert!(has_response(5));
+    assert!(!has_response(5) && !has_response(4), "it has asked from a later round");
+    let responses = (6..100).filter(|round| has_response(*round)).count();
+    assert_eq!(responses, 15, "with the first one sixteen");
     assert!(!sent(&node.receive(round_change(2, 2))).is_empty(), "another peer has its own");
 }
 

@@ -47,6 +47,6 @@ fn an_observer_neither_prepares_its_own_value_nor_skips() {
         assert_eq!(node.skip(peer, 2), []);
     }
     assert_eq!((node.instance.round(), node.instance.wish()), (None, None));
-    let answered = [1, 2, 3].map(|peer| (PeerIndex(peer), Kind::Decided, 1));
-    assert_eq!(sent(&node.receive_all(commits(&[1, 2, 3], 1, A))), answered, "it tells those who asked");
+    let responded = [1, 2, 3].map(|peer| (PeerIndex(peer), Kind::Decided, 1));
+    assert_eq!(sent(&node.receive_all(commits(&[1, 2, 3], 1, A))), responded, "it tells those who asked");
 }

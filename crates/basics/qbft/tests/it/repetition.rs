@@ -58,7 +58,7 @@ impl Listener {
     fn repeat(&self, place: usize, state: &State, seen: &mut Seen) {
         let Received { message, faults: known, after_decision } = &self.received[place];
         let mut again = self.instance.clone();
-        let may_be_answered = self.has_decided && !after_decision && message.kind == Kind::RoundChange;
+        let may_respond_to = self.has_decided && !after_decision && message.kind == Kind::RoundChange;
         for is_first in [true, false] {
             let mut out = Vec::new();
             again.step(self.now, Input::Receive(message.clone()), &mut out);
@@ -67,7 +67,7 @@ impl Listener {
                 "new blame: {message:?}: {out:?}"
             );
             out.retain(|output| !matches!(output, Output::Fault(_)));
-            if may_be_answered && is_first && !out.is_empty() {
+            if may_respond_to && is_first && !out.is_empty() {
                 let [Output::Send(peer, draft)] = out.as_slice() else { panic!("one answer: {out:?}") };
                 assert_eq!((*peer, draft.kind), (message.source, Kind::Decided));
                 seen.proofs += 1;
@@ -78,7 +78,7 @@ impl Listener {
         assert_eq!(again.deadline(), self.instance.deadline());
         let after = State::of(&again);
         assert_eq!(after.memory, state.memory, "changed by {message:?}");
-        assert!(may_be_answered || after.answers == state.answers, "changed by {message:?}");
+        assert!(may_respond_to || after.responses == state.responses, "changed by {message:?}");
         seen.kinds.insert((self.has_decided, message.kind));
         seen.rounds.insert(message.round.number());
     }
@@ -96,14 +96,14 @@ fn faults(out: &[Output]) -> Vec<Fault> {
 struct State {
     memory: String,
     /// The answers that each peer got.
-    answers: String,
+    responses: String,
 }
 
 impl State {
     fn of(instance: &Instance) -> State {
         let mut memory = format!("{instance:?}");
-        let answers = memory.find("resends: Resends").expect("the last field");
-        State { answers: memory.split_off(answers), memory }
+        let responses = memory.find("resends: Resends").expect("the last field");
+        State { responses: memory.split_off(responses), memory }
     }
 }
 

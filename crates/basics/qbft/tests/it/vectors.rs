@@ -59,9 +59,9 @@ fn decided_is_resent_as_in_the_specification() {
         let mut resent = Vec::new();
         for event in &case.input.events {
             let out = node.step(Input::Receive(round_change(event.source, event.round)));
-            let answers = sent(&out);
-            assert!(answers.iter().all(|(peer, kind, _)| (peer.0, *kind) == (event.source, Kind::Decided)));
-            resent.push(answers.len() == 1);
+            let responses = sent(&out);
+            assert!(responses.iter().all(|(peer, kind, _)| (peer.0, *kind) == (event.source, Kind::Decided)));
+            resent.push(responses.len() == 1);
         }
         assert_eq!(resent, case.rebroadcast, "{}", case.name);
         assert_eq!(resent.iter().filter(|resent| **resent).count(), case.total_rebroadcasts, "{}", case.name);

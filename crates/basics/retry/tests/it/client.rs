@@ -32,7 +32,7 @@ pub(crate) struct World {
 #[derive(Debug)]
 pub(crate) struct Outcome {
     /// When in its slot each answer has come.
-    pub(crate) answers: BTreeMap<usize, u64>,
+    pub(crate) responses: BTreeMap<usize, u64>,
     pub(crate) requests: usize,
     pub(crate) has_drained: bool,
 }
@@ -50,7 +50,7 @@ struct Client {
     endpoint: EndpointState,
     server: Server,
     open: BTreeMap<usize, Open>,
-    answers: BTreeMap<usize, u64>,
+    responses: BTreeMap<usize, u64>,
     latency_ms: u64,
 }
 
@@ -62,7 +62,7 @@ impl World {
             endpoint: EndpointState::default(),
             server,
             open: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             latency_ms: 0,
         };
         for now in (0..self.slots * SLOT_MS).step_by(TICK_MS as usize) {
@@ -73,7 +73,7 @@ impl World {
             client.repeat(now);
         }
         Outcome {
-            answers: client.answers,
+            responses: client.responses,
             requests: client.server.requests,
             has_drained: client.server.is_idle(),
         }
@@ -109,12 +109,12 @@ impl Client {
         for (message, copy, reply) in self.server.work(now, TICK_MS) {
             let Some(open) = self.open.get_mut(&message) else { continue };
             match (reply, copy) {
-                (Reply::Answer, _) => {
-                    self.endpoint.note_answer(open.id, copy, Duration::from_millis(now));
+                (Reply::Response, _) => {
+                    self.endpoint.note_response(open.id, copy, Duration::from_millis(now));
                     self.endpoint.end(open.id);
                     self.open.remove(&message);
                     self.latency_ms = now % SLOT_MS;
-                    self.answers.insert(message, now % SLOT_MS);
+                    self.responses.insert(message, now % SLOT_MS);
                 }
                 (Reply::Failure, Try::Main) => {
                     self.endpoint.note_failure(open.id, None, Duration::from_millis(now));

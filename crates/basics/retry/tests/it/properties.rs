@@ -44,11 +44,11 @@ fn seeded(seed: u64) -> World {
 /// count only if asking once gets them with the time of two requests to spare.
 fn is_never_worse(world: &World, way: Way) -> bool {
     let spare_ms = if world.habits.stall.is_empty() { 0 } else { 2 * world.habits.work_ms };
-    let mut once = world.run(Way::Once).answers;
+    let mut once = world.run(Way::Once).responses;
     once.retain(|_, at| *at + spare_ms < SLOT_MS);
 
     let outcome = world.run(way);
-    outcome.has_drained && once.keys().all(|message| outcome.answers.contains_key(message))
+    outcome.has_drained && once.keys().all(|message| outcome.responses.contains_key(message))
 }
 
 fn quick(habits: Habits, messages: usize) -> World {
@@ -83,7 +83,7 @@ fn repeating_at_doubling_intervals_fails_that_comparison_with_every_habit() {
 fn a_signer_of_1000_validators_at_80_percent_gets_one_request_for_each_signature() {
     let habits = Habits { workers: 1, work_ms: 300, ..Habits::default() };
     let outcome = World { habits, ..quick(Habits::default(), OF_1000_VALIDATORS) }.run(Way::Rule);
-    assert_eq!((outcome.answers.len(), outcome.requests), (1_024, 1_024));
+    assert_eq!((outcome.responses.len(), outcome.requests), (1_024, 1_024));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn lost_requests_and_an_outage_cost_no_duty_with_few_validators_or_many() {
             Habits { outage: 0..5_000, ..Habits::default() },
         ] {
             let world = World { slots: 1, ..quick(habits, messages) };
-            assert_eq!(world.run(Way::Rule).answers.len(), messages, "{world:?}");
+            assert_eq!(world.run(Way::Rule).responses.len(), messages, "{world:?}");
         }
     }
 }
@@ -105,7 +105,7 @@ fn lost_requests_and_an_outage_cost_no_duty_with_few_validators_or_many() {
 #[test]
 fn a_short_blackout_of_a_quick_endpoint_costs_no_duty() {
     let habits = Habits { blackout: SLOT_MS..SLOT_MS + 800, ..Habits::default() };
-    assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).answers.len(), 1_024);
+    assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).responses.len(), 1_024);
 }
 
 /// Half of all copies hang, so a signature takes two requests on average.
@@ -117,7 +117,7 @@ fn a_hanging_replica_costs_few_duties_and_no_needless_requests() {
             let world = quick(Habits { hanging_replica: Some(seed), ..Habits::default() }, messages);
             let outcome = world.run(Way::Rule);
             due += world.slots as usize * messages;
-            signed += outcome.answers.len();
+            signed += outcome.responses.len();
             requests += outcome.requests;
         }
 
@@ -135,7 +135,7 @@ fn a_busy_endpoint_with_a_hanging_replica_signs_no_less_than_without_hedging() {
 
         // The two runs draw different replicas for a message, so only the totals are comparable.
         let (once, rule) = (world.run(Way::Once), world.run(Way::Rule));
-        assert!(rule.answers.len() >= once.answers.len(), "{world:?}");
+        assert!(rule.responses.len() >= once.responses.len(), "{world:?}");
     }
 }
 
@@ -143,7 +143,7 @@ fn a_busy_endpoint_with_a_hanging_replica_signs_no_less_than_without_hedging() {
 fn a_dead_replica_behind_a_balancer_costs_no_duty() {
     for replicas in [2, 3] {
         let habits = Habits { fails_one_in: Some(replicas), ..Habits::default() };
-        assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).answers.len(), 1_024, "{replicas}");
+        assert_eq!(quick(habits, OF_1000_VALIDATORS).run(Way::Rule).responses.len(), 1_024, "{replicas}");
     }
 }
 
@@ -151,7 +151,7 @@ fn a_dead_replica_behind_a_balancer_costs_no_duty() {
 fn a_dead_replica_costs_no_duty_in_a_burst_of_selection_proofs_either() {
     let habits = Habits { fails_one_in: Some(2), ..Habits::default() };
     let world = World { slots: 4, ..quick(habits, 1_000) };
-    assert_eq!(world.run(Way::Rule).answers.len(), 4_000);
+    assert_eq!(world.run(Way::Rule).responses.len(), 4_000);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_block_or_a_lone_request_outlasts_the_loss_of_its_companion() {
     for (messages, block) in [(1, None), (OF_1000_VALIDATORS, Some(OF_1000_VALIDATORS))] {
         let habits = Habits { blackout: SLOT_MS..SLOT_MS + 800, ..Habits::default() };
         let outcome = World { slots: 2, block, ..quick(habits, messages) }.run(Way::Rule);
-        assert!(outcome.answers.get(&messages).is_some_and(|ms| *ms < 2_000), "{outcome:?}");
+        assert!(outcome.responses.get(&messages).is_some_and(|ms| *ms < 2_000), "{outcome:?}");
     }
 }
 
@@ -167,7 +167,7 @@ fn a_block_or_a_lone_request_outlasts_the_loss_of_its_companion() {
 fn a_block_leaves_a_slow_serial_signer_the_time_for_the_attestation() {
     let habits = Habits { workers: 1, work_ms: 2_100, ..Habits::default() };
     let outcome = World { habits, slots: 2, messages: 2, hedge_after_ms: 500, block: Some(2) }.run(Way::Rule);
-    assert!(outcome.answers.len() == 4 && outcome.has_drained, "{outcome:?}");
+    assert!(outcome.responses.len() == 4 && outcome.has_drained, "{outcome:?}");
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn keys_that_are_gone_for_good_take_about_a_tenth_and_leave_a_block_its_tries() 
     let outcome = World { block: Some(block), ..quick(habits, OF_1000_VALIDATORS) }.run(Way::Rule);
     let trickle_and_first_budget = 3 * 32 + 40;
     assert!(outcome.requests <= 1_024 * 11 / 10 + trickle_and_first_budget, "{outcome:?}");
-    assert!(outcome.answers[&block] < 2_300, "{outcome:?}");
+    assert!(outcome.responses[&block] < 2_300, "{outcome:?}");
 }
 
 #[test]
@@ -214,5 +214,5 @@ fn a_key_that_is_gone_for_good_does_not_keep_another_from_its_second_try() {
         outage: 31 * SLOT_MS..31 * SLOT_MS + 1,
         ..Habits::default()
     };
-    assert_eq!(quick(habits, 4).run(Way::Rule).answers.len(), 3 * 32);
+    assert_eq!(quick(habits, 4).run(Way::Rule).responses.len(), 3 * 32);
 }

@@ -29,7 +29,7 @@ pub(crate) struct Habits {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
-    Answer,
+    Response,
     Failure,
     Rejection,
 }
@@ -78,7 +78,7 @@ impl Server {
         while let Some((message, copy, _)) =
             self.queue.pop_front_if(|(_, _, done)| *done >= self.habits.work_ms)
         {
-            self.replies.push((message, copy, Reply::Answer));
+            self.replies.push((message, copy, Reply::Response));
         }
         std::mem::take(&mut self.replies)
     }

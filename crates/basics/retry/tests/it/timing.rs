@@ -23,7 +23,7 @@ fn begin(endpoint: &mut EndpointState, now: u64) -> RequestId {
 }
 
 fn respond(endpoint: &mut EndpointState, id: RequestId, by: Try, now: u64) {
-    endpoint.note_answer(id, by, ms(now));
+    endpoint.note_response(id, by, ms(now));
     endpoint.end(id);
 }
 
@@ -198,11 +198,11 @@ fn the_budget_holds_30_hedges_and_earns_one_in_four_seconds_and_one_for_ten_requ
 
 #[test]
 fn only_a_hedge_that_gets_the_response_is_refunded_and_earns_three_more() {
-    for (answered, by, expected) in [(0, Try::Hedge, 4), (0, Try::Main, 0), (40, Try::Main, 0)] {
+    for (responded, by, expected) in [(0, Try::Hedge, 4), (0, Try::Main, 0), (40, Try::Main, 0)] {
         let (mut endpoint, lost) = with_lost_requests();
         assert_eq!(hedged(&mut endpoint, &lost[..30], 800), 30);
-        respond(&mut endpoint, lost[answered], by, 800);
-        assert_eq!(hedged(&mut endpoint, &lost[50..], 2_000), expected, "{answered} {by:?}");
+        respond(&mut endpoint, lost[responded], by, 800);
+        assert_eq!(hedged(&mut endpoint, &lost[50..], 2_000), expected, "{responded} {by:?}");
     }
 }
 

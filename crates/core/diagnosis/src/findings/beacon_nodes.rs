@@ -14,7 +14,7 @@ use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 
 /// How much of a beacon node's answer a finding quotes.
-const ANSWER_CHARS: usize = 200;
+const MAX_QUOTED_CHARS: usize = 200;
 
 /// The inactivity leak begins when the finalized epoch is more than `MIN_EPOCHS_TO_INACTIVITY_PENALTY` behind the previous one.
 const LEAK_AFTER_EPOCHS: u64 = 5;
@@ -147,7 +147,7 @@ pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
         Some((name, Condition::Healthy)) => Some(name),
         _ => None,
     };
-    facts.degradations.iter().filter_map(move |(degradation, answer)| {
+    facts.degradations.iter().filter_map(move |(degradation, response)| {
         let (title, consequence, step) = match *degradation {
             Degradation::Events(position) => (
                 format!("Not receiving events from beacon node {}", healthy(position)?),
@@ -157,7 +157,7 @@ pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
             Degradation::FeeRecipients(position) => (
                 format!("Beacon node {} is rejecting the fee recipients", healthy(position)?),
                 "If it builds a block, the fees would be lost.",
-                format!("Check the beacon node's log ({answer:.ANSWER_CHARS$})."),
+                format!("Check the beacon node's log ({response:.MAX_QUOTED_CHARS$})."),
             ),
             // It can stop the node, so `liveness` ranks higher.
             Degradation::Liveness => return None,
@@ -166,7 +166,7 @@ pub(super) fn degradations(facts: &Facts) -> impl Iterator<Item = Finding> {
                 (
                     "No beacon node is accepting builder registrations".to_owned(),
                     "Builders may not offer blocks for these validators.",
-                    format!("Check the beacon node's connection to its builder or MEV-boost, and the MEV relays ({answer:.ANSWER_CHARS$})."),
+                    format!("Check the beacon node's connection to its builder or MEV-boost, and the MEV relays ({response:.MAX_QUOTED_CHARS$})."),
                 )
             }
         };

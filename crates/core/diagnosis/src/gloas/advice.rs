@@ -1,6 +1,6 @@
 //! Each gap in words, with its next step.
 
-use super::gaps::{ExecutionProblem, Gap, TestAnswer};
+use super::gaps::{ExecutionProblem, Gap, TestResponse};
 use crate::step::Step;
 use crate::words::Advice;
 
@@ -68,8 +68,8 @@ impl Gap {
                 ),
                 "check its release notes for Gloas support",
             ),
-            Gap::SignerUntested(name, answer) => unknown(
-                &format!("{name} can sign Gloas messages: it {}", behaviour(*answer)),
+            Gap::SignerUntested(name, response) => unknown(
+                &format!("{name} can sign Gloas messages: it {}", behaviour(*response)),
                 "check its log and release notes",
             ),
             Gap::BeaconNodeLacksFork(name, epoch) => Advice::new(
@@ -83,8 +83,8 @@ impl Gap {
                 ),
                 "update the beacon node, or allow these requests in its proxy",
             ),
-            Gap::BeaconNodeUntested(name, answer) => unknown(
-                &format!("beacon node {name} is ready for Gloas: it {}", behaviour(*answer)),
+            Gap::BeaconNodeUntested(name, response) => unknown(
+                &format!("beacon node {name} is ready for Gloas: it {}", behaviour(*response)),
                 "check its log",
             ),
             Gap::BuilderWithoutAddress(name, network) => Advice::new(
@@ -155,10 +155,10 @@ fn unknown(condition: &str, step: &str) -> Advice {
     Advice::new(format!("could not verify that {condition}"), step)
 }
 
-fn behaviour(answer: TestAnswer) -> String {
-    match answer {
-        TestAnswer::Nothing => "did not respond to the test request".to_owned(),
-        TestAnswer::Status(status) => format!("responded to the test request with HTTP {status}"),
-        TestAnswer::Unusable => "returned an invalid response to the test request".to_owned(),
+fn behaviour(response: TestResponse) -> String {
+    match response {
+        TestResponse::Nothing => "did not respond to the test request".to_owned(),
+        TestResponse::Status(status) => format!("responded to the test request with HTTP {status}"),
+        TestResponse::Unusable => "returned an invalid response to the test request".to_owned(),
     }
 }

@@ -71,7 +71,7 @@ pub enum Gap {
     /// This remote signer, or a proxy before it, refuses a request of a payload's size.
     SignerLimitsSize(String),
     /// This remote signer cannot be tested.
-    SignerUntested(String, TestAnswer),
+    SignerUntested(String, TestResponse),
     /// This beacon node has not scheduled Gloas for this epoch.
     BeaconNodeLacksFork(String, Epoch),
     /// This beacon node lacks these routes.
@@ -79,7 +79,7 @@ pub enum Gap {
     /// This beacon node refuses an empty list of proposer preferences.
     BeaconNodeRefusesTest(String),
     /// This beacon node cannot be tested.
-    BeaconNodeUntested(String, TestAnswer),
+    BeaconNodeUntested(String, TestResponse),
     /// This builder has no real address, although the chain is this public network.
     BuilderWithoutAddress(String, String),
     /// This builder does not tell its status.
@@ -101,7 +101,7 @@ pub enum Gap {
 /// An answer that proves nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum TestAnswer {
+pub enum TestResponse {
     /// None has come.
     Nothing,
     /// It has this HTTP status.
@@ -216,7 +216,7 @@ mod tests {
         let unmet = Component::ALL.map(|component| bit(component, Grade::Unmet));
         assert_eq!(unmet, [1, 2, 4, 8, 16]);
         let gaps = [
-            Gap::SignerUntested(String::new(), TestAnswer::Nothing),
+            Gap::SignerUntested(String::new(), TestResponse::Nothing),
             Gap::BeaconNodeLacksFork(String::new(), Epoch(1)),
         ];
         assert_eq!(GapKinds::of(&gaps), GapKinds(0x4_0001));

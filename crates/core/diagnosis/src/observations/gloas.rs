@@ -16,7 +16,7 @@ pub enum GloasTest {
     /// Whether the listed keys are builders on the chain.
     BuilderKeys,
     /// Whether the builders answer.
-    BuilderAnswers,
+    BuildersRespond,
     /// Whether the listed builders win blocks.
     BuilderWins,
     /// Whether promises can be checked.

@@ -22,7 +22,7 @@ pub struct Liveness(BTreeMap<PeerIndex, Link>);
 
 #[derive(Clone, Copy, Debug)]
 struct Link {
-    answers: u64,
+    responses: u64,
     quiet_looks: u8,
     since: Time,
 }
@@ -30,14 +30,14 @@ struct Link {
 impl Liveness {
     /// Takes the connected peers, each with the number of its signs of life so far.
     pub fn look(&mut self, connected: impl Iterator<Item = (PeerIndex, u64)>, now: Time) {
-        let link = |(peer, answers)| {
+        let link = |(peer, responses)| {
             let link = match self.0.get(&peer).copied() {
                 // A program that has never answered may not know pings.
-                Some(link) if link.answers == answers && answers > 0 => {
+                Some(link) if link.responses == responses && responses > 0 => {
                     Link { quiet_looks: link.quiet_looks.saturating_add(1), ..link }
                 }
-                Some(link) if link.quiet_looks < SILENT_AFTER => Link { answers, quiet_looks: 0, ..link },
-                _ => Link { answers, quiet_looks: 0, since: now },
+                Some(link) if link.quiet_looks < SILENT_AFTER => Link { responses, quiet_looks: 0, ..link },
+                _ => Link { responses, quiet_looks: 0, since: now },
             };
             (peer, link)
         };
@@ -50,7 +50,7 @@ impl Liveness {
     }
 
     /// Since when a connected peer has answered without a break. `None` if it is silent.
-    pub(crate) fn answers_since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
+    pub(crate) fn responsive_since(&self, peer: PeerIndex, now: Time) -> Option<Time> {
         match self.0.get(&peer) {
             Some(link) if link.quiet_looks >= SILENT_AFTER => None,
             Some(link) => Some(link.since),
@@ -63,12 +63,12 @@ impl Liveness {
 mod tests {
     use super::*;
 
-    fn after(answers: &[u64]) -> Option<i64> {
+    fn after(responses: &[u64]) -> Option<i64> {
         let (mut liveness, peer) = (Liveness::default(), PeerIndex(1));
-        for (second, answers) in (0..).zip(answers) {
-            liveness.look([(peer, *answers)].into_iter(), Time(second));
+        for (second, responses) in (0..).zip(responses) {
+            liveness.look([(peer, *responses)].into_iter(), Time(second));
         }
-        liveness.answers_since(peer, Time(99)).map(|since| since.0)
+        liveness.responsive_since(peer, Time(99)).map(|since| since.0)
     }
 
     #[test]
@@ -76,8 +76,8 @@ mod tests {
         let (mut liveness, peer) = (Liveness::default(), PeerIndex(1));
         assert!(!liveness.is_responding(peer));
 
-        let mut look = |answers| {
-            liveness.look([(peer, answers)].into_iter(), Time(0));
+        let mut look = |responses| {
+            liveness.look([(peer, responses)].into_iter(), Time(0));
             liveness.is_responding(peer)
         };
         assert_eq!([1, 1, 1, 1, 1, 1, 2].map(&mut look), [true, true, true, true, true, false, true]);

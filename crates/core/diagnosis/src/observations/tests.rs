@@ -185,8 +185,14 @@ fn a_node_that_has_just_started_is_able_as_soon_as_its_wait_has_an_end() {
     status.withheld = Some(Reason::LedgerUnwitnessed);
     for is_time_confirmed in [false, true] {
         let (blocks_from, votes_from, all_from) = (Slot(1), Epoch(1), Epoch(2));
-        status.start_check =
-            Some(StartCheck { answered: 0, needed: 2, is_time_confirmed, blocks_from, votes_from, all_from });
+        status.start_check = Some(StartCheck {
+            response_count: 0,
+            needed: 2,
+            is_time_confirmed,
+            blocks_from,
+            votes_from,
+            all_from,
+        });
         assert_eq!(status.is_able(Time(0), &spec(), 1), (!is_time_confirmed).then_some(false));
     }
     status.is_checking_for_doppelgangers = true;
@@ -255,7 +261,7 @@ fn a_missing_key_share_counts_at_once_if_no_validator_client_can_have_it() {
 #[test]
 fn the_operator_reads_what_is_waited_for_and_until_when() {
     let check = StartCheck {
-        answered: 0,
+        response_count: 0,
         needed: 2,
         is_time_confirmed: false,
         blocks_from: Slot(100),
@@ -264,13 +270,17 @@ fn the_operator_reads_what_is_waited_for_and_until_when() {
     };
     let text = rollback_check(&check).text();
     assert!(text.contains("0 of 2 responses") && text.contains("confirm the current time"), "{text}");
-    let text = rollback_check(&StartCheck { answered: 1, is_time_confirmed: true, ..check }).text();
+    let text = rollback_check(&StartCheck { response_count: 1, is_time_confirmed: true, ..check }).text();
     for part in ["1 of 2 responses", "slot 100", "epoch 4", "epoch 5"] {
         assert!(text.contains(part), "{text}");
     }
-    let text =
-        rollback_check(&StartCheck { answered: 3, is_time_confirmed: true, all_from: Epoch(4), ..check })
-            .text();
+    let text = rollback_check(&StartCheck {
+        response_count: 3,
+        is_time_confirmed: true,
+        all_from: Epoch(4),
+        ..check
+    })
+    .text();
     assert!(text.contains("2 of 2 responses") && text.ends_with("attestations from epoch 4"), "{text}");
 }
 

@@ -17,7 +17,7 @@ use crate::words::listed;
 /// A beacon node that lags by more slots is syncing, whatever it says.
 const SYNCING_SLOTS: u64 = 32;
 
-const SLOW_ANSWER: Duration = Duration::from_millis(250);
+const SLOW_RESPONSE: Duration = Duration::from_millis(250);
 
 /// What was found out about a node's beacon nodes.
 #[derive(Default)]
@@ -39,11 +39,11 @@ pub struct Endpoint {
     /// Its address without secrets.
     pub name: String,
     /// The error says why it has not even told its chain.
-    pub answers: Result<Answers, String>,
+    pub responses: Result<Responses, String>,
 }
 
 /// The answers of one beacon node.
-pub struct Answers {
+pub struct Responses {
     /// Its chain.
     pub spec: Spec,
     /// The error says why it has not told.
@@ -95,8 +95,8 @@ impl BeaconNodes {
 
     /// The names of those whose own probe has failed.
     pub(super) fn failing(&self) -> Vec<&str> {
-        let is_failing = |endpoint: &&Endpoint| match &endpoint.answers {
-            Ok(Answers { health: Ok(health), .. }) => matches!(health.fault(), Some((Level::Wrong, ..))),
+        let is_failing = |endpoint: &&Endpoint| match &endpoint.responses {
+            Ok(Responses { health: Ok(health), .. }) => matches!(health.fault(), Some((Level::Wrong, ..))),
             _ => true,
         };
         self.endpoints.iter().filter(is_failing).map(|endpoint| endpoint.name.as_str()).collect()
@@ -105,7 +105,7 @@ impl BeaconNodes {
     /// A beacon node that does not answer has not been tested for Gloas.
     pub(super) fn gloas_grades(&self) -> Vec<Grade> {
         let mut grades: Vec<Grade> = self.gloas_gaps.iter().map(Gap::grade).collect();
-        if self.endpoints.iter().any(|endpoint| endpoint.answers.is_err()) {
+        if self.endpoints.iter().any(|endpoint| endpoint.responses.is_err()) {
             grades.push(Grade::Unknown);
         }
         if self.spec.as_ref().and_then(missed_announcement).is_some() {
@@ -118,7 +118,7 @@ impl BeaconNodes {
     fn building(&self, node: Option<&RunningNode>) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut untested = Vec::new();
-        for Endpoint { name, .. } in self.endpoints.iter().filter(|endpoint| endpoint.answers.is_ok()) {
+        for Endpoint { name, .. } in self.endpoints.iter().filter(|endpoint| endpoint.responses.is_ok()) {
             if let Some(slot) = node.and_then(|node| node.built_slot(name)) {
                 let seen = format!("{name} built a valid block for slot {slot}");
                 findings.push(Finding::probed("building", Level::Good, seen));
@@ -144,12 +144,12 @@ impl Endpoint {
     fn findings(&self, now: u64) -> Vec<Finding> {
         let name = &self.name;
         let title = format!("beacon node {name}");
-        let answers = match &self.answers {
-            Ok(answers) => answers,
+        let responses = match &self.responses {
+            Ok(responses) => responses,
             Err(why) => return vec![Finding::probed(title, Level::Wrong, why)],
         };
 
-        let health = match &answers.health {
+        let health = match &responses.health {
             Ok(health) => {
                 health.finding(title).in_brief(format!("{name} synced ({} ms)", health.latency.as_millis()))
             }
@@ -157,9 +157,9 @@ impl Endpoint {
         };
         let can_work = health.level != Level::Wrong;
 
-        let mut findings = vec![health, chain(name, &answers.spec), forks(name, &answers.spec, now)];
+        let mut findings = vec![health, chain(name, &responses.spec), forks(name, &responses.spec, now)];
         if can_work {
-            findings.push(answers.proposals(name));
+            findings.push(responses.proposals(name));
         }
         findings
     }
@@ -188,7 +188,7 @@ fn forks(name: &str, spec: &Spec, now: u64) -> Finding {
     Finding::probed("forks", if has_begun { Level::Wrong } else { Level::Poor }, fork.to_string())
 }
 
-impl Answers {
+impl Responses {
     fn proposals(&self, name: &str) -> Finding {
         let title = format!("proposals at {name}");
         if let Err(why) = &self.lists_proposers {
@@ -248,7 +248,7 @@ impl Health {
             ))
         } else if self.peers == Some(0) {
             Some((Level::Wrong, "it has no peers", "check its P2P ports and internet connection".into()))
-        } else if self.latency > SLOW_ANSWER {
+        } else if self.latency > SLOW_RESPONSE {
             Some((
                 Level::Poor,
                 "responding slowly",
@@ -268,8 +268,8 @@ mod tests {
     use super::*;
     use crate::samples::spec;
 
-    fn answers() -> Answers {
-        Answers {
+    fn responses() -> Responses {
+        Responses {
             spec: spec(),
             health: Ok(Health::default()),
             lists_proposers: Ok(()),
@@ -290,10 +290,10 @@ mod tests {
 
     #[test]
     fn a_refusal_on_the_way_of_a_block_is_a_warning() {
-        let without_proposers = Answers { lists_proposers: Err("status 403".to_owned()), ..answers() };
-        let with_limit = Answers { takes_large_requests: Some(false), ..answers() };
+        let without_proposers = Responses { lists_proposers: Err("status 403".to_owned()), ..responses() };
+        let with_limit = Responses { takes_large_requests: Some(false), ..responses() };
         assert_eq!(
-            [answers(), without_proposers, with_limit].map(|answers| answers.proposals("a").level),
+            [responses(), without_proposers, with_limit].map(|responses| responses.proposals("a").level),
             [Level::Good, Level::Poor, Level::Poor]
         );
     }
@@ -301,7 +301,7 @@ mod tests {
     #[test]
     fn building_is_untested_until_a_real_block_shows_its_result() {
         let endpoints =
-            ["a", "b", "c"].map(|name| Endpoint { name: name.to_owned(), answers: Ok(answers()) });
+            ["a", "b", "c"].map(|name| Endpoint { name: name.to_owned(), responses: Ok(responses()) });
         let probed = BeaconNodes { endpoints: endpoints.into(), ..BeaconNodes::default() };
         let [untested] = &probed.building(None)[..] else { panic!("one finding names all") };
         assert!(

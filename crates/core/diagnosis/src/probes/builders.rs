@@ -39,7 +39,7 @@ pub struct ProbedBuilder {
     /// Whether its name is the host of that address.
     pub is_named_by_host: bool,
     /// How long it has taken to answer, or why it has not.
-    pub answer: Result<Duration, String>,
+    pub response: Result<Duration, String>,
     /// What is wrong with its keys.
     pub gloas_gap: Option<Gap>,
 }
@@ -66,7 +66,7 @@ impl Builders {
     pub(super) fn gloas_grades(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Grade> {
         let mut grades: Vec<Grade> =
             self.probed.iter().flat_map(|builder| &builder.gloas_gap).map(Gap::grade).collect();
-        if self.probed.iter().any(|builder| builder.answer.is_err()) {
+        if self.probed.iter().any(|builder| builder.response.is_err()) {
             grades.push(Grade::Unknown);
         }
         if self.are_unlisted(spec) && node.is_none() {
@@ -115,7 +115,7 @@ impl Builders {
 
         let has_broken_promise =
             node.is_some_and(|node| node.status.promise_broken_by == Some(builder.name()));
-        let finding = match &probed.answer {
+        let finding = match &probed.response {
             Err(why) => Finding::probed(title, Level::Poor, why)
                 .with_step("correct --builder-urls or the cluster's builder list, or remove this builder"),
             Ok(took) if *took >= SLOW => Finding::probed(

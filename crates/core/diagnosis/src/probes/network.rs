@@ -43,7 +43,7 @@ pub enum Reach {
     /// The running node is connected, with this round trip.
     Connected(Duration),
     /// Its port at this address answers, with this round trip.
-    Answers(String, Duration),
+    Reachable(String, Duration),
     /// No address is known.
     NoAddress,
     /// None of these names can be resolved.
@@ -134,7 +134,7 @@ impl Peer {
     fn round_trip(&self, node_runs: bool) -> Option<Duration> {
         match self.reach {
             Reach::Connected(round_trip) => Some(round_trip),
-            Reach::Answers(_, round_trip) if !node_runs => Some(round_trip),
+            Reach::Reachable(_, round_trip) if !node_runs => Some(round_trip),
             _ => None,
         }
     }
@@ -142,10 +142,10 @@ impl Peer {
     fn finding(&self, node_runs: bool) -> Finding {
         let (seen, step) = match &self.reach {
             Reach::Connected(round_trip) => return self.of_round_trip("connected", *round_trip),
-            Reach::Answers(address, round_trip) if !node_runs => {
+            Reach::Reachable(address, round_trip) if !node_runs => {
                 return self.of_round_trip(&format!("{address} is reachable"), *round_trip);
             }
-            Reach::Answers(address, _) => (
+            Reach::Reachable(address, _) => (
                 format!("{address} is reachable, but this node is not connected to it"),
                 "check the node's log",
             ),

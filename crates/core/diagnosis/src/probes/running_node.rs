@@ -46,7 +46,7 @@ pub struct NodeMetrics {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Pings {
     /// Whether the peer has answered the latest ping.
-    pub is_answering: bool,
+    pub is_responding: bool,
     /// The mean round trip, if the peer has ever answered.
     pub round_trip: Option<Duration>,
 }
@@ -65,7 +65,7 @@ impl RunningNode {
 
     /// The mean round trip to a peer that answers pings.
     pub fn round_trip(&self, peer: &str) -> Option<Duration> {
-        self.metrics.pings.get(peer).filter(|pings| pings.is_answering)?.round_trip
+        self.metrics.pings.get(peer).filter(|pings| pings.is_responding)?.round_trip
     }
 
     /// The finding of a node that has opened no port and met no peer yet.
@@ -81,11 +81,11 @@ impl RunningNode {
     }
 
     pub(super) fn has_a_peer(&self) -> bool {
-        self.metrics.pings.values().any(|pings| pings.is_answering)
+        self.metrics.pings.values().any(|pings| pings.is_responding)
     }
 
     pub(super) fn has_all_peers(&self) -> bool {
-        self.has_a_peer() && self.metrics.pings.values().all(|pings| pings.is_answering)
+        self.has_a_peer() && self.metrics.pings.values().all(|pings| pings.is_responding)
     }
 
     /// The nodes that keep the cluster on Charon's protocol.

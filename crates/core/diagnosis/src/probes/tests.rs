@@ -11,7 +11,7 @@ use cluster::builders::Builder;
 use eth::{Epoch, Fork, PublicKeyBytes};
 use qbft::PeerIndex;
 
-use super::beacon_nodes::{Answers, Endpoint, Health};
+use super::beacon_nodes::{Endpoint, Health, Responses};
 use super::builders::ProbedBuilder;
 use super::machine::{Disk, WriteTimes};
 use super::member::{Confinement, Ledger};
@@ -39,7 +39,7 @@ fn keys(validators: &[u8]) -> BTreeSet<GroupKey> {
 fn healthy() -> Probes {
     let writes = WriteTimes { median: ms(2), slowest: ms(5) };
     let disk = Disk { directory: "data".to_owned(), free_bytes: Ok(50_000_000_000), writes: Ok(writes) };
-    let answers = Answers {
+    let responses = Responses {
         spec: spec(),
         health: Ok(Health::default()),
         lists_proposers: Ok(()),
@@ -60,7 +60,7 @@ fn healthy() -> Probes {
         execution_gap: None,
         peers: Ok(vec![Peer {
             operator: "bob".to_owned(),
-            reach: Reach::Answers("host".to_owned(), ms(80)),
+            reach: Reach::Reachable("host".to_owned(), ms(80)),
         }]),
         uplink_mbit: Some(100),
         running_node: None,
@@ -71,7 +71,7 @@ fn healthy() -> Probes {
         machine: Machine { is_clock_synchronised: Some(true), disk, proxy: None },
         beacon_nodes: BeaconNodes {
             spec: Some(spec()),
-            endpoints: vec![Endpoint { name: "a".to_owned(), answers: Ok(answers) }],
+            endpoints: vec![Endpoint { name: "a".to_owned(), responses: Ok(responses) }],
             ..BeaconNodes::default()
         },
         builders: Builders::default(),
@@ -87,7 +87,7 @@ fn probed_builder() -> ProbedBuilder {
         builder,
         address: "b".to_owned(),
         is_named_by_host: true,
-        answer: Ok(ms(999)),
+        response: Ok(ms(999)),
         gloas_gap: None,
     }
 }
@@ -110,8 +110,8 @@ impl Probes {
         self.member().running_node.get_or_insert_default()
     }
 
-    fn answers(&mut self) -> &mut Answers {
-        self.beacon_nodes.endpoints[0].answers.as_mut().expect("the sample answers")
+    fn responses(&mut self) -> &mut Responses {
+        self.beacon_nodes.endpoints[0].responses.as_mut().expect("the sample answers")
     }
 
     /// Schedules Gloas for epoch 10.

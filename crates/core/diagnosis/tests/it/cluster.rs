@@ -177,8 +177,8 @@ impl Cluster {
             let mut processes = self.processes.by_node.borrow_mut();
             let Process { observed, connected, received, books, .. } =
                 processes.get_mut(&node).expect("it runs");
-            let answers = connected.iter().map(|peer| (*peer, received.get(peer).copied().unwrap_or(0)));
-            observed.liveness.look(answers, self.clock(node));
+            let responses = connected.iter().map(|peer| (*peer, received.get(peer).copied().unwrap_or(0)));
+            observed.liveness.look(responses, self.clock(node));
             for (peer, report) in reports.iter().filter(|(peer, _)| connected.contains(peer)) {
                 observed.peers.insert(*peer, report);
             }

@@ -119,7 +119,7 @@ fn resumes_what_is_open(mut simulation: Simulation) {
     let mut open: Vec<Output> = Vec::new();
     while let Some((to, input)) = simulation.in_flight.pop_front() {
         if to == WATCHED {
-            open.retain(|output| !is_answer(&input, output));
+            open.retain(|output| !is_response(&input, output));
         }
         simulation.deliver(to, input, &mut |from, output| {
             let is_local = matches!(
@@ -141,7 +141,7 @@ fn resumes_what_is_open(mut simulation: Simulation) {
     simulation.agreed();
 }
 
-fn is_answer(input: &Input, output: &Output) -> bool {
+fn is_response(input: &Input, output: &Output) -> bool {
     match (input, output) {
         (Input::Encoded(encoded), Output::Encode(content)) => encoded.content == *content,
         (Input::SignedUpTo(_), Output::RequestSignedUpTo)

@@ -28,14 +28,14 @@ pub(crate) struct Request {
     /// `None` while the request is running.
     pub(crate) ended_at: Option<Time>,
     /// Its latest answer in this inquiry. That stays usable while a further request runs, and if that fails.
-    pub(crate) answer: Option<(Value, FetchInfo)>,
+    pub(crate) response: Option<(Value, FetchInfo)>,
 }
 
 impl FanOut {
     /// Begins anew. Requests that are still running are not repeated, and their responses count.
     pub(crate) fn open(&mut self, now: Time) {
         self.since = Some(now);
-        self.forget_answers();
+        self.forget_responses();
     }
 
     pub(crate) fn close(&mut self) {
@@ -43,17 +43,17 @@ impl FanOut {
         self.check_at = None;
     }
 
-    fn forget_answers(&mut self) {
+    fn forget_responses(&mut self) {
         self.requests.retain(|_, request| request.ended_at.is_none());
         for running in self.requests.values_mut() {
-            running.answer = None;
+            running.response = None;
         }
     }
 
     pub(crate) fn note_sent(&mut self, source: BeaconNodeId, head: Option<Root>, now: Time) {
         let tries = self.request(source).map_or(0, |request| request.tries).saturating_add(1);
-        let answer = self.requests.remove(&source).and_then(|earlier| earlier.answer);
-        self.requests.insert(source, Request { at: now, head, tries, ended_at: None, answer });
+        let response = self.requests.remove(&source).and_then(|earlier| earlier.response);
+        self.requests.insert(source, Request { at: now, head, tries, ended_at: None, response });
     }
 
     pub(crate) fn request(&self, source: BeaconNodeId) -> Option<&Request> {
@@ -66,22 +66,22 @@ impl FanOut {
         running.map(|(source, request)| (*source, request.at))
     }
 
-    pub(crate) fn end(&mut self, source: BeaconNodeId, answer: Option<(Value, FetchInfo)>, now: Time) {
+    pub(crate) fn end(&mut self, source: BeaconNodeId, response: Option<(Value, FetchInfo)>, now: Time) {
         if let Some(request) = self.requests.get_mut(&source) {
             request.ended_at = Some(now);
-            request.answer = answer.or(request.answer.take());
+            request.response = response.or(request.response.take());
         }
     }
 
-    pub(crate) fn answer(&self, source: BeaconNodeId) -> Option<&(Value, FetchInfo)> {
-        self.request(source)?.answer.as_ref()
+    pub(crate) fn response(&self, source: BeaconNodeId) -> Option<&(Value, FetchInfo)> {
+        self.request(source)?.response.as_ref()
     }
 
     /// Ends the inquiry with the response of this beacon node.
     pub(crate) fn choose(&mut self, source: BeaconNodeId) -> Option<(Value, FetchInfo)> {
-        let answer = self.requests.get_mut(&source)?.answer.take();
+        let response = self.requests.get_mut(&source)?.response.take();
         self.close();
-        self.forget_answers();
-        answer
+        self.forget_responses();
+        response
     }
 }

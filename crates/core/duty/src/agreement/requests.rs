@@ -37,7 +37,7 @@ pub(crate) enum Search {
     /// Request the value from this peer.
     Request(PeerIndex),
     /// These peers were all asked once, and none has sent the value.
-    Unanswered(Vec<PeerIndex>),
+    NoResponse(Vec<PeerIndex>),
     /// Nothing is to be done now.
     Wait,
 }
@@ -115,7 +115,7 @@ impl ValueRequests {
             wanted.retry_at = None;
             Vec::new()
         };
-        if wanted.passes == 1 { Search::Unanswered(requested) } else { Search::Wait }
+        if wanted.passes == 1 { Search::NoResponse(requested) } else { Search::Wait }
     }
 
     /// Lets requests to and from the peer begin anew, since they or their answers may have been lost with the last connection.
@@ -181,7 +181,7 @@ mod tests {
         let send = || Search::Request(PEERS[0]);
         assert_eq!(
             [(); 4].map(|()| search()),
-            [send(), Search::Unanswered(vec![PEERS[0]]), send(), Search::Wait]
+            [send(), Search::NoResponse(vec![PEERS[0]]), send(), Search::Wait]
         );
     }
 

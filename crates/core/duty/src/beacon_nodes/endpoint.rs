@@ -260,7 +260,7 @@ impl Endpoint {
     }
 
     /// Whether attestation data can be expected of it. After a slot a slow beacon node is told from a hung one by its signs of life.
-    pub(super) fn answers(&self, now: Time, window: &Window) -> bool {
+    pub(super) fn is_responsive(&self, now: Time, window: &Window) -> bool {
         let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
         // The errors of one slot do not end the wait for the next request.
         let has_second_chance = self.failed_slots.0 == self.failed_slots.1 && self.waiting_since.is_some();
@@ -283,7 +283,7 @@ impl Endpoint {
         let is_recently = |at: Option<Time>| at.is_some_and(|at| is_recent(window.slot_at(at)));
         let has_said =
             |vote: &AttestationData| is_recent(vote.slot) || epoch < window.spec().epoch_of(present);
-        self.answers(now, window)
+        self.is_responsive(now, window)
             || self.vote(epoch).is_some_and(has_said)
             || (is_within_timeout(self.failing_since, now, window) && !self.has_no_status)
             || (is_recently(self.last_response_at) && insists())

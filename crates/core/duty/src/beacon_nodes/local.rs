@@ -208,8 +208,8 @@ impl LocalBeaconNodes {
     /// The newest head that any beacon node has stated when last asked for its sync status. After a restart it can be older than
     /// the last head event.
     pub(crate) fn stated_head_slot(&self) -> Option<Slot> {
-        let answering = self.endpoints.iter().filter(|endpoint| !endpoint.has_no_status);
-        answering.filter_map(|endpoint| Some(endpoint.status?.head_slot)).max()
+        let responding = self.endpoints.iter().filter(|endpoint| !endpoint.has_no_status);
+        responding.filter_map(|endpoint| Some(endpoint.status?.head_slot)).max()
     }
 
     /// Whether the beacon node has a block as new as the followed head, or sends no events that could tell.
@@ -219,8 +219,8 @@ impl LocalBeaconNodes {
         sends_no_events || self.head_slot(id) >= Some(followed.slot)
     }
 
-    pub(crate) fn answers(&self, id: BeaconNodeId, now: Time) -> bool {
-        self.get(id).is_some_and(|endpoint| endpoint.answers(now, &self.window))
+    pub(crate) fn is_responsive(&self, id: BeaconNodeId, now: Time) -> bool {
+        self.get(id).is_some_and(|endpoint| endpoint.is_responsive(now, &self.window))
     }
 
     /// Whether no beacon node in use was healthy at the last look, so that this node may not see what the chain has.
@@ -237,7 +237,7 @@ impl LocalBeaconNodes {
 
     /// The beacon nodes whose checkpoints are to be requested, because they have not been asked in this slot.
     pub(crate) fn unqueried(&self, slot: Slot, now: Time) -> Vec<BeaconNodeId> {
-        let has_other = self.ids().any(|id| !self.is_idle(id) && self.answers(id, now));
+        let has_other = self.ids().any(|id| !self.is_idle(id) && self.is_responsive(id, now));
         let is_due = |(id, endpoint): &(BeaconNodeId, &Endpoint)| {
             !endpoint.was_queried_for(slot) && (!has_other || !self.is_idle(*id))
         };

@@ -32,7 +32,7 @@ pub enum HeaderQuery {
 
 /// Carries out an [`Output::CheckBlock`](crate::Output::CheckBlock), one header at a time.
 ///
-/// Request the header that [`query`](BlockCheck::query) names and pass it to [`answer`](BlockCheck::answer), until that returns the
+/// Request the header that [`query`](BlockCheck::query) names and pass it to [`on_header`](BlockCheck::on_header), until that returns the
 /// result. The check ends after at most two requests for each slot of an epoch, whatever the beacon node answers.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockCheck {
@@ -79,7 +79,7 @@ impl BlockCheck {
     }
 
     /// Takes the requested header: `None` if there is no such block or the request failed.
-    pub fn answer(self, header: Option<BlockHeader>) -> Progress {
+    pub fn on_header(self, header: Option<BlockHeader>) -> Progress {
         match self.stage {
             Stage::Block(_) => match header.filter(|block| block.slot <= self.duty.slot) {
                 None => Break((BlockStatus::Unknown, BlockPosition::default())),
@@ -189,7 +189,7 @@ mod tests {
                 HeaderQuery::Slot(slot) => slot.0 as u8,
                 HeaderQuery::Head => 12,
             };
-            match check.answer(header(number)) {
+            match check.on_header(header(number)) {
                 Continue(next) => check = next,
                 Break(result) => return result,
             }

@@ -388,12 +388,12 @@ impl Engine {
         let Some(content) = self.decision(duty) else { return };
         match self.check_without_beacon_node(duty, content) {
             Ok(()) if duty.kind.is_slashable() => self.request_permit(duty, out),
-            Ok(()) => self.answer_held_requests(duty, out),
+            Ok(()) => self.respond_to_held_requests(duty, out),
             Err(reason) => {
                 let refused = EngineEvent::ValueRefused { duty, round, leader, reason, rejection: None };
                 out.push(Output::Event(refused));
                 self.duties.state(duty).phase = Phase::Decided(PermitStatus::Refused(reason));
-                self.answer_held_requests(duty, out);
+                self.respond_to_held_requests(duty, out);
             }
         }
         if let Some(Content::Priorities(common)) = self.decision(duty) {

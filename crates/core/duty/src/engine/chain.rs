@@ -259,7 +259,7 @@ impl Engine {
         &mut self,
         duty: Duty,
         source: Option<BeaconNodeId>,
-        answer: Option<(Value, FetchInfo)>,
+        response: Option<(Value, FetchInfo)>,
         out: &mut Vec<Output>,
     ) {
         let source = source.or(self.only_beacon_node());
@@ -267,18 +267,18 @@ impl Engine {
             && duty.kind == DutyKind::Attester
         {
             // A beacon node that has not verified the block confirms nothing, also if another one has.
-            let verified = answer.as_ref().filter(|(_, info)| !info.is_optimistic);
+            let verified = response.as_ref().filter(|(_, info)| !info.is_optimistic);
             let data = verified.and_then(|(value, _)| value.content.attestation_data()).copied();
             self.beacon.local.note_vote(source, duty.slot, data, self.now);
         }
         let is_inquired = self.is_inquired(duty);
-        match (self.duties.agreement_mut(&duty), answer) {
-            (Some(agreement), answer) if is_inquired && agreement.decided.is_none() => {
+        match (self.duties.agreement_mut(&duty), response) {
+            (Some(agreement), response) if is_inquired && agreement.decided.is_none() => {
                 let own = &mut agreement.own;
                 let is_needed = own.fan_out.since.is_some() || own.value.is_none();
                 if let Some(source) = source {
-                    let answer = if is_needed { answer } else { None };
-                    own.fan_out.end(source, answer, self.now);
+                    let response = if is_needed { response } else { None };
+                    own.fan_out.end(source, response, self.now);
                 }
                 self.advance_fan_out(duty, out);
             }
@@ -312,7 +312,7 @@ impl Engine {
         }
         let now = self.now;
         let Some(agreement) = self.duties.agreement_mut(&duty) else { return };
-        agreement.note_answer(duty, now);
+        agreement.note_response(duty, now);
         agreement.own.incomplete = None;
         if agreement.decided.is_some() {
             return self.supply_decided_value(duty, value, out);
@@ -382,7 +382,7 @@ impl Engine {
             return;
         }
         if let Some(agreement) = self.duties.agreement_mut(&duty) {
-            agreement.note_answer(duty, self.now);
+            agreement.note_response(duty, self.now);
             agreement.schedule_retry(self.now);
             self.announce_failures(out);
             self.apply_fast_rules(duty, out);

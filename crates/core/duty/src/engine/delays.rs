@@ -89,7 +89,7 @@ impl Engine {
     fn is_permit_late(&self, duty: Duty, times: Times) -> bool {
         let signing_ns = self.window.slot_ns() / SIGNING_PART;
         let gives_up =
-            self.window.answer_by(duty).min(self.window.slot_start(Slot(duty.slot.0.saturating_add(1))));
+            self.window.respond_by(duty).min(self.window.slot_start(Slot(duty.slot.0.saturating_add(1))));
         times.permit_requested.zip(times.permitted).is_some_and(|(requested_at, permitted)| {
             permitted.0 - requested_at.0 >= signing_ns && permitted.0 >= gives_up.0 - signing_ns
         })

@@ -83,7 +83,7 @@ impl Engine {
                 _ => self.next_for_block(duty, fan_out),
             };
             let is_unconfirmed = duty.kind == DutyKind::Attester
-                && self.beacon.local.ids().any(|id| fan_out.answer(id).is_some());
+                && self.beacon.local.ids().any(|id| fan_out.response(id).is_some());
             if is_unconfirmed {
                 self.agreement(duty).own.refused = Some(Reason::CheckpointsUnconfirmed);
             }
@@ -134,7 +134,7 @@ impl Engine {
     pub(super) fn watch_request(&mut self, duty: Duty) {
         let overdue_at = self.now.plus_ms(LAST_RESORT_MS);
         let own = &mut self.agreement(duty).own;
-        if own.answered_at.is_none() && duty.kind != DutyKind::Proposer {
+        if own.responded_at.is_none() && duty.kind != DutyKind::Proposer {
             own.overdue_at = Some(overdue_at);
         }
     }
@@ -143,8 +143,8 @@ impl Engine {
     pub(super) fn note_overdue_request(&mut self, duty: Duty, out: &mut Vec<Output>) {
         let now = self.now;
         let own = &mut self.agreement(duty).own;
-        if own.answered_at.is_none() {
-            own.answered_at = Some(now);
+        if own.responded_at.is_none() {
+            own.responded_at = Some(now);
             self.announce_failures(out);
             self.apply_fast_rules(duty, out);
         }
@@ -153,7 +153,8 @@ impl Engine {
     fn choose_response(&mut self, duty: Duty, source: BeaconNodeId, out: &mut Vec<Output>) {
         let ids = self.beacon.local.ids();
         let fan_out = &mut self.agreement(duty).own.fan_out;
-        let others = ids.filter(|id| *id != source).filter_map(|id| fan_out.answer(id)?.1.payload_gwei).max();
+        let others =
+            ids.filter(|id| *id != source).filter_map(|id| fan_out.response(id)?.1.payload_gwei).max();
         let Some((value, mut info)) = fan_out.choose(source) else { return };
         // A leader's bid is compared with this amount. One beacon node that overstates it must not make this node refuse honest blocks.
         info.payload_gwei = info.payload_gwei.map(|claimed| claimed.min(others.unwrap_or(claimed)));
@@ -166,11 +167,11 @@ impl Engine {
         let now = self.now;
         let due = self.window.due(duty);
         let local = &self.beacon.local;
-        let data_of = |id: BeaconNodeId| fan_out.answer(id)?.0.content.attestation_data();
+        let data_of = |id: BeaconNodeId| fan_out.response(id)?.0.content.attestation_data();
         let head_slot = |id: BeaconNodeId| local.head_slot(id).unwrap_or_default().min(duty.slot);
         let rank = |id: BeaconNodeId| {
             let data = data_of(id).filter(|data| Some(Checkpoints::from(*data)) == confirmed)?;
-            self.check_without_beacon_node(duty, &fan_out.answer(id)?.0.content).ok()?;
+            self.check_without_beacon_node(duty, &fan_out.response(id)?.0.content).ok()?;
             let announced = local.slot_of(data.beacon_block_root);
             // A block that nobody has announced is newer than the last one that its beacon node was seen to have.
             let slot = announced.unwrap_or(Slot(head_slot(id).0.saturating_add(1))).min(duty.slot);
@@ -201,7 +202,7 @@ impl Engine {
             return Next::WaitUntil(due.min(now.plus_ms(RETRY_DELAY_MS)));
         }
         let Some(AttestationRank { is_believed, slot, source: Reverse(id), .. }) = best else {
-            if fan_out.running().any(|(id, _)| local.answers(id, now)) {
+            if fan_out.running().any(|(id, _)| local.is_responsive(id, now)) {
                 return Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS));
             }
             let spares: Vec<BeaconNodeId> = local.ids().filter(|id| fan_out.request(*id).is_none()).collect();
@@ -211,7 +212,7 @@ impl Engine {
             let newer_by = head_slot(other).0.saturating_sub(slot.0);
             let timeout_ms = if newer_by > 1 || !is_believed { LAST_RESORT_MS } else { NEWER_HEAD_MS };
             let is_better = local.is_believed(other)
-                && local.answers(other, now)
+                && local.is_responsive(other, now)
                 && (newer_by > 0 || !is_believed || other == id);
             if is_better { Some(requested_at.plus_ms(timeout_ms)) } else { None }
         };
@@ -226,7 +227,7 @@ impl Engine {
         duty: Duty,
         id: BeaconNodeId,
         fan_out: &FanOut,
-        answer: Option<&AttestationData>,
+        response: Option<&AttestationData>,
     ) -> bool {
         let local = &self.beacon.local;
         let announced = local.head(id).filter(|head| head.slot >= duty.slot);
@@ -234,7 +235,7 @@ impl Engine {
             return announced.is_some() || (self.now >= self.window.due(duty) && !local.is_idle(id));
         };
         let Some(head) = announced.filter(|head| head.slot == duty.slot) else { return false };
-        let is_served = answer.is_some_and(|data| data.beacon_block_root == head.root);
+        let is_served = response.is_some_and(|data| data.beacon_block_root == head.root);
         if is_served || request.ended_at.is_none() {
             return false;
         }
@@ -257,7 +258,7 @@ impl Engine {
             ids.iter().copied().filter(|id| fan_out.request(*id).is_none()).collect()
         };
         let ranked = || ranking.preferred.iter().chain(&ranking.reserve).copied();
-        let valid = |id: BeaconNodeId| Some((id, self.block_candidate(duty, fan_out.answer(id)?)?));
+        let valid = |id: BeaconNodeId| Some((id, self.block_candidate(duty, fan_out.response(id)?)?));
         let is_fit = |id: BeaconNodeId| {
             ranking.preferred.contains(&id) && local.is_believed(id) && local.is_current(id)
         };
@@ -292,7 +293,7 @@ impl Engine {
             (None, None) if latest.is_some() => Next::WaitUntil(now.plus_ms(RETRY_DELAY_MS)),
             // Only unacceptable blocks are left. Choosing one gets it refused with a reason that the operator sees.
             (None, None) => {
-                ranked().find(|id| fan_out.answer(*id).is_some()).map_or(Next::Fail, Next::Choose)
+                ranked().find(|id| fan_out.response(*id).is_some()).map_or(Next::Fail, Next::Choose)
             }
         }
     }

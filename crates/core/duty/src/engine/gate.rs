@@ -49,7 +49,7 @@ impl Engine {
                 out.extend(signing_refused(duty, &refused));
                 self.duties.state(duty).phase =
                     Phase::Decided(PermitStatus::Denied(refused.into_iter().collect()));
-                self.answer_held_requests(duty, out);
+                self.respond_to_held_requests(duty, out);
             }
         }
     }
@@ -167,10 +167,10 @@ impl Engine {
         // Another process of this node may have signed conflicting messages for some validators. Revoke the permit for those validators.
         let conflicting_keys =
             response.as_ref().map(|permit| self.keys_in_conflict(permit)).unwrap_or_default();
-        let mut status = PermitStatus::from_permit(response, self.now, self.window.answer_by(duty));
+        let mut status = PermitStatus::from_permit(response, self.now, self.window.respond_by(duty));
         status.revoke(&conflicting_keys);
         self.duties.state(duty).phase = Phase::Decided(status);
-        self.answer_held_requests(duty, out);
+        self.respond_to_held_requests(duty, out);
     }
 
     /// Checks whether this node accepts the validator client's partial signature of `signing_root`.

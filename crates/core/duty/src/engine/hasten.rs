@@ -130,7 +130,7 @@ impl Engine {
     }
 
     fn round_timeout_begins(&self, duty: Duty, agreement: &Agreement, since: Time) -> Option<Time> {
-        Some(since.max(self.window.due(duty)).max(agreement.own.answered_at?))
+        Some(since.max(self.window.due(duty)).max(agreement.own.responded_at?))
     }
 
     /// The timeout before any doubling. It includes the time to send each peer a value as large as this node's, which round trips do not

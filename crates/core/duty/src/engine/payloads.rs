@@ -10,8 +10,8 @@ use super::Engine;
 use crate::kinds;
 use crate::state::PlannedStep;
 use crate::{
-    Answer, ClientQuery, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage, Reason,
-    RequestId, To,
+    ClientQuery, ClientResponse, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, PeerMessage,
+    Reason, RequestId, To,
 };
 
 /// How long after the decision the envelope waits for this node's signature of the block. Peers' clients may want the envelope before they
@@ -79,7 +79,7 @@ impl Engine {
         self.drop_false_payloads(duty, out);
         if self.has_decided_payload(duty) {
             self.expect_payload(Duty::new(duty.slot, DutyKind::Payload), out);
-            self.answer_payload_requests(duty.slot, out);
+            self.respond_to_payload_requests(duty.slot, out);
         }
     }
 
@@ -109,17 +109,17 @@ impl Engine {
     ) {
         let duty = Duty::new(slot, DutyKind::Payload);
         match kinds::decided_payload(self.view(), slot, block) {
-            Err(Reason::LeaderDidNotPublish) if self.now < self.window.answer_by(duty) => {
+            Err(Reason::LeaderDidNotPublish) if self.now < self.window.respond_by(duty) => {
                 self.hold_request(duty, request, ClientQuery::Payload { slot, block }, out);
             }
-            payload => out.push(Output::Answer {
+            payload => out.push(Output::Respond {
                 request,
-                answer: payload.map_or_else(Answer::Refused, Answer::Payload),
+                response: payload.map_or_else(ClientResponse::Refused, ClientResponse::Payload),
             }),
         }
     }
 
-    fn answer_payload_requests(&mut self, slot: Slot, out: &mut Vec<Output>) {
+    fn respond_to_payload_requests(&mut self, slot: Slot, out: &mut Vec<Output>) {
         for (request, query) in self.duties.release(Duty::new(slot, DutyKind::Payload)) {
             self.serve_request(request, query, out);
         }

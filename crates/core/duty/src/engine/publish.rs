@@ -32,7 +32,7 @@ impl Engine {
                     self.mark_done(duty, *assignment, out);
                 }
                 let proofs: Vec<_> = assignments.iter().map(|assignment| (duty, *assignment)).collect();
-                self.answer_completed_selections(&proofs, out);
+                self.respond_to_completed_selections(&proofs, out);
                 if duty.kind == DutyKind::PrepareAggregator {
                     self.subscribe_aggregators(
                         [duty.slot],

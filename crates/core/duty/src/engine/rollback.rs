@@ -241,8 +241,8 @@ impl Engine {
     }
 
     /// The peers that have reported what they saw of this node's signatures.
-    pub fn answered_by(&self) -> Vec<PeerIndex> {
-        self.rollback.trust.answered().collect()
+    pub fn peers_that_responded(&self) -> Vec<PeerIndex> {
+        self.rollback.trust.responded().collect()
     }
 
     /// What the node waits for while it does not trust its ledger.

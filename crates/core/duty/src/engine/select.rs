@@ -11,7 +11,7 @@ use super::{Engine, Job, MAX_JOBS, refuse};
 use crate::kinds::is_subcommittee;
 use crate::partials::SignatureStatus;
 use crate::selections::{RequestItem, SelectionRequest};
-use crate::{Answer, Assignment, Duty, Output, Partial, Reason, RequestId};
+use crate::{Assignment, ClientResponse, Duty, Output, Partial, Reason, RequestId};
 
 impl Engine {
     pub(super) fn serve_selections(
@@ -22,7 +22,7 @@ impl Engine {
     ) {
         let items = selection_request.items();
         if items.is_empty() {
-            return self.answer_selections(request, &selection_request, out);
+            return self.respond_to_selections(request, &selection_request, out);
         }
         let checked: Vec<_> = items.into_iter().map(|item| self.check_selection(item)).collect();
         if let Some(Err(reason)) = checked.iter().find(|item| item.is_err())
@@ -113,7 +113,7 @@ impl Engine {
         });
         let missing: BTreeSet<(Duty, Assignment)> = proofs.collect();
         if missing.is_empty() {
-            return self.answer_selections(request, &selection_request, out);
+            return self.respond_to_selections(request, &selection_request, out);
         }
         if self.selections.is_full() {
             return refuse(request, Reason::TooManyRequests, out);
@@ -123,29 +123,29 @@ impl Engine {
             let duties = missing.iter().map(|(proof, _)| Duty::new(proof.slot, kind));
             duties.filter(|duty| self.now < self.window.due(*duty)).min()
         });
-        let answer_by = self.window.selections_by(self.now, needed);
-        self.selections.hold(request, selection_request, missing, answer_by);
+        let respond_by = self.window.selections_by(self.now, needed);
+        self.selections.hold(request, selection_request, missing, respond_by);
     }
 
     /// Answers the requests that waited for these proofs and for no others.
-    pub(super) fn answer_completed_selections(
+    pub(super) fn respond_to_completed_selections(
         &mut self,
         proofs: &[(Duty, Assignment)],
         out: &mut Vec<Output>,
     ) {
         for (request, selection_request) in self.selections.completed(proofs) {
-            self.answer_selections(request, &selection_request, out);
+            self.respond_to_selections(request, &selection_request, out);
         }
     }
 
     /// Answers the requests that have waited long enough with what is there.
     pub(super) fn expire_selections(&mut self, out: &mut Vec<Output>) {
         for (request, selection_request) in self.selections.expired(self.now) {
-            self.answer_selections(request, &selection_request, out);
+            self.respond_to_selections(request, &selection_request, out);
         }
     }
 
-    fn answer_selections(
+    fn respond_to_selections(
         &self,
         request: RequestId,
         selection_request: &SelectionRequest,
@@ -156,8 +156,8 @@ impl Engine {
         if !proofs.is_empty() && proofs.iter().all(Option::is_none) {
             return refuse(request, Reason::SelectionsMissing, out);
         }
-        let answer = match selection_request {
-            SelectionRequest::Committee(items) => Answer::CommitteeSelections(
+        let response = match selection_request {
+            SelectionRequest::Committee(items) => ClientResponse::CommitteeSelections(
                 items
                     .iter()
                     .zip(proofs)
@@ -166,7 +166,7 @@ impl Engine {
                     })
                     .collect(),
             ),
-            SelectionRequest::Sync(items) => Answer::SyncSelections(
+            SelectionRequest::Sync(items) => ClientResponse::SyncSelections(
                 items
                     .iter()
                     .zip(proofs)
@@ -179,10 +179,10 @@ impl Engine {
                 let aggregates = |(query, proof): (&AggregatorQuery, Option<SignatureBytes>)| {
                     proof.is_some_and(|proof| self.is_aggregator(query, &proof))
                 };
-                Answer::Aggregators(queries.iter().zip(proofs).map(aggregates).collect())
+                ClientResponse::Aggregators(queries.iter().zip(proofs).map(aggregates).collect())
             }
         };
-        out.push(Output::Answer { request, answer });
+        out.push(Output::Respond { request, response });
     }
 
     fn complete_proof(&self, item: &RequestItem) -> Option<SignatureBytes> {

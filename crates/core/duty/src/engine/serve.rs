@@ -11,7 +11,8 @@ use crate::kinds::steps;
 use crate::permit::PermitStatus;
 use crate::selections::SelectionRequest;
 use crate::{
-    Answer, ClientQuery, Duty, DutyKind, JobId, Output, Partial, ProposerSlot, Reason, RequestId, Signed,
+    ClientQuery, ClientResponse, Duty, DutyKind, JobId, Output, Partial, ProposerSlot, Reason, RequestId,
+    Signed,
 };
 
 impl Engine {
@@ -40,7 +41,7 @@ impl Engine {
             Err(reason) => refuse(request, reason, out),
             Ok(()) => {
                 self.hold_request(duty, request, query, out);
-                self.answer_held_requests(duty, out);
+                self.respond_to_held_requests(duty, out);
                 self.refuse_impossible_requests(duty, out);
             }
         }
@@ -141,13 +142,13 @@ impl Engine {
     }
 
     /// Responds to the requests held for the duty, once the duty is decided and no permit is pending.
-    pub(super) fn answer_held_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
+    pub(super) fn respond_to_held_requests(&mut self, duty: Duty, out: &mut Vec<Output>) {
         if !self.is_answerable(duty) {
             return;
         }
         for (request, query) in self.duties.release(duty) {
-            let answer = self.answer_to(duty, &query).unwrap_or_else(Answer::Refused);
-            out.push(Output::Answer { request, answer });
+            let response = self.response_to(duty, &query).unwrap_or_else(ClientResponse::Refused);
+            out.push(Output::Respond { request, response });
         }
     }
 
@@ -164,7 +165,7 @@ impl Engine {
     }
 
     /// The response to a client's request for a decided duty.
-    fn answer_to(&self, duty: Duty, query: &ClientQuery) -> Result<Answer, Reason> {
+    fn response_to(&self, duty: Duty, query: &ClientQuery) -> Result<ClientResponse, Reason> {
         let none = BTreeMap::new();
         let permitted = match self.permit_status(duty) {
             Some(PermitStatus::Refused(reason)) => return Err(*reason),
@@ -176,7 +177,7 @@ impl Engine {
             Some(_) | None => &none,
         };
         let decision = self.decision(duty).ok_or(Reason::Undecided)?;
-        steps(duty.kind).answer(decision, permitted, query)
+        steps(duty.kind).response(decision, permitted, query)
     }
 
     pub(super) fn handle_verification(&mut self, job: JobId, good: &[bool], out: &mut Vec<Output>) {
@@ -222,7 +223,7 @@ impl Engine {
         let duty = Duty::new(slot, DutyKind::Proposer);
         let query = ClientQuery::Block { slot, randao_reveal: partial.signature };
         self.hold_request(duty, request, query, out);
-        self.answer_held_requests(duty, out);
+        self.respond_to_held_requests(duty, out);
         let revealing = Duty::new(slot, DutyKind::Randao);
         if self.window.admits(revealing, self.now) {
             self.store_and_send_partials(revealing, vec![(key, partial)], out);

@@ -10,7 +10,8 @@ use crate::kinds::{self, Submitted};
 use crate::partial::SigningRoots;
 use crate::partials::SignatureStatus;
 use crate::{
-    Answer, Assignment, Duty, DutyKind, Output, Partial, Reason, RequestId, Signed, Submission, Verify,
+    Assignment, ClientResponse, Duty, DutyKind, Output, Partial, Reason, RequestId, Signed, Submission,
+    Verify,
 };
 
 impl Engine {
@@ -130,10 +131,10 @@ impl Engine {
     fn verify_submission(&mut self, request: RequestId, items: Vec<SubmittedItem>, out: &mut Vec<Output>) {
         let verifications: Vec<Verify> = items.iter().flat_map(SubmittedItem::verifications).collect();
         if verifications.is_empty() {
-            return answer_items(request, &items, Reason::WrongSignature, out);
+            return item_results(request, &items, Reason::WrongSignature, out);
         }
         if self.jobs.len() >= MAX_JOBS {
-            return answer_items(request, &items, Reason::TooManyRequests, out);
+            return item_results(request, &items, Reason::TooManyRequests, out);
         }
         let job = self.register_job(Job::Submission { request, items });
         out.push(Output::Verify { job, items: verifications });
@@ -148,16 +149,16 @@ impl Engine {
     ) {
         let mut verdicts = good.iter().copied();
         let mut accepted: BTreeMap<Duty, Vec<(GroupKey, Partial)>> = BTreeMap::new();
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for item in items {
             let SubmittedItem::Verifying { duty, key, partial, proof, .. } = item else {
-                answers.push(item.answer(Reason::WrongSignature));
+                responses.push(item.result(Reason::WrongSignature));
                 continue;
             };
             let mut is_next_good = || verdicts.next() == Some(true);
             let is_signed = is_next_good();
             let selection = proof.map(|proof| proof.validate(&mut is_next_good));
-            let answer = match selection {
+            let response = match selection {
                 // The partial proof counts as if the client had sent it in a request for selections.
                 Some(Selection::Partial(inside)) => {
                     accepted.entry(inside.duty).or_default().push((inside.key, inside.partial));
@@ -169,9 +170,9 @@ impl Engine {
                 }
                 _ => Err(Reason::WrongSignature),
             };
-            answers.push(answer);
+            responses.push(response);
         }
-        out.push(Output::Answer { request, answer: Answer::Received(answers) });
+        out.push(Output::Respond { request, response: ClientResponse::Received(responses) });
         for (duty, partials) in accepted {
             if self.window.admits(duty, self.now) {
                 self.store_and_send_partials(duty, partials, out);
@@ -191,7 +192,7 @@ impl SubmittedItem {
     }
 
     /// The result for this item. An item that still awaits verification fails with `unverified`.
-    fn answer(&self, unverified: Reason) -> Result<(), Reason> {
+    fn result(&self, unverified: Reason) -> Result<(), Reason> {
         match self {
             SubmittedItem::Refused(reason) => Err(*reason),
             SubmittedItem::Known => Ok(()),
@@ -245,12 +246,12 @@ impl EmbeddedProof {
 
 /// Answers a submission whose verification was given up.
 pub(super) fn abandon(request: RequestId, items: &[SubmittedItem], out: &mut Vec<Output>) {
-    answer_items(request, items, Reason::Expired, out);
+    item_results(request, items, Reason::Expired, out);
 }
 
-fn answer_items(request: RequestId, items: &[SubmittedItem], unverified: Reason, out: &mut Vec<Output>) {
-    let answers = items.iter().map(|item| item.answer(unverified)).collect();
-    out.push(Output::Answer { request, answer: Answer::Received(answers) });
+fn item_results(request: RequestId, items: &[SubmittedItem], unverified: Reason, out: &mut Vec<Output>) {
+    let responses = items.iter().map(|item| item.result(unverified)).collect();
+    out.push(Output::Respond { request, response: ClientResponse::Received(responses) });
 }
 
 /// What a worker needs to verify a partial signature.

@@ -6,7 +6,9 @@ use qbft::{PeerIndex, Time};
 use super::Engine;
 use crate::state::PlannedStep;
 use crate::sync_heads::Choice;
-use crate::{Answer, ClientQuery, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To};
+use crate::{
+    ClientQuery, ClientResponse, Duty, DutyKind, Head, Output, PeerMessage, RequestId, SyncHead, To,
+};
 
 /// A client asks for the head to sign no earlier than this part of a slot before the messages are due, unless the slot's block has come.
 const EARLY_PART: i64 = 24;
@@ -37,7 +39,7 @@ impl Engine {
                 Some(chosen) if self.now <= self.latest_sync_choice(duty) => chosen,
                 _ => root,
             };
-            return out.push(Output::Answer { request, answer: Answer::SyncHead(head) });
+            return out.push(Output::Respond { request, response: ClientResponse::SyncHead(head) });
         }
         let wait_from = self.now.max(self.window.due(duty));
         let wait_until = Time(wait_from.0.saturating_add(self.presence.round_timeout_ns(self.now)));
@@ -115,7 +117,7 @@ impl Engine {
         state.planned = None;
         self.claim_sync_head(duty, root, out);
         for (request, _) in self.duties.release(duty) {
-            out.push(Output::Answer { request, answer: Answer::SyncHead(root) });
+            out.push(Output::Respond { request, response: ClientResponse::SyncHead(root) });
         }
     }
 

@@ -99,7 +99,7 @@ impl Engine {
             (&[Timer::Step], Engine::take_planned_step),
             // The ledger's disk may have space by now.
             (&[Timer::PermitRetry], Engine::request_permit),
-            (&[Timer::Answer], Engine::expire_requests),
+            (&[Timer::ResponseDeadline], Engine::expire_requests),
         ];
         for (timers, handle) in HANDLERS {
             for duty in self.duties.due(timers, self.now, &self.window) {

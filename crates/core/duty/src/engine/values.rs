@@ -32,7 +32,7 @@ impl Engine {
         let agreement = self.agreement(duty);
         let is_on_its_way = match duty.kind {
             DutyKind::Proposer => agreement.instance.proposal() != Some(hash),
-            kind => kind.is_leaderless_at_first() && agreement.own.answered_at.is_none(),
+            kind => kind.is_leaderless_at_first() && agreement.own.responded_at.is_none(),
         };
         if agreement.values.get(&hash).is_none() {
             agreement.requests.want(hash, if is_on_its_way { soon } else { now });
@@ -69,7 +69,7 @@ impl Engine {
                     message: PeerMessage::ValueRequest { duty, hash },
                 });
             }
-            Search::Unanswered(requested) => {
+            Search::NoResponse(requested) => {
                 let senders = senders.into_iter().filter(|sender| requested.contains(sender)).collect();
                 out.push(Output::Event(EngineEvent::ValueMissing { duty, value: hash, senders }));
             }

@@ -10,7 +10,9 @@ use super::attester::attester;
 use super::{Proposed, Steps, Submitted, View, decided_attestation, steps, together};
 use crate::partials::Complete;
 use crate::validation::{self, AggregatorView, Validity};
-use crate::{Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed};
+use crate::{
+    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed,
+};
 
 /// Every attester has a selection proof; a few of them turn out to aggregate.
 pub(super) struct PrepareAggregator;
@@ -81,12 +83,12 @@ impl Steps for Aggregator {
         validation::aggregator(set, &view)
     }
 
-    fn answer(
+    fn response(
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
         query: &ClientQuery,
-    ) -> Result<Answer, Reason> {
+    ) -> Result<ClientResponse, Reason> {
         match (decision, query) {
             (Content::Aggregator(set), ClientQuery::Aggregate { data_root, committee, .. }) => {
                 aggregate(set.values(), *data_root, *committee)
@@ -146,11 +148,11 @@ fn aggregate<'a>(
     mut decided: impl Iterator<Item = &'a Attestation>,
     data_root: Root,
     committee: CommitteeIndex,
-) -> Result<Answer, Reason> {
+) -> Result<ClientResponse, Reason> {
     let requested = decided
         .find(|aggregate| aggregate.committees() == [committee] && aggregate.data().root() == data_root);
     requested
-        .map(|aggregate| Answer::Aggregate(Box::new(aggregate.clone())))
+        .map(|aggregate| ClientResponse::Aggregate(Box::new(aggregate.clone())))
         .ok_or(Reason::NotTheDecidedValue)
 }
 

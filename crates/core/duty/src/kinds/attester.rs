@@ -8,7 +8,9 @@ use eth::{AttestationData, Root, SingleAttestation, Slot};
 use super::{Proposed, Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::validation::{self, AttesterView, Validity};
-use crate::{Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed};
+use crate::{
+    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed,
+};
 
 pub(super) struct Attester;
 
@@ -44,15 +46,15 @@ impl Steps for Attester {
     }
 
     /// The data is the same for all validators. It is returned if the ledger permits any of them to sign it.
-    fn answer(
+    fn response(
         &self,
         decision: &Content,
         permitted: &BTreeMap<GroupKey, Root>,
         _query: &ClientQuery,
-    ) -> Result<Answer, Reason> {
+    ) -> Result<ClientResponse, Reason> {
         let Content::Attester(set) = decision else { return Err(Reason::NotTheDecidedValue) };
         let datum = set.iter().find(|(key, _)| permitted.contains_key(key)).map(|(_, datum)| datum);
-        datum.map(|datum| Answer::AttestationData(datum.data)).ok_or(Reason::LedgerRefused)
+        datum.map(|datum| ClientResponse::AttestationData(datum.data)).ok_or(Reason::LedgerRefused)
     }
 
     fn is_signed(&self, view: View<'_>, slot: Slot, _key: &GroupKey, signed: &Signed) -> bool {

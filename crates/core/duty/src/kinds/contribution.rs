@@ -12,7 +12,7 @@ use super::{Proposed, Steps, Submitted, View, is_subcommittee, together};
 use crate::partials::Complete;
 use crate::validation::{self, ContributionView, Validity};
 use crate::{
-    Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed,
+    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed,
     WantedContribution,
 };
 
@@ -97,12 +97,12 @@ impl Steps for SyncContribution {
         validation::contributions(set, &view)
     }
 
-    fn answer(
+    fn response(
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
         query: &ClientQuery,
-    ) -> Result<Answer, Reason> {
+    ) -> Result<ClientResponse, Reason> {
         let (Content::SyncContribution(set), ClientQuery::Contribution { subcommittee, block, .. }) =
             (decision, query)
         else {
@@ -112,8 +112,9 @@ impl Steps for SyncContribution {
         // Prysm requests the contribution for the current head, though it may have signed an earlier head. Only the decided
         // contribution can be signed, so that one is returned.
         let requested = decided().find(|one| one.beacon_block_root() == *block).or_else(|| decided().next());
-        let answer = requested.map(|contribution| Answer::Contribution(Box::new(contribution.clone())));
-        answer.ok_or(Reason::NotTheDecidedValue)
+        let response =
+            requested.map(|contribution| ClientResponse::Contribution(Box::new(contribution.clone())));
+        response.ok_or(Reason::NotTheDecidedValue)
     }
 
     fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, query: &ClientQuery) -> Option<Reason> {

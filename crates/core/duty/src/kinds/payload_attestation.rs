@@ -9,7 +9,9 @@ use super::{Proposed, Steps, Submitted, View, together};
 use crate::partials::Complete;
 use crate::state::Phase;
 use crate::validation::{self, PayloadVoteView, Validity};
-use crate::{Answer, Assignment, ClientQuery, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed};
+use crate::{
+    Assignment, ClientQuery, ClientResponse, Content, Duty, DutyKind, Fetch, Publication, Reason, Signed,
+};
 
 pub(super) struct PayloadAttestation;
 
@@ -43,15 +45,15 @@ impl Steps for PayloadAttestation {
         validation::payload_votes(votes, &PayloadVoteView { slot, members, own, is_late: proposed.is_late })
     }
 
-    fn answer(
+    fn response(
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
         _query: &ClientQuery,
-    ) -> Result<Answer, Reason> {
+    ) -> Result<ClientResponse, Reason> {
         let Content::PayloadAttestation(votes) = decision else { return Err(Reason::NotTheDecidedValue) };
         let vote = votes.values().next().ok_or(Reason::NotTheDecidedValue)?;
-        Ok(Answer::PayloadAttestationData(*vote))
+        Ok(ClientResponse::PayloadAttestationData(*vote))
     }
 
     fn why_it_cannot_come(&self, view: View<'_>, slot: Slot, _query: &ClientQuery) -> Option<Reason> {

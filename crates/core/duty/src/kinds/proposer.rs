@@ -13,8 +13,8 @@ use crate::partials::Complete;
 use crate::priority::CommonPriorities;
 use crate::validation::{self, ProposerView, Validity};
 use crate::{
-    Answer, Assignment, BlockPosition, BlockStatus, ClientQuery, Content, Duty, DutyKind, Fetch, Protocol,
-    Publication, Reason, Signed,
+    Assignment, BlockPosition, BlockStatus, ClientQuery, ClientResponse, Content, Duty, DutyKind, Fetch,
+    Protocol, Publication, Reason, Signed,
 };
 
 pub(super) struct Proposer;
@@ -87,15 +87,15 @@ impl Steps for Proposer {
         validation::proposer(*key, proposal, &view)
     }
 
-    fn answer(
+    fn response(
         &self,
         decision: &Content,
         _permitted: &BTreeMap<GroupKey, Root>,
         query: &ClientQuery,
-    ) -> Result<Answer, Reason> {
+    ) -> Result<ClientResponse, Reason> {
         match (decision, query) {
             (Content::Proposer { proposal, .. }, ClientQuery::Block { .. }) => {
-                Ok(Answer::Block(Arc::clone(proposal)))
+                Ok(ClientResponse::Block(Arc::clone(proposal)))
             }
             _ => Err(Reason::NotTheDecidedValue),
         }

@@ -151,12 +151,12 @@ fn attestation_data_is_shown_if_the_ledger_permits_it_to_any_validator() {
     let datum = AttesterDatum { data: AttestationData::default(), duty: AttesterDuty::default() };
     let decision = Content::Attester([1, 2].into_iter().map(|number| (key(number), datum.clone())).collect());
     let query = ClientQuery::AttestationData { slot: SLOT, committee: CommitteeIndex(0) };
-    let answer = |permitted: &[u8]| {
+    let response = |permitted: &[u8]| {
         let permitted = permitted.iter().map(|number| (key(*number), Root::ZERO)).collect();
-        steps(DutyKind::Attester).answer(&decision, &permitted, &query)
+        steps(DutyKind::Attester).response(&decision, &permitted, &query)
     };
-    assert!(matches!(answer(&[2]), Ok(Answer::AttestationData(data)) if data == datum.data));
-    assert!(matches!(answer(&[3]), Err(Reason::LedgerRefused)));
+    assert!(matches!(response(&[2]), Ok(ClientResponse::AttestationData(data)) if data == datum.data));
+    assert!(matches!(response(&[3]), Err(Reason::LedgerRefused)));
 }
 
 #[test]
@@ -170,13 +170,13 @@ fn an_aggregate_is_answered_to_its_own_committee() {
         (key(1), aggregate(0)),
         (key(2), aggregate(1)),
     ])));
-    let answer = |committee| {
+    let response = |committee| {
         let committee = CommitteeIndex(committee);
         let query = ClientQuery::Aggregate { slot: SLOT, data_root: data.root(), committee };
-        steps(DutyKind::Aggregator).answer(&decision, &BTreeMap::new(), &query)
+        steps(DutyKind::Aggregator).response(&decision, &BTreeMap::new(), &query)
     };
-    assert!(matches!(answer(1), Ok(Answer::Aggregate(answered)) if *answered == aggregate(1)));
-    assert!(matches!(answer(2), Err(Reason::NotTheDecidedValue)));
+    assert!(matches!(response(1), Ok(ClientResponse::Aggregate(responded)) if *responded == aggregate(1)));
+    assert!(matches!(response(2), Err(Reason::NotTheDecidedValue)));
 }
 
 fn contribution(block: u8, subcommittee: u64) -> SyncCommitteeContribution {
@@ -191,19 +191,19 @@ fn a_contribution_is_answered_to_its_own_subcommittee_and_block() {
         (key(1), vec![contribution(1, 0), contribution(1, 1)]),
         (key(2), vec![contribution(2, 1)]),
     ])));
-    let answer = |block, subcommittee| {
+    let response = |block, subcommittee| {
         let (block, subcommittee) = (Root([block; 32]), SubcommitteeIndex(subcommittee));
         let query = ClientQuery::Contribution { slot: SLOT, subcommittee, block };
-        match steps(DutyKind::SyncContribution).answer(&decision, &BTreeMap::new(), &query) {
-            Ok(Answer::Contribution(answered)) => Some(*answered),
+        match steps(DutyKind::SyncContribution).response(&decision, &BTreeMap::new(), &query) {
+            Ok(ClientResponse::Contribution(responded)) => Some(*responded),
             _ => None,
         }
     };
-    assert_eq!(answer(1, 0), Some(contribution(1, 0)));
-    assert_eq!(answer(1, 1), Some(contribution(1, 1)));
-    assert_eq!(answer(2, 1), Some(contribution(2, 1)));
-    assert_eq!(answer(3, 1), Some(contribution(1, 1)), "of another block there is none");
-    assert_eq!(answer(1, 2), None);
+    assert_eq!(response(1, 0), Some(contribution(1, 0)));
+    assert_eq!(response(1, 1), Some(contribution(1, 1)));
+    assert_eq!(response(2, 1), Some(contribution(2, 1)));
+    assert_eq!(response(3, 1), Some(contribution(1, 1)), "of another block there is none");
+    assert_eq!(response(1, 2), None);
 }
 
 #[test]

@@ -131,7 +131,7 @@ impl Trust {
     }
 
     /// Returns the peers that have reported which of this node's signatures they have seen.
-    pub(crate) fn answered(&self) -> impl Iterator<Item = PeerIndex> + '_ {
+    pub(crate) fn responded(&self) -> impl Iterator<Item = PeerIndex> + '_ {
         self.claims.keys().copied()
     }
 
@@ -287,7 +287,7 @@ impl Trust {
         }
         let have_peers_vouched = self.peers_vouched_since.is_some();
         let reason = if have_peers_vouched {
-            TrustReason::Peers(self.answered().collect())
+            TrustReason::Peers(self.responded().collect())
         } else {
             TrustReason::Waited
         };

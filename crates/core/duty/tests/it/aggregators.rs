@@ -312,8 +312,8 @@ fn a_partial_proof_inside_an_aggregate_is_told_from_a_wrong_key_and_serves_the_c
     let what = ClientAction::Aggregate(Slot(9), duty.committee_index);
     world.hand_in(0, what, duty::Submission::Aggregates(vec![signed]));
     world.run_until(world.now.plus_ms(100));
-    let answer = &world.nodes[0].received.last().expect("it is answered").1;
-    assert_eq!(answer[..], [Err(Reason::SelectionIncomplete)]);
+    let response = &world.nodes[0].received.last().expect("it is answered").1;
+    assert_eq!(response[..], [Err(Reason::SelectionIncomplete)]);
     let proving = of_kind(9, DutyKind::PrepareAggregator);
     let sent = world.nodes[0].sent_partials.iter().find(|(_, set)| set.duty == proving);
     assert_eq!(sent.expect("the peers are told").1.partials[&key].signature, proof);

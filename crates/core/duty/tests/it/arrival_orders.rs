@@ -20,7 +20,7 @@ enum Event {
     /// The peers finish a duty of the slot.
     Finished(DutyKind),
     /// A party begins to answer.
-    Answers(Responder),
+    Responds(Responder),
     /// The validator client asks, and signs as soon as it has the answer.
     Client,
     /// These peers send their partial signatures.
@@ -60,7 +60,7 @@ impl Case {
     fn scene(&self, events: &[Event]) -> Scene {
         let mut scene = Scene::started(self.fork, self.slot, |_| {});
         for event in events {
-            if let Event::Answers(responder) = event {
+            if let Event::Responds(responder) = event {
                 scene.hold_back(*responder);
             }
         }
@@ -85,10 +85,10 @@ impl Case {
                     .fulfil(samples.find(|sample| sample.duty.kind == kind).expect("it belongs to the case"));
             }
             // Nobody asks for the preferences: the node brings them when its peers have told theirs.
-            Event::Answers(Responder::Values) if duty.kind == DutyKind::InfoSync => {
+            Event::Responds(Responder::Values) if duty.kind == DutyKind::InfoSync => {
                 scene.with(|node| node.fetched(*duty, self.sample.value()));
             }
-            Event::Answers(responder) => scene.release(responder),
+            Event::Responds(responder) => scene.release(responder),
             Event::Client => scene.client_requests(&self.sample),
             Event::Signed(peers) => scene.peers_sign(peers, *duty, signed),
             Event::Commit => scene.commits(1, *duty, self.sample.value()),
@@ -98,10 +98,12 @@ impl Case {
 
 /// What a node must have before it prepares a leader's value, and what it may wait for besides.
 fn before_a_prepare(kind: DutyKind) -> (Vec<Event>, Vec<Event>) {
-    use Event::{Answers, Due, Duties, Finished, Proposal};
-    let (values, blocks) = (Answers(Responder::Values), Answers(Responder::Blocks));
+    use Event::{Due, Duties, Finished, Proposal, Responds};
+    let (values, blocks) = (Responds(Responder::Values), Responds(Responder::Blocks));
     match kind {
-        DutyKind::Attester => (vec![Due, Duties, Proposal, values, Answers(Responder::Ledger)], vec![blocks]),
+        DutyKind::Attester => {
+            (vec![Due, Duties, Proposal, values, Responds(Responder::Ledger)], vec![blocks])
+        }
         DutyKind::Proposer => (vec![Due, Duties, Proposal, Finished(DutyKind::Randao)], vec![values, blocks]),
         DutyKind::Aggregator => (
             vec![Due, Duties, Proposal, Finished(DutyKind::Attester)],
@@ -124,7 +126,7 @@ fn a_value_is_prepared_in_the_step_that_brings_the_last_thing_it_waits_for_and_n
         let case = Case::new(fork, SLOT, kind);
         let (duty, (needed, further)) = (case.sample.duty, before_a_prepare(kind));
         // With another head than the leader's, the beacon node has to be asked about the leader's block.
-        let heads = if further.contains(&Event::Answers(Responder::Blocks)) { 0..2 } else { 0..1 };
+        let heads = if further.contains(&Event::Responds(Responder::Blocks)) { 0..2 } else { 0..1 };
         let orders = orders(&[needed.clone(), further].concat());
         for (head, order) in heads.flat_map(|head| orders.iter().map(move |order| (head, order))) {
             let mut scene = case.scene(order);
@@ -155,7 +157,7 @@ fn a_value_is_prepared_in_the_step_that_brings_the_last_thing_it_waits_for_and_n
 fn a_leader_proposes_in_the_step_that_brings_the_last_thing_its_value_needs() {
     for (fork, kind) in agreed_kinds() {
         let case = Case::new(fork, slot_as_leader(kind), kind);
-        let mut events = vec![Event::Due, Event::Duties, Event::Answers(Responder::Values)];
+        let mut events = vec![Event::Due, Event::Duties, Event::Responds(Responder::Values)];
         events.extend(prerequisites(kind).iter().copied().map(Event::Finished));
         for order in orders(&events) {
             let mut scene = case.scene(&order);
@@ -175,9 +177,9 @@ fn a_duty_is_done_in_the_step_that_completes_its_threshold() {
         let (duty, assignments) = (case.sample.duty, case.sample.signed.len());
         let agreed = if kind == DutyKind::Payload { DutyKind::Proposer } else { kind };
         for signers in [&[Event::Client, Event::Signed(&[1, 2])][..], &[Event::Signed(&[1, 2, 3])]] {
-            let mut events = [signers, &[Event::Due, Event::Answers(Responder::Workers)]].concat();
+            let mut events = [signers, &[Event::Due, Event::Responds(Responder::Workers)]].concat();
             events.extend(agreed.has_consensus().then_some(Event::Finished(agreed)));
-            events.extend(agreed.is_slashable().then_some(Event::Answers(Responder::Ledger)));
+            events.extend(agreed.is_slashable().then_some(Event::Responds(Responder::Ledger)));
             for order in orders(&events) {
                 let mut scene = case.scene(&order);
                 let mut wants_to_sign = false;

@@ -18,7 +18,7 @@ fn exiting(epoch: u64) -> Duty {
     of_kind(epoch * 8, DutyKind::Exit)
 }
 
-fn last_answer(world: &World, node: usize) -> Result<(), Reason> {
+fn last_response(world: &World, node: usize) -> Result<(), Reason> {
     world.nodes[node].received.last().expect("it is answered").1[0]
 }
 
@@ -44,7 +44,7 @@ fn an_exit_signed_on_a_threshold_of_nodes_is_published_by_all() {
     // The same again changes nothing and is no error.
     world.client_exits(2, 0, Epoch(1));
     world.run_until_slot(22);
-    assert!((0..4).filter(|node| *node != 1).all(|node| last_answer(&world, node) == Ok(())));
+    assert!((0..4).filter(|node| *node != 1).all(|node| last_response(&world, node) == Ok(())));
 }
 
 #[test]
@@ -69,11 +69,11 @@ fn an_exit_of_a_future_epoch_or_of_a_stranger_is_refused() {
     let mut world = quiet();
     world.run_until_slot(9);
     world.client_exits(0, 0, Epoch(2));
-    assert_eq!(last_answer(&world, 0), Err(Reason::TooEarly));
+    assert_eq!(last_response(&world, 0), Err(Reason::TooEarly));
     world.client_exits(0, 0, Epoch(u64::MAX));
-    assert_eq!(last_answer(&world, 0), Err(Reason::TooEarly));
+    assert_eq!(last_response(&world, 0), Err(Reason::TooEarly));
     world.client_exits(0, 9, Epoch(1));
-    assert_eq!(last_answer(&world, 0), Err(Reason::NotOurDuty));
+    assert_eq!(last_response(&world, 0), Err(Reason::NotOurDuty));
     world.run_until_slot(10);
     assert!(world.nodes[0].sent_partials.iter().all(|(_, set)| set.duty.kind != DutyKind::Exit));
 }
@@ -86,10 +86,10 @@ fn a_share_signs_ten_exits_of_a_validator_and_no_more() {
         world.client_exits(0, 0, Epoch(epoch));
         world.run_until(world.now.plus_ms(100));
         let expected = if epoch < 10 { Ok(()) } else { Err(Reason::TooManyExits) };
-        assert_eq!(last_answer(&world, 0), expected, "{epoch}");
+        assert_eq!(last_response(&world, 0), expected, "{epoch}");
     }
     world.client_exits(0, 0, Epoch(3));
-    assert_eq!(last_answer(&world, 0), Ok(()), "one that is there already is no news");
+    assert_eq!(last_response(&world, 0), Ok(()), "one that is there already is no news");
     // A peer is held to the same.
     for epoch in 0..12 {
         let set = exit_of(&world, 1, epoch, 0);

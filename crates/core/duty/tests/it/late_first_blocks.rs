@@ -72,7 +72,7 @@ fn lacking() -> Beacon {
 }
 
 /// So many beacon nodes answer with the value.
-fn answer(node: &mut Node, count: usize, value: &Value) {
+fn respond(node: &mut Node, count: usize, value: &Value) {
     for source in (0..).map(BeaconNodeId).take(count) {
         let info = duty::FetchInfo { source, ..Default::default() };
         node.step(Input::Fetched { duty: attesting(FIRST), value: value.clone(), info });
@@ -99,7 +99,7 @@ fn the_late_block_is_a_target_only_once_the_beacon_nodes_that_decide_have_verifi
         node.chain.invalid_fork = Some(InvalidFork { from: Slot(FIRST), justifies: false });
         let beacon = Beacon { is_misled: true, ..Beacon::default() };
         let (old, new) = (value_of(&node, &lacking()), value_of(&node, &beacon));
-        answer(&mut node, roles.len(), &old);
+        respond(&mut node, roles.len(), &old);
         let mut all = node.proposed(attesting(FIRST), 1, &new);
         let beacon = Beacon { unverified: is_optimistic.then_some(0), ..beacon };
         announcing.iter().for_each(|position| all.0.extend(announce(&mut node, *position, FIRST, &beacon).0));
@@ -122,7 +122,7 @@ fn the_former_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_own_
             old = sim::world::beacon::value(duty::Content::Attester(set.into()));
         }
         announce(&mut node, 0, FIRST, &Beacon::default());
-        answer(&mut node, 1, &new);
+        respond(&mut node, 1, &new);
         let prepares = (1..=supporters).map(|peer| said(Kind::Prepare, peer, 1, Some(old.hash)));
         let mut justification = round_changes(3);
         if supporters > 0 {

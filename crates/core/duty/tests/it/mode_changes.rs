@@ -41,10 +41,10 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
         /// A quorum of PREPAREs names a value that this node lacks.
         Prepares,
         Requested,
-        OwnAnswer,
+        OwnResponse,
         InAVote,
     }
-    for value_comes in [Event::Requested, Event::OwnAnswer, Event::InAVote] {
+    for value_comes in [Event::Requested, Event::OwnResponse, Event::InAVote] {
         for order in orders(&[Event::Downgrade, Event::Prepares, value_comes]) {
             let place = |event: Event| order.iter().position(|other| *other == event);
             if value_comes == Event::Requested && place(value_comes) < place(Event::Prepares) {
@@ -66,7 +66,7 @@ fn an_old_peer_gets_a_commit_with_its_value_whenever_it_connects_and_however_the
                     Event::Requested => {
                         all.0.extend(send(&mut node, 1, PeerMessage::Value { duty, value: value.clone() }).0)
                     }
-                    Event::OwnAnswer => all.0.extend(node.fetched(duty, &value).0),
+                    Event::OwnResponse => all.0.extend(node.fetched(duty, &value).0),
                     Event::InAVote => all
                         .0
                         .extend(node.receive(duty, said(Kind::Commit, 1, 1, Some(value.hash)), &[&value]).0),

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, ClientQuery, Config, ConsensusMessage, Content, Duty, Engine, EngineEvent, Fetch, Input, JobId,
-    Output, Partial, PartialSet, Reason, RequestId, Signed, Submission, Time, To, ValidatorConfig, Value,
-    Verify,
+    ClientQuery, ClientResponse, Config, ConsensusMessage, Content, Duty, Engine, EngineEvent, Fetch, Input,
+    JobId, Output, Partial, PartialSet, Reason, RequestId, Signed, Submission, Time, To, ValidatorConfig,
+    Value, Verify,
 };
 use eth::{AttestationData, Epoch, Fork, Genesis, Preset, Root, SingleAttestation, Slot, Spec, Version};
 use qbft::{Hash, Kind, Message, PeerIndex, Round};
@@ -319,21 +319,24 @@ impl Outputs {
         self.events().contains(&event)
     }
 
-    pub(crate) fn answers(&self) -> Vec<&Answer> {
-        self.all(|output| if let Output::Answer { answer, .. } = output { Some(answer) } else { None })
+    pub(crate) fn responses(&self) -> Vec<&ClientResponse> {
+        self.all(|output| if let Output::Respond { response, .. } = output { Some(response) } else { None })
     }
 
     /// Why requests were refused.
     pub(crate) fn rejections(&self) -> Vec<Reason> {
-        let rejection = |answer: &&Answer| if let Answer::Refused(why) = answer { Some(*why) } else { None };
-        self.answers().iter().filter_map(rejection).collect()
+        let rejection = |response: &&ClientResponse| {
+            if let ClientResponse::Refused(why) = response { Some(*why) } else { None }
+        };
+        self.responses().iter().filter_map(rejection).collect()
     }
 
     /// What became of what was handed in, item by item.
     pub(crate) fn received(&self) -> Vec<Result<(), Reason>> {
-        let received =
-            |answer: &Answer| if let Answer::Received(items) = answer { items.clone() } else { vec![] };
-        self.answers().into_iter().flat_map(received).collect()
+        let received = |response: &ClientResponse| {
+            if let ClientResponse::Received(items) = response { items.clone() } else { vec![] }
+        };
+        self.responses().into_iter().flat_map(received).collect()
     }
 
     pub(crate) fn fetched(&self) -> Vec<(Duty, &Fetch)> {

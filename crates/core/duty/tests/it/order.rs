@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, AttestationEpochs, ClientQuery, EngineEvent, Input, PartialSet, Reason, Submission, Value,
-    Watermark,
+    AttestationEpochs, ClientQuery, ClientResponse, EngineEvent, Input, PartialSet, Reason, Submission,
+    Value, Watermark,
 };
 use eth::{AttestationData, CommitteeIndex, Epoch, Root, Slot};
 use qbft::PeerIndex;
@@ -28,8 +28,8 @@ fn votes(node: &Node, data: AttestationData) -> BTreeMap<GroupKey, Root> {
 }
 
 fn shown(outputs: &Outputs) -> Option<AttestationData> {
-    match outputs.answers()[..] {
-        [Answer::AttestationData(data)] => Some(*data),
+    match outputs.responses()[..] {
+        [ClientResponse::AttestationData(data)] => Some(*data),
         [] => None,
         _ => panic!("{outputs:?}"),
     }
@@ -39,7 +39,7 @@ fn shown(outputs: &Outputs) -> Option<AttestationData> {
 fn decided() -> (Node, Value, Outputs) {
     let mut node = Node::before(10);
     node.at(10, 4_000);
-    assert!(node.request(query(10)).answers().is_empty());
+    assert!(node.request(query(10)).responses().is_empty());
     // The own beacon node sees another head: what counts is the decision.
     let own = node.vote(10, 1);
     node.fetched(attesting(10), &own);
@@ -68,9 +68,13 @@ fn a_vote_is_recorded_then_shown_then_signed_then_verified_then_sent() {
     assert!(early.verified().is_empty() && early.sent().is_empty());
 
     let permitted = node.carry_out(&decided);
-    let answers = permitted.answers();
-    assert_eq!(answers.len(), 2, "both requests end");
-    assert!(answers.iter().all(|answer| matches!(answer, Answer::AttestationData(shown) if *shown == data)));
+    let responses = permitted.responses();
+    assert_eq!(responses.len(), 2, "both requests end");
+    assert!(
+        responses
+            .iter()
+            .all(|response| matches!(response, ClientResponse::AttestationData(shown) if *shown == data))
+    );
 
     let signed = node.submit(node.attestations(data));
     let [(_, items)] = signed.verified()[..] else { panic!("{signed:?}") };
@@ -80,7 +84,7 @@ fn a_vote_is_recorded_then_shown_then_signed_then_verified_then_sent() {
         items.iter().all(|item| item.share.map(|share| share.number()) == Some(1)),
         "under the own share"
     );
-    assert!(signed.sent().is_empty() && signed.answers().is_empty(), "nothing leaves unverified");
+    assert!(signed.sent().is_empty() && signed.responses().is_empty(), "nothing leaves unverified");
 
     let sent = node.carry_out(&signed);
     assert_eq!(sent.received(), [Ok(()); 2]);
@@ -131,7 +135,7 @@ fn proposes() -> (Node, Value, ClientQuery) {
     let query = ClientQuery::Block { slot: Slot(12), randao_reveal };
     let requested = node.request(query.clone());
     let own = node.carry_out(&requested);
-    assert!(own.answers().is_empty());
+    assert!(own.responses().is_empty());
     assert_eq!(own.sent().len(), 1, "its part of the RANDAO reveal");
     let block = node.chain.block(Slot(12), randao_reveal, block_root(Slot(11), 0), FEE_RECIPIENT);
     let content = duty::Content::Proposer { key, proposal: block.into() };
@@ -146,9 +150,9 @@ fn a_block_is_shown_after_the_ledger_has_recorded_it() {
     let [Item { what: Signable::Block { slot: Slot(12) }, .. }] = request.items[..] else {
         panic!("{request:?}")
     };
-    assert!(decided.answers().is_empty());
+    assert!(decided.responses().is_empty());
     let permitted = node.carry_out(&decided);
-    assert!(matches!(permitted.answers()[..], [Answer::Block(_)]), "{permitted:?}");
+    assert!(matches!(permitted.responses()[..], [ClientResponse::Block(_)]), "{permitted:?}");
 }
 
 #[test]
@@ -175,7 +179,7 @@ fn a_ledger_that_cannot_write_shows_nothing_and_is_asked_again() {
     let [request] = decided.permits()[..] else { panic!("{decided:?}") };
     let failed = Err(Rejection::StoreFailed { cause: "no space".to_owned() });
     let outputs = node.step(Input::Permitted { duty: attesting(10), permit: failed });
-    assert!(outputs.answers().is_empty());
+    assert!(outputs.responses().is_empty());
     let early = node.submit(node.attestations(data(&value)));
     assert_eq!(early.received(), [Err(Reason::LedgerUnavailable); 2]);
     let is_permit = |output: &duty::Output| matches!(output, duty::Output::Permit { .. });

@@ -62,19 +62,19 @@ fn stuck(fork: Fork, kind: DutyKind, stage: Stuck) -> (Scene, Sample) {
 
 /// Every request has its one answer, every seat of the duty that was expected has its one report, and nothing of it is held.
 fn assert_all_has_ended(scene: &Scene, sample: &Sample, what: &str) {
-    let mut answered: Vec<u64> = Vec::new();
+    let mut responded: Vec<u64> = Vec::new();
     let (mut expected, mut reported) = (0, 0);
     for output in scene.outputs() {
         match output {
-            Output::Answer { request, .. } => answered.push(request.0),
+            Output::Respond { request, .. } => responded.push(request.0),
             Output::Event(EngineEvent::Expected { duty, .. }) if *duty == sample.duty => expected += 1,
             Output::Event(EngineEvent::Over(report)) if report.duty == sample.duty => reported += 1,
             _ => {}
         }
     }
-    answered.sort_unstable();
+    responded.sort_unstable();
     let requests = sample.signed.len() + sample.query(&scene.node).iter().count();
-    assert_eq!(answered, (1..=requests as u64).collect::<Vec<_>>(), "{what}");
+    assert_eq!(responded, (1..=requests as u64).collect::<Vec<_>>(), "{what}");
     assert_eq!(reported, expected, "{what}");
     let held = scene.node.engine.holdings();
     assert_eq!(held.requests, 0, "{what}");

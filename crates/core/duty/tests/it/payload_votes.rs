@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster::GroupKey;
 use duty::{
-    Answer, ClientQuery, Content, Duty, DutyKind, EngineEvent, Fetch, Input, Output, PayloadMember,
+    ClientQuery, ClientResponse, Content, Duty, DutyKind, EngineEvent, Fetch, Input, Output, PayloadMember,
     Publication, Reason, Signed, Submission, Value,
 };
 use eth::{Epoch, Fork, PayloadAttestationData, PayloadAttestationMessage, Root, Slot, ValidatorIndex};
@@ -61,13 +61,13 @@ fn begun(node: &mut Node, value: &Value) {
 fn what_was_decided_is_answered_signed_and_published() {
     let (mut node, members) = before();
     let held = node.request(ClientQuery::PayloadAttestationData { slot: SLOT });
-    assert!(held.answers().is_empty(), "nothing is decided");
+    assert!(held.responses().is_empty(), "nothing is decided");
     assert_eq!(requested(&node.at(12, 6_000)), 1);
     let own = votes(&members, SEEN);
     let fetched = node.fetched(VOTING, &own);
     assert!(fetched.has(&EngineEvent::Expected { duty: VOTING, key: members[0].0 }), "{fetched:?}");
     let decided = node.decided(VOTING, &own);
-    assert!(matches!(decided.answers()[..], [Answer::PayloadAttestationData(SEEN)]), "{decided:?}");
+    assert!(matches!(decided.responses()[..], [ClientResponse::PayloadAttestationData(SEEN)]), "{decided:?}");
 
     let vote = |node: &Node, (key, validator_index): (GroupKey, ValidatorIndex), data| {
         let signed = Signed::PayloadAttestation { data, validator: validator_index };
@@ -112,7 +112,7 @@ fn nobody_votes_and_nobody_misses_a_duty_where_there_is_no_block() {
 #[test]
 fn the_data_is_requested_until_it_is_final_or_the_attestations_are_due() {
     let without_blobs = PayloadAttestationData { blob_data_available: false, ..SEEN };
-    for (answers, requests, begins) in [
+    for (responses, requests, begins) in [
         (&[None, Some(without_blobs), Some(SEEN)][..], 3, true),
         (&[Some(without_blobs)], 13, true),
         (&[None], 15, false),
@@ -122,15 +122,15 @@ fn the_data_is_requested_until_it_is_final_or_the_attestations_are_due() {
         let mut has_begun = false;
         while outputs.as_ref().is_some_and(|outputs| requested(outputs) == 1) && !has_begun {
             assert_eq!(node.now, node.time(12, 6_000 + 250 * made as i64));
-            let answered = match answers[made.min(answers.len() - 1)] {
+            let responded = match responses[made.min(responses.len() - 1)] {
                 Some(data) => node.fetched(VOTING, &votes(&members, data)),
                 None => node.step(Input::FetchFailed { duty: VOTING, source: None }),
             };
-            (made, has_begun) = (made + 1, answered.has(&EngineEvent::Started(VOTING)));
+            (made, has_begun) = (made + 1, responded.has(&EngineEvent::Started(VOTING)));
             outputs = node
                 .wake_until(node.time(13, 0), |output| matches!(output, Output::Fetch { duty: VOTING, .. }));
         }
-        assert_eq!((made, has_begun, outputs.is_none()), (requests, begins, true), "{answers:?}");
+        assert_eq!((made, has_begun, outputs.is_none()), (requests, begins, true), "{responses:?}");
     }
 }
 
@@ -215,6 +215,6 @@ fn only_members_are_answered() {
         [Reason::NotOurDuty],
         "no validator of the cluster is in that committee"
     );
-    let answered = node.request(ClientQuery::PayloadAttestationData { slot: SLOT });
-    assert!(matches!(answered.answers()[..], [Answer::PayloadAttestationData(SEEN)]));
+    let outputs = node.request(ClientQuery::PayloadAttestationData { slot: SLOT });
+    assert!(matches!(outputs.responses()[..], [ClientResponse::PayloadAttestationData(SEEN)]));
 }

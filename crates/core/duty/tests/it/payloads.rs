@@ -2,8 +2,8 @@
 
 use cluster::GroupKey;
 use duty::{
-    Answer, ClientQuery, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, Publication, Reason,
-    Signed, Submission, Value,
+    ClientQuery, ClientResponse, Content, Duty, DutyFault, DutyKind, EngineEvent, Output, Publication,
+    Reason, Signed, Submission, Value,
 };
 use eth::containers::gloas::SELF_BUILD;
 use eth::containers::minimal::gloas::{BeaconBlock, BlockContents};
@@ -116,8 +116,8 @@ fn a_client_gets_the_payload_of_the_decided_block_and_of_no_other() {
     assert_eq!(node.request(query.clone()).rejections(), [Reason::NotTheDecidedValue], "nothing is decided");
     let decided = node.decided(proposing(12), &block(key, &proposal));
     node.carry_out(&decided);
-    let answered = node.request(query);
-    let [Answer::Payload(payload)] = answered.answers()[..] else { panic!("{answered:?}") };
+    let outputs = node.request(query);
+    let [ClientResponse::Payload(payload)] = outputs.responses()[..] else { panic!("{outputs:?}") };
     assert_eq!(Some(payload.root()), proposal.own_payload_root());
     let other = node.request(ClientQuery::Payload { slot: SLOT, block: Root([9; 32]) });
     assert_eq!(other.rejections(), [Reason::NotTheDecidedValue]);

@@ -114,7 +114,7 @@ fn a_peer_cannot_have_seen_more_than_the_next_slot() {
 fn nothing_is_signed_before_peers_have_told_what_they_saw() {
     let mut node = doubtful();
     assert_eq!(node.engine.withholds(), Some(Reason::LedgerUnwitnessed));
-    assert_eq!(node.engine.start_check().map(|check| (check.answered, check.needed)), Some((0, 2)));
+    assert_eq!(node.engine.start_check().map(|check| (check.response_count, check.needed)), Some((0, 2)));
     node.at(10, 4_000);
     let value = node.vote(10, 0);
     assert!(node.decided(DUTY, &value).permits().is_empty());
@@ -125,7 +125,7 @@ fn nothing_is_signed_before_peers_have_told_what_they_saw() {
     let peers = [1, 2].map(PeerIndex).to_vec();
     assert!(trusted.has(&EngineEvent::LedgerTrusted(TrustReason::Peers(peers.clone()))), "{trusted:?}");
     assert!(raises_floors(&trusted) && trusted.permits().is_empty(), "the ledger learns of it first");
-    assert_eq!((node.engine.answered_by(), node.engine.start_check()), (peers, None));
+    assert_eq!((node.engine.peers_that_responded(), node.engine.start_check()), (peers, None));
     assert_eq!(node.step(Input::FastForwarded(Ok(vec![]))).permits().len(), 1);
 }
 
@@ -156,8 +156,8 @@ fn the_ledger_is_not_blamed_for_a_permit_that_was_withheld_too_long() {
         node.decided(DUTY, &value);
         node.at(slot, 5_000);
         (1..=2).for_each(|peer| _ = reports(&mut node, peer, [(key(1), voted(1))]));
-        let unanswered = node.step(Input::FastForwarded(Ok(vec![])));
-        assert_eq!(unanswered.permits().len(), 1);
+        let pending = node.step(Input::FastForwarded(Ok(vec![])));
+        assert_eq!(pending.permits().len(), 1);
         let reported = node.wake_through(node.time(21, 0)).reported(DUTY);
         assert_eq!(reported.into_values().collect::<Vec<_>>(), [Some(reason); 2]);
     }

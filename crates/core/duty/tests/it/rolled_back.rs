@@ -264,8 +264,8 @@ fn a_liar_that_answers_epochs_after_the_start_costs_no_duty() {
             comes_back_with(&mut world, copy);
         }
         world.run_until_slot(claims_at + 10);
-        let answered = world.nodes[NODE].engine.as_ref().map(duty::Engine::answered_by);
-        assert_eq!(answered.map(|peers| peers.len()), Some(3), "the claim has come");
+        let responded = world.nodes[NODE].engine.as_ref().map(duty::Engine::peers_that_responded);
+        assert_eq!(responded.map(|peers| peers.len()), Some(3), "the claim has come");
         for slot in claims_at..claims_at + 8 {
             for duty in [attesting(slot), proposing(slot)] {
                 assert!(
@@ -301,7 +301,10 @@ fn a_peer_that_was_cut_off_does_not_vouch_for_an_old_ledger() {
         world.start(NODE);
         world.run_until_slot(31);
         let engine = world.nodes[NODE].engine.as_ref().expect("it runs");
-        assert_eq!((engine.answered_by().len(), engine.withholds()), (2, Some(Reason::LedgerUnwitnessed)));
+        assert_eq!(
+            (engine.peers_that_responded().len(), engine.withholds()),
+            (2, Some(Reason::LedgerUnwitnessed))
+        );
         world.run_until_slot(36);
         let sets = world.nodes[NODE].sent_partials[sent..].iter().map(|(_, set)| set.duty);
         let votes = sets.filter(|duty| *duty == attesting(duty.slot.0));

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::GroupKey;
 use duty::{
-    Answer, ClientQuery, Config, Duty, DutyKind, EngineEvent, Input, Output, PartialSet, Signed, Submission,
-    Time, Value, WatermarkReply, Watermarks,
+    ClientQuery, ClientResponse, Config, Duty, DutyKind, EngineEvent, Input, Output, PartialSet, Signed,
+    Submission, Time, Value, WatermarkReply, Watermarks,
 };
 use eth::{
     BeaconCommitteeSelection, Fork, PayloadAttestationMessage, PayloadSignature, SignatureBytes,
@@ -103,13 +103,13 @@ impl Scene {
         };
         while let Some(place) = self.waiting.0.iter().position(|output| is_ready(&self.held_back, output)) {
             let output = Outputs(vec![self.waiting.0.remove(place)]);
-            let next = self.answer(&output);
+            let next = self.respond(&output);
             self.waiting.0.extend(next.0);
             self.log.0.extend(output.0);
         }
     }
 
-    fn answer(&mut self, output: &Outputs) -> Outputs {
+    fn respond(&mut self, output: &Outputs) -> Outputs {
         let input = match &output.0[0] {
             Output::Fetch { duty, what, .. } => match self.node.chain.value(*duty, what, &self.beacon) {
                 Some(value) if self.beacon.is_up => {
@@ -141,10 +141,10 @@ impl Scene {
     }
 
     /// The parties answer what has waited for them, each time the one that `choose` picks among so many. They go on being held back.
-    pub(crate) fn answer_waiting(&mut self, mut choose: impl FnMut(usize) -> usize) {
+    pub(crate) fn respond_to_waiting(&mut self, mut choose: impl FnMut(usize) -> usize) {
         while !self.waiting.0.is_empty() {
             let output = Outputs(vec![self.waiting.0.remove(choose(self.waiting.0.len()))]);
-            let next = self.answer(&output);
+            let next = self.respond(&output);
             self.log.0.extend(output.0);
             self.with(|_| next);
         }
@@ -322,7 +322,10 @@ impl Scene {
 
     /// Whether the validator client has been given anything to sign.
     pub(crate) fn has_shown_a_value(&self) -> bool {
-        self.log.answers().iter().any(|answer| !matches!(answer, Answer::Refused(_) | Answer::Received(_)))
+        self.log
+            .responses()
+            .iter()
+            .any(|response| !matches!(response, ClientResponse::Refused(_) | ClientResponse::Received(_)))
     }
 
     /// How many own partial signatures for the duty have left the node.

@@ -75,12 +75,12 @@ fn requests(scene: &Scene, peer: u8) -> bool {
 }
 
 /// An older process runs in the first slots of the epoch. It is gone when the fourth slot's votes are due.
-fn older_process_comes_and_goes(scene: &mut Scene, epoch: u64, answers_meanwhile: bool) {
+fn older_process_comes_and_goes(scene: &mut Scene, epoch: u64, responses_meanwhile: bool) {
     let first = epoch * 8;
     go_to(scene, first, 0);
     report(scene, &[1, 2], Some(OLDER));
     assert_eq!(scene.node.engine.withholds(), Some(Reason::RunTwice), "epoch {epoch}");
-    if answers_meanwhile {
+    if responses_meanwhile {
         // These answers say nothing of what the other process signs afterwards.
         (1..4).for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
         report(scene, &[1, 2], Some(OLDER));
@@ -100,10 +100,10 @@ fn flags() -> impl Iterator<Item = (bool, bool)> {
 
 #[test]
 fn each_time_an_older_process_has_gone_the_node_learns_anew_what_it_has_signed() {
-    for (trusts_ledger, answers_meanwhile) in flags() {
+    for (trusts_ledger, responses_meanwhile) in flags() {
         let mut scene = running(trusts_ledger);
         for (epoch, slow) in EPISODES.into_iter().zip([3, 1, 2]) {
-            older_process_comes_and_goes(&mut scene, epoch, answers_meanwhile);
+            older_process_comes_and_goes(&mut scene, epoch, responses_meanwhile);
             assert!(!signs(&mut scene, DutyKind::Attester), "epoch {epoch}: nobody has answered");
             // Only the slow peer has seen the other process's votes. It answers within the second that all peers get.
             (1..4).filter(|peer| *peer != slow).for_each(|peer| scene.peer_reports(peer, Watermarks::new()));
@@ -123,10 +123,10 @@ fn each_time_an_older_process_has_gone_the_node_learns_anew_what_it_has_signed()
 
 #[test]
 fn each_time_no_peer_tells_the_node_signs_only_above_what_the_older_process_can_have_signed() {
-    for (trusts_ledger, answers_meanwhile) in flags() {
+    for (trusts_ledger, responses_meanwhile) in flags() {
         let mut scene = running(trusts_ledger);
         for epoch in EPISODES {
-            older_process_comes_and_goes(&mut scene, epoch, answers_meanwhile);
+            older_process_comes_and_goes(&mut scene, epoch, responses_meanwhile);
             // The other process may have signed up to the slot after the one in which it was found to be gone.
             for slot in epoch * 8 + 3..epoch * 8 + 10 {
                 go_to(&mut scene, slot, 4_000);

@@ -111,7 +111,7 @@ fn contributions_are_fetched_for_the_block_that_the_members_signed() {
         subcommittee: SubcommitteeIndex(0),
         block: block_root(Slot(10), 0),
     };
-    assert!(node.request(query.clone()).answers().is_empty(), "it waits");
+    assert!(node.request(query.clone()).responses().is_empty(), "it waits");
     let complete = node.completed(of_kind(10, DutyKind::SyncMessage), key(1), &message(10, 1));
     let [(duty, Fetch::Contributions(wanted))] = complete.fetched()[..] else { panic!("{complete:?}") };
     let (subcommittee, block) = (SubcommitteeIndex(1), block_root(Slot(10), 0));
@@ -127,7 +127,7 @@ fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
     let contributing = of_kind(10, DutyKind::SyncContribution);
     let proving = of_kind(10, DutyKind::PrepareSyncContribution);
     // Each case has the time of the response, and the seats in the request that follows.
-    for (answered_ms, requested_again) in [(8_020, vec![2]), (9_000, vec![])] {
+    for (responded_ms, requested_again) in [(8_020, vec![2]), (9_000, vec![])] {
         let mut node = Node::before(10);
         for peer in (1..4).map(qbft::PeerIndex) {
             node.step(Input::PeerInfo { peer, reads_plural_contributions: true });
@@ -142,15 +142,15 @@ fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
         let second = node.completed(proving, key(2), &sync_selection(10, 3, 2));
         assert!(second.fetched().is_empty(), "one request runs at a time");
 
-        node.at(10, answered_ms);
+        node.at(10, responded_ms);
         let value = node.chain.value(contributing, request, &Beacon::default()).expect("it is up");
-        let answered = node.fetched(contributing, &value);
+        let outputs = node.fetched(contributing, &value);
         let assignments = |(_, request): (Duty, &Fetch)| match request {
             Fetch::Contributions(wanted) => Some(wanted.len()),
             _ => None,
         };
-        let requests: Vec<usize> = answered.fetched().into_iter().filter_map(assignments).collect();
-        assert_eq!(requests, requested_again, "answered at {answered_ms} ms");
+        let requests: Vec<usize> = outputs.fetched().into_iter().filter_map(assignments).collect();
+        assert_eq!(requests, requested_again, "answered at {responded_ms} ms");
 
         if !requested_again.is_empty() {
             node.step(Input::FetchFailed { duty: contributing, source: None });
@@ -166,7 +166,7 @@ fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
 #[test]
 fn what_a_contribution_lacked_is_told_to_who_waited_for_it() {
     let key = sim::world::fake::key;
-    let is_answer = |output: &Output| matches!(output, Output::Answer { .. });
+    let is_response = |output: &Output| matches!(output, Output::Respond { .. });
     for (is_proved, reason) in [(true, Reason::SyncMessageIncomplete), (false, Reason::SelectionsMissing)] {
         let mut node = Node::before(10);
         node.at(10, 5_000);
@@ -176,8 +176,8 @@ fn what_a_contribution_lacked_is_told_to_who_waited_for_it() {
         }
         node.at(10, 8_000);
         let (slot, subcommittee, block) = (Slot(10), SubcommitteeIndex(0), block_root(Slot(10), 0));
-        assert!(node.request(ClientQuery::Contribution { slot, subcommittee, block }).answers().is_empty());
-        let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
+        assert!(node.request(ClientQuery::Contribution { slot, subcommittee, block }).responses().is_empty());
+        let ended = node.wake_until(node.time(12, 0), is_response).expect("it ends");
         assert_eq!((node.now, ended.rejections()), (node.time(11, 1_000), vec![reason]));
     }
 }
@@ -211,7 +211,7 @@ fn request_selection(node: &mut Node, slot: u64) -> Outputs {
 
 #[test]
 fn a_client_is_told_before_it_has_to_aggregate_that_a_proof_is_missing() {
-    let is_answer = |output: &Output| matches!(output, Output::Answer { .. });
+    let is_response = |output: &Output| matches!(output, Output::Respond { .. });
     // Aggregates are due 8 seconds into the slot; where the proof is no longer of use, nothing hurries.
     for (requested, slot, reported) in [
         ((10, 0), 10, (10, 7_000)),
@@ -221,8 +221,8 @@ fn a_client_is_told_before_it_has_to_aggregate_that_a_proof_is_missing() {
     ] {
         let mut node = Node::before(10);
         node.at(requested.0, requested.1);
-        assert!(request_selection(&mut node, slot).answers().is_empty());
-        let ended = node.wake_until(node.time(12, 0), is_answer).expect("it ends");
+        assert!(request_selection(&mut node, slot).responses().is_empty());
+        let ended = node.wake_until(node.time(12, 0), is_response).expect("it ends");
         assert_eq!(node.now, node.time(reported.0, reported.1), "asked at {requested:?} for slot {slot}");
         assert_eq!(ended.rejections(), [Reason::SelectionsMissing]);
     }

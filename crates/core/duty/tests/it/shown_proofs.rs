@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::GroupKey;
-use duty::{Answer, ClientQuery, Duty, DutyKind, Signed};
+use duty::{ClientQuery, ClientResponse, Duty, DutyKind, Signed};
 use eth::{
     AggregateAndProof, AttestationData, AttesterDuty, BeaconCommitteeSelection, CommitteeIndex,
     ContributionAndProof, Preset, Root, SignatureBytes, Slot, SubcommitteeIndex, SyncAggregatorSelectionData,
@@ -36,16 +36,18 @@ fn a_peers_aggregate_tells_a_client_that_waits_for_the_proof() {
     let own = node.partial(0, &key, signed).signature;
     let query = BeaconCommitteeSelection { validator_index: validator, slot: SLOT, selection_proof: own };
     let requested = node.request(ClientQuery::CommitteeSelections(vec![query]));
-    assert!(node.carry_out(&requested).answers().is_empty(), "its own proof is the only one");
+    assert!(node.carry_out(&requested).responses().is_empty(), "its own proof is the only one");
 
     let lie = aggregating(1, &mut node, &duty, SignatureBytes([7; 96]));
-    assert!(node.carry_out(&lie).answers().is_empty(), "a wrong proof counts for nothing");
+    assert!(node.carry_out(&lie).responses().is_empty(), "a wrong proof counts for nothing");
     let shown = aggregating(2, &mut node, &duty, proof);
-    let answered = node.carry_out(&shown);
-    let [Answer::CommitteeSelections(reported)] = answered.answers()[..] else { panic!("{answered:?}") };
+    let outputs = node.carry_out(&shown);
+    let [ClientResponse::CommitteeSelections(reported)] = outputs.responses()[..] else {
+        panic!("{outputs:?}")
+    };
     assert_eq!(reported[..], [BeaconCommitteeSelection { selection_proof: proof, ..query }]);
     let known = aggregating(3, &mut node, &duty, proof);
-    assert!(node.carry_out(&known).answers().is_empty() && known.verifications() == 0, "it is known");
+    assert!(node.carry_out(&known).responses().is_empty() && known.verifications() == 0, "it is known");
 }
 
 #[test]
@@ -81,7 +83,7 @@ fn a_peers_contribution_does_the_same() {
     let (slot, subcommittee_index) = (SLOT, SubcommitteeIndex(0));
     let own = node.partial(0, &key, signed).signature;
     let query = SyncCommitteeSelection { validator_index, slot, subcommittee_index, selection_proof: own };
-    let answered = node.request(ClientQuery::SyncSelections(vec![query]));
-    let [Answer::SyncSelections(reported)] = answered.answers()[..] else { panic!("{answered:?}") };
+    let outputs = node.request(ClientQuery::SyncSelections(vec![query]));
+    let [ClientResponse::SyncSelections(reported)] = outputs.responses()[..] else { panic!("{outputs:?}") };
     assert_eq!(reported[0].selection_proof, proof);
 }

@@ -80,7 +80,7 @@ fn answers_about_an_earlier_round_count_for_its_value_in_whatever_order_they_com
             RESPONDERS.into_iter().for_each(|responder| scene.hold_back(responder));
             scene.with(|node| node.proposed(duty, 1, first.value()));
             scene.with(|node| node.proposed(duty, later, second.value()));
-            scene.answer_waiting(|count| random.below(count));
+            scene.respond_to_waiting(|count| random.below(count));
             assert_eq!(scene.said(duty, Kind::Prepare), [second.value().hash], "{fork} {kind}, seed {seed}");
             for peer in 1..4 {
                 scene.with(|node| {
@@ -94,9 +94,9 @@ fn answers_about_an_earlier_round_count_for_its_value_in_whatever_order_they_com
             scene.client_requests(&second);
             scene.peers_sign(&[1], duty, &first.signed);
             scene.peers_sign(&[2, 3], duty, &second.signed);
-            scene.answer_waiting(|count| random.below(count));
+            scene.respond_to_waiting(|count| random.below(count));
             scene.client_signs(&second);
-            scene.answer_waiting(|count| random.below(count));
+            scene.respond_to_waiting(|count| random.below(count));
             let assignments = second.signed.len();
             assert_eq!(
                 (scene.permits(duty), scene.sent(duty), scene.done(duty)),

@@ -65,7 +65,7 @@ fn block(node: &Node, builds: Builds) -> Value {
     value(Content::Proposer { key, proposal: block_to_propose(built, false).0 })
 }
 
-fn answers(node: &mut Node, source: u8, duty: Duty, value: &Value) -> Outputs {
+fn responses(node: &mut Node, source: u8, duty: Duty, value: &Value) -> Outputs {
     let info = FetchInfo { source: BeaconNodeId(source), ..FetchInfo::default() };
     node.step(Input::Fetched { duty, value: value.clone(), info })
 }
@@ -202,7 +202,7 @@ fn a_second_beacon_node_may_build_until_400_ms_or_a_second_with_builders_and_100
         );
         node.at(BLOCK, first_ms);
         let own = block(&node, Builds::Payload(None));
-        answers(&mut node, 0, duty, &own);
+        responses(&mut node, 0, duty, &own);
         // The leader proposes the same block by its hash, so the node judges it as soon as it has chosen its own.
         node.receive(duty, said(Kind::PrePrepare, 2, 1, Some(own.hash)), &[]);
         assert_eq!(
@@ -228,7 +228,7 @@ fn a_beacon_node_with_a_newer_head_is_waited_for_half_a_second_or_two_if_the_oth
         });
         let what = duty::Fetch::Attestation(node.chain.attesters(Slot(VOTE)));
         let own = node.chain.value(attesting(VOTE), &what, &older).expect("it is up");
-        answers(&mut node, 0, attesting(VOTE), &own);
+        responses(&mut node, 0, attesting(VOTE), &own);
         node.receive(attesting(VOTE), said(Kind::PrePrepare, 1, 1, Some(own.hash)), &[]);
         let is_consulted = |output: &Output| matches!(output, Output::Consult { .. });
         assert_eq!(

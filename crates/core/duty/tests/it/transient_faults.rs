@@ -95,7 +95,7 @@ fn assert_costs_nothing(fault: TransientFault) {
 #[test]
 #[ignore = "takes over five seconds"]
 fn a_lost_request_costs_no_duty() {
-    assert_costs_nothing(TransientFault::NoAnswer);
+    assert_costs_nothing(TransientFault::NoResponse);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Requests of the validator client that wait while the node learns who has which duty.
 
-use duty::{Answer, ClientQuery, Duty, DutyKind, Input, Output, Reason, Signed};
+use duty::{ClientQuery, ClientResponse, Duty, DutyKind, Input, Output, Reason, Signed};
 use eth::{CommitteeIndex, Epoch, Slot};
 
 use sim::world::attesting;
@@ -15,13 +15,13 @@ fn for_data(slot: u64) -> ClientQuery {
 fn a_request_for_data_outlives_new_duties_in_a_slot_with_a_block() {
     let mut node = Node::before(12);
     node.at(12, 100);
-    assert!(node.request(for_data(12)).answers().is_empty());
-    assert!(node.resolve(1).answers().is_empty());
+    assert!(node.request(for_data(12)).responses().is_empty());
+    assert!(node.resolve(1).responses().is_empty());
     node.at(12, 4_000);
     let value = node.vote(12, 0);
     let decided = node.decided(attesting(12), &value);
     let permitted = node.carry_out(&decided);
-    assert!(matches!(permitted.answers()[..], [Answer::AttestationData(_)]), "{permitted:?}");
+    assert!(matches!(permitted.responses()[..], [ClientResponse::AttestationData(_)]), "{permitted:?}");
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_block_is_asked_for_again_only_while_its_reveal_is_missing() {
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let randao_reveal = node.partial(0, &key, Signed::Randao { epoch: Epoch(1) }).signature;
     let early = node.request(ClientQuery::Block { slot: Slot(12), randao_reveal });
-    assert!(early.answers().is_empty() && early.verified().is_empty(), "who proposes is not known yet");
+    assert!(early.responses().is_empty() && early.verified().is_empty(), "who proposes is not known yet");
     let reported = node.resolve(1);
     assert_eq!(reported.verified().len(), 1, "now it is: {reported:?}");
     assert_eq!(node.carry_out(&reported).sent().len(), 1);
@@ -63,12 +63,12 @@ fn a_reorganisation_moves_duties_and_loses_none() {
 
 #[test]
 fn a_request_ends_at_the_time_of_its_own_slot() {
-    let is_answer = |output: &Output| matches!(output, Output::Answer { .. });
+    let is_response = |output: &Output| matches!(output, Output::Respond { .. });
     for (requested, slot) in [((10, 0), 10), ((10, 0), 11), ((11, 3_000), 10)] {
         let mut node = Node::before(10);
         node.at(requested.0, requested.1);
-        assert!(node.request(for_data(slot)).answers().is_empty());
-        let ended = node.wake_until(node.time(15, 0), is_answer).expect("it ends");
+        assert!(node.request(for_data(slot)).responses().is_empty());
+        let ended = node.wake_until(node.time(15, 0), is_response).expect("it ends");
         assert_eq!(ended.rejections(), [Reason::BeaconNodeSilent]);
         assert_eq!(node.now, node.time(slot + 2, 0), "asked at {requested:?} for slot {slot}");
     }
@@ -78,7 +78,7 @@ fn a_request_ends_at_the_time_of_its_own_slot() {
     let randao_reveal = node.partial(0, &key, Signed::Randao { epoch: Epoch(1) }).signature;
     let requested = node.request(ClientQuery::Block { slot: Slot(12), randao_reveal });
     node.carry_out(&requested);
-    let ended = node.wake_until(node.time(15, 0), is_answer).expect("it ends");
+    let ended = node.wake_until(node.time(15, 0), is_response).expect("it ends");
     assert_eq!((node.now, ended.rejections()), (node.time(12, 5_000), vec![Reason::RandaoIncomplete]));
     let proposing = Duty::new(Slot(12), DutyKind::Proposer);
     assert_eq!(node.engine.deadline_of(proposing), node.now);

@@ -92,7 +92,7 @@ fn nothing_is_due_after_a_withdrawal_a_revoked_approval_or_the_expiry() {
     assert_eq!(scene.pools[0].actions(expires - 1), [Action::Release(id)]);
     assert_eq!(scene.pools[0].actions(expires), []);
     assert_eq!(scene.pools[0].sweep(expires + AFTER_EXPIRY_S), [id]);
-    let replayed = Query::of(&scene.pools[0]).answer(&scene.pools[1])[0].clone();
+    let replayed = Query::of(&scene.pools[0]).response(&scene.pools[1])[0].clone();
     assert_eq!(scene.pools[0].take(replayed, expires + AFTER_EXPIRY_S), Err(Rejection::Time));
 }
 

@@ -58,7 +58,7 @@ fn a_flood_fills_only_its_authors_room() {
         assert_eq!(scene.pools[node].take(message, NOW), expected);
     }
     let honest = scene.pools[1].suggest(exit(), NOW + 1, 60).expect("its room is free");
-    assert_eq!(Query::of(&scene.pools[0]).answer(&scene.pools[1]), [&honest]);
+    assert_eq!(Query::of(&scene.pools[0]).response(&scene.pools[1]), [&honest]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use eth::{Address, Epoch, Root};
 use qbft::PeerIndex;
-use reconfiguration::limits::{AFTER_EXPIRY_S, ANSWER_STATEMENTS, NEW_VALIDATORS, PER_AUTHOR};
+use reconfiguration::limits::{AFTER_EXPIRY_S, NEW_VALIDATORS, PER_AUTHOR, RESPONSE_MESSAGES};
 use reconfiguration::share_bundle::{RecoveryKey, RecoveryKeys};
 use reconfiguration::{
     Body, Content, Id, NewValidators, Query, Rejection, Replacement, ReplacementProofs, SignedMessage,
@@ -72,18 +72,18 @@ fn an_authors_room_keeps_its_first_suggestions_and_is_free_again_when_they_are_f
 
 #[test]
 fn what_does_not_fit_into_one_answer_comes_with_the_next() {
-    for count in [0, 1, ANSWER_STATEMENTS - 1, ANSWER_STATEMENTS, ANSWER_STATEMENTS + 1, 3 * PER_AUTHOR] {
+    for count in [0, 1, RESPONSE_MESSAGES - 1, RESPONSE_MESSAGES, RESPONSE_MESSAGES + 1, 3 * PER_AUTHOR] {
         let mut scene = Scene::new();
         for number in 0..count {
             let message = suggestion(&scene, 1 + number as u8 % 3, number, NOW);
             scene.pools[1].take(message, NOW).expect("its author has room");
         }
-        let first = count.min(ANSWER_STATEMENTS);
+        let first = count.min(RESPONSE_MESSAGES);
         for expected in [first, count - first, 0] {
-            let answer = Query::of(&scene.pools[0]).answer(&scene.pools[1]);
-            let answer: Vec<SignedMessage> = answer.into_iter().cloned().collect();
-            assert_eq!(answer.len(), expected, "of {count}");
-            answer.into_iter().for_each(|one| assert_eq!(scene.pools[0].take(one, NOW), Ok(true)));
+            let response = Query::of(&scene.pools[0]).response(&scene.pools[1]);
+            let response: Vec<SignedMessage> = response.into_iter().cloned().collect();
+            assert_eq!(response.len(), expected, "of {count}");
+            response.into_iter().for_each(|one| assert_eq!(scene.pools[0].take(one, NOW), Ok(true)));
         }
         assert_eq!(Query::of(&scene.pools[0]), Query::of(&scene.pools[1]));
     }

@@ -62,7 +62,7 @@ fn questions_keep_their_form_and_an_earlier_release_gets_nothing_that_it_cannot_
     assert_eq!(content.expect("it is written"), expected);
     let of_earlier_release = serde_json::from_str::<Query>(&json).expect("it is read");
     assert_eq!(
-        [of_earlier_release, query].map(|requesting| requesting.answer(&scene.pools[1]).len()),
+        [of_earlier_release, query].map(|requesting| requesting.response(&scene.pools[1]).len()),
         [0, 1]
     );
 }
@@ -89,5 +89,5 @@ fn a_list_of_builders_keeps_its_form_and_release_0_4_gets_no_suggestion_of_one()
 
     scene.suggest(1, content);
     let of_release_0_4: Query = serde_json::from_str(&format!("{of_release_0_4}}}")).expect("it is read");
-    assert_eq!([of_release_0_4, query].map(|requesting| requesting.answer(&scene.pools[1]).len()), [0, 1]);
+    assert_eq!([of_release_0_4, query].map(|requesting| requesting.response(&scene.pools[1]).len()), [0, 1]);
 }

@@ -55,7 +55,7 @@ impl Scene {
             (0..nodes).flat_map(|requester| (0..nodes).map(move |requested| (requester, requested)))
         {
             let query = Query::of(&self.pools[requester]);
-            for message in query.answer(&self.pools[requested]).into_iter().cloned().collect::<Vec<_>>() {
+            for message in query.response(&self.pools[requested]).into_iter().cloned().collect::<Vec<_>>() {
                 self.pools[requester].take(message, NOW).expect("an honest node sends what can be taken");
             }
         }

@@ -8,21 +8,21 @@ fn the_answer_of_a_keymanager_is_read() {
     let quoted = serde_json::to_string(&file).expect("text");
     let statuses = "{\"data\":[{\"status\":\"deleted\",\"message\":\"\"}]";
     let expected = Interchange::parse(file.as_bytes()).expect("valid");
-    for answer in [
+    for response in [
         format!("{statuses},\"slashing_protection\":{quoted}}}"),
         format!("{statuses},\"slashing_protection\":{file}}}"),
         format!("{statuses},\"slashingProtection\":{quoted}}}"),
         format!(" {quoted}\n"),
     ] {
-        assert_eq!(Interchange::parse(answer.as_bytes()).expect("understood"), expected, "{answer}");
+        assert_eq!(Interchange::parse(response.as_bytes()).expect("understood"), expected, "{response}");
     }
     let utf16 = file.encode_utf16().flat_map(u16::to_le_bytes);
     let saved_by_powershell: Vec<u8> = [0xff, 0xfe].into_iter().chain(utf16).collect();
     assert_eq!(Interchange::parse(&saved_by_powershell).expect("understood"), expected);
     for nothing in ["null", "\"\"", "\"{}\"", "{}"] {
-        let answer = format!("{statuses},\"slashing_protection\":{nothing}}}");
-        let error = Interchange::parse(answer.as_bytes()).expect_err("no history");
-        assert!(matches!(error, Error::Malformed(_)), "{answer}: {error}");
+        let response = format!("{statuses},\"slashing_protection\":{nothing}}}");
+        let error = Interchange::parse(response.as_bytes()).expect_err("no history");
+        assert!(matches!(error, Error::Malformed(_)), "{response}: {error}");
     }
 }
 

@@ -31,7 +31,7 @@ pub struct SyncReport {
 
 /// The response to each report.
 #[derive(Clone, PartialEq, Message)]
-pub struct SyncAnswer {
+pub struct SyncResponse {
     /// The timestamp of the report.
     #[prost(message, optional, tag = "1")]
     pub sync_timestamp: Option<Timestamp>,

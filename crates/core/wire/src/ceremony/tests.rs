@@ -72,10 +72,10 @@ fn commitments_and_their_envelopes_are_encoded_as_specified() {
         Input::Endorse { from: ME, announcement: sealed.clone(), request_id: RequestId(u64::MAX) };
     assert_eq!(decoded(Channel::Endorse, request), Ok(requested));
 
-    let answer = response(Topic::FrostCommitments, &[5; 65]);
-    assert_eq!(answer, [field(1, ROUND1.as_bytes()), field(2, &[5; 65])].concat());
+    let reply = response(Topic::FrostCommitments, &[5; 65]);
+    assert_eq!(reply, [field(1, ROUND1.as_bytes()), field(2, &[5; 65])].concat());
     let endorsement = Input::Endorsement { by: ME, topic: Topic::FrostCommitments, signature: vec![5; 65] };
-    assert_eq!(decoded(Channel::Endorsement, answer), Ok(endorsement));
+    assert_eq!(decoded(Channel::Endorsement, reply), Ok(endorsement));
 
     let announcement =
         EndorsedAnnouncement { announcement: sealed, signatures: vec![vec![6; 65], vec![7; 65]] };

@@ -9,7 +9,7 @@ use eth::{
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::call::{Answer, Call, Limits, PlainerForm};
+use super::call::{ApiResponse, Call, Limits, PlainerForm};
 use super::{Client, read};
 use crate::error::{Error, Problem};
 
@@ -32,12 +32,12 @@ impl Client {
         } else {
             None
         };
-        let read = |answer: &Answer| match read::data::<AttestationData>(answer)? {
+        let read = |response: &ApiResponse| match read::data::<AttestationData>(response)? {
             data if data.slot == slot => Ok(data),
             data => Err(Problem::Malformed(format!("requested slot {slot}, got slot {}", data.slot))),
         };
         let call = self.get("attestation_data", path, Limits::SMALL);
-        self.first_answer(
+        self.first_response(
             Call { timeout: call.timeout.max(timeout), needs_head: true, plainer_form, ..call },
             read,
         )
@@ -89,8 +89,8 @@ impl Client {
         let path = format!(
             "/eth/v2/validator/aggregate_attestation?attestation_data_root={data_root}&slot={slot}&committee_index={committee}"
         );
-        let read = |answer: &Answer| {
-            let aggregate = read_aggregate(preset, answer)?;
+        let read = |response: &ApiResponse| {
+            let aggregate = read_aggregate(preset, response)?;
             let data = aggregate.data();
             if data.slot != slot || data.root() != data_root {
                 let found = format!(
@@ -105,7 +105,7 @@ impl Client {
             }
             Ok(aggregate)
         };
-        self.best_answer(self.get("aggregate_attestation", path, Limits::AGGREGATE), read, worth).await
+        self.best_response(self.get("aggregate_attestation", path, Limits::AGGREGATE), read, worth).await
     }
 
     /// Submits aggregates to all endpoints. An item is accepted if one endpoint accepts it or already has it.
@@ -124,13 +124,13 @@ impl Client {
 }
 
 /// Decodes an aggregate of a supported fork with at least one vote.
-fn read_aggregate(preset: Preset, answer: &Answer) -> Result<Attestation, Problem> {
+fn read_aggregate(preset: Preset, response: &ApiResponse) -> Result<Attestation, Problem> {
     #[derive(Deserialize)]
     struct Entry {
         version: String,
         data: Box<RawValue>,
     }
-    let Entry { version, data } = read::json(answer)?;
+    let Entry { version, data } = read::json(response)?;
     read::fork(&version)?.with_aggregates().map_err(read::unsupported)?;
     let aggregate = Attestation::from_json(preset, data.get().as_bytes()).map_err(read::malformed)?;
     if !aggregate.aggregation_bits().contains(&true) {

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::Client;
-use super::call::{Answer, Call, Limits, PlainerForm, SSZ_OR_JSON, json_body};
+use super::call::{ApiResponse, Call, Limits, PlainerForm, SSZ_OR_JSON, json_body};
 use super::read::{self, malformed};
 use crate::api::{
     BLOCK_VALUE, BUILDER_URL, CONSENSUS_VERSION, MediaType, PAYLOAD_BLINDED, PAYLOAD_INCLUDED, PAYLOAD_VALUE,
@@ -93,7 +93,7 @@ impl Client {
         let config = &self.inner.config;
         let call = Call {
             accept: SSZ_OR_JSON,
-            plainer_form: Some(PlainerForm::JsonAnswer),
+            plainer_form: Some(PlainerForm::JsonResponse),
             // Blobs hardly shrink, so compressing their megabytes would only delay the proposal.
             headers: vec![("accept-encoding", "identity".to_owned())],
             priority: retry::Priority::Block,
@@ -102,19 +102,19 @@ impl Client {
             hedge_delay: Some(config.timeout.min(config.block_timeout / 2)),
             ..call
         };
-        let read = |answer: &Answer| {
-            let produced = match read::media_type(answer) {
-                Some(MediaType::Ssz) => from_ssz(preset, answer, &fork),
-                _ => from_json(preset, answer, &fork),
+        let read = |response: &ApiResponse| {
+            let produced = match read::media_type(response) {
+                Some(MediaType::Ssz) => from_ssz(preset, response, &fork),
+                _ => from_json(preset, response, &fork),
             }?;
             match produced.proposal.slot() {
-                found if found == slot => Ok((produced, builder_url(answer))),
+                found if found == slot => Ok((produced, builder_url(response))),
                 found => {
                     Err(Problem::Malformed(format!("requested a block for slot {slot}, got slot {found}")))
                 }
             }
         };
-        let (produced, url) = self.first_answer(call, read).await?;
+        let (produced, url) = self.first_response(call, read).await?;
         if let Some(chosen) = url.map(|url| ChosenBuilder { block: produced.proposal.block_root(), url }) {
             let mut builders = self.inner.builders.lock();
             builders.push_front(chosen);
@@ -129,34 +129,35 @@ fn query(randao_reveal: SignatureBytes, graffiti: Option<Graffiti>) -> String {
     format!("randao_reveal={randao_reveal}{graffiti}")
 }
 
-fn builder_url(answer: &Answer) -> Option<String> {
-    let url = read::header(answer, BUILDER_URL)?;
+fn builder_url(response: &ApiResponse) -> Option<String> {
+    let url = read::header(response, BUILDER_URL)?;
     if url.len() <= BUILDER_URL_MAX { Some(url.to_owned()) } else { None }
 }
 
 fn from_ssz(
     preset: Preset,
-    answer: &Answer,
+    response: &ApiResponse,
     fork: &impl Fn(&str) -> Result<Fork, Problem>,
 ) -> Result<ProducedBlock, Problem> {
     let missing = |name| Problem::Malformed(format!("an SSZ block without header {name}"));
-    let fork = fork(read::header(answer, CONSENSUS_VERSION).ok_or_else(|| missing(CONSENSUS_VERSION))?)?;
+    let fork = fork(read::header(response, CONSENSUS_VERSION).ok_or_else(|| missing(CONSENSUS_VERSION))?)?;
     let flag = |name| -> Result<Option<bool>, Problem> {
-        let value = read::header(answer, name).map(str::to_ascii_lowercase);
+        let value = read::header(response, name).map(str::to_ascii_lowercase);
         value.map(|value| value.parse().map_err(malformed)).transpose()
     };
     let blinded = is_blinded(flag(PAYLOAD_BLINDED)?, flag(PAYLOAD_INCLUDED)?);
     let blinded = blinded.ok_or_else(|| missing(PAYLOAD_BLINDED))?;
     Ok(ProducedBlock {
-        proposal: Proposal::from_shared_ssz(preset, fork, blinded, answer.body.clone()).map_err(malformed)?,
-        payload_value_wei: read::header(answer, PAYLOAD_VALUE).and_then(|value| value.parse().ok()),
-        block_value_wei: read::header(answer, BLOCK_VALUE).and_then(|value| value.parse().ok()),
+        proposal: Proposal::from_shared_ssz(preset, fork, blinded, response.body.clone())
+            .map_err(malformed)?,
+        payload_value_wei: read::header(response, PAYLOAD_VALUE).and_then(|value| value.parse().ok()),
+        block_value_wei: read::header(response, BLOCK_VALUE).and_then(|value| value.parse().ok()),
     })
 }
 
 fn from_json(
     preset: Preset,
-    answer: &Answer,
+    response: &ApiResponse,
     fork: &impl Fn(&str) -> Result<Fork, Problem>,
 ) -> Result<ProducedBlock, Problem> {
     #[derive(Deserialize)]
@@ -169,7 +170,7 @@ fn from_json(
         #[serde(borrow)]
         data: &'a RawValue,
     }
-    let entry: Entry<'_> = serde_json::from_slice(&answer.body).map_err(malformed)?;
+    let entry: Entry<'_> = serde_json::from_slice(&response.body).map_err(malformed)?;
     let fork = fork(&entry.version)?;
     let data = entry.data.get().as_bytes();
     let blinded = is_blinded(entry.execution_payload_blinded, entry.execution_payload_included)

@@ -75,7 +75,7 @@ pub(crate) enum PlainerForm {
     /// The path and query of an older version of the Beacon API.
     OlderPath(String),
     /// An answer in JSON. An answer in SSZ depends on headers, which some gateways drop.
-    JsonAnswer,
+    JsonResponse,
     /// The path of a full block, for endpoints that serve no blinded one.
     FullBlock(String),
 }
@@ -87,7 +87,7 @@ impl PlainerForm {
             // A missing full block is an empty slot, which the refusal of the blinded route would hide.
             PlainerForm::FullBlock(_) if was_plainer => false,
             PlainerForm::OlderPath(_) => matches!(problem, Problem::Status { code: 400 | 422, .. }),
-            PlainerForm::JsonAnswer => {
+            PlainerForm::JsonResponse => {
                 matches!(problem, Problem::Malformed(_) | Problem::Status { code: 406 | 415, .. })
             }
             PlainerForm::FullBlock(_) => match problem {
@@ -104,7 +104,7 @@ impl PlainerForm {
         match self {
             // A temporary error also leads to this form, and a full block is many times as large.
             PlainerForm::FullBlock(_) => Duration::from_secs(3600),
-            PlainerForm::OlderPath(_) | PlainerForm::JsonAnswer => Duration::MAX,
+            PlainerForm::OlderPath(_) | PlainerForm::JsonResponse => Duration::MAX,
         }
     }
 
@@ -113,13 +113,13 @@ impl PlainerForm {
             PlainerForm::OlderPath(path) | PlainerForm::FullBlock(path) => {
                 Call { path: path.clone(), ..call.clone() }
             }
-            PlainerForm::JsonAnswer => Call { accept: MediaType::Json.as_str(), ..call.clone() },
+            PlainerForm::JsonResponse => Call { accept: MediaType::Json.as_str(), ..call.clone() },
         }
     }
 }
 
 /// A complete answer with a 2xx status.
-pub(crate) struct Answer {
+pub(crate) struct ApiResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,

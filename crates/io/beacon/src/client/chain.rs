@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::Client;
-use super::call::{Answer, Call, Limits};
+use super::call::{ApiResponse, Call, Limits};
 use super::network::read_spec;
 use super::read;
 use crate::api::{BlockSummary, PeerCount, Syncing};
@@ -21,8 +21,11 @@ impl Client {
         match known {
             Some(genesis) => Ok(genesis),
             None => {
-                self.first_answer(self.get("genesis", "/eth/v1/beacon/genesis", Limits::SMALL), read::genesis)
-                    .await
+                self.first_response(
+                    self.get("genesis", "/eth/v1/beacon/genesis", Limits::SMALL),
+                    read::genesis,
+                )
+                .await
             }
         }
     }
@@ -33,11 +36,11 @@ impl Client {
     /// When no such endpoint answers with a valid configuration.
     pub async fn spec(&self) -> Result<Spec, Error> {
         let genesis = self.genesis().await?;
-        let admitted = |answer: &Answer| {
-            let spec = read_spec(answer, genesis)?;
+        let admitted = |response: &ApiResponse| {
+            let spec = read_spec(response, genesis)?;
             self.inner.admit_spec(&spec).map(|()| spec)
         };
-        self.first_answer(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), admitted).await
+        self.first_response(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), admitted).await
     }
 
     /// The last epoch that the endpoint at this position in the configuration has finalized; `None` if it does not tell.
@@ -55,7 +58,7 @@ impl Client {
 
     /// The configuration exactly as the beacon node sends it, because some validator clients compare every key.
     pub(crate) async fn spec_json(&self) -> Result<Value, Error> {
-        self.first_answer(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), read::json).await
+        self.first_response(self.get("spec", "/eth/v1/config/spec", Limits::SPEC), read::json).await
     }
 
     /// The sync status of the first synced endpoint, or of any other if none is synced.
@@ -64,11 +67,11 @@ impl Client {
     /// When no endpoint answers.
     pub async fn syncing(&self) -> Result<Syncing, Error> {
         let call = self.sync_status_call();
-        match self.first_answer(call.clone(), |answer: &Answer| self.read_synced(answer)).await {
+        match self.first_response(call.clone(), |response: &ApiResponse| self.read_synced(response)).await {
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| failure.problem.is_behind()) =>
             {
-                self.first_answer(call, |answer: &Answer| self.read_sync_status(answer)).await
+                self.first_response(call, |response: &ApiResponse| self.read_sync_status(response)).await
             }
             result => result,
         }
@@ -84,7 +87,7 @@ impl Client {
             version: String,
         }
         let call = self.get("node_version", "/eth/v1/node/version", Limits::SMALL);
-        self.first_answer(call, |answer| read::data::<Entry>(answer).map(|entry| entry.version)).await
+        self.first_response(call, |response| read::data::<Entry>(response).map(|entry| entry.version)).await
     }
 
     /// Peers of the first endpoint.
@@ -92,7 +95,7 @@ impl Client {
     /// # Errors
     /// When no endpoint answers.
     pub async fn peer_count(&self) -> Result<PeerCount, Error> {
-        self.first_answer(self.get("node_peer_count", "/eth/v1/node/peer_count", Limits::SMALL), read::data)
+        self.first_response(self.get("node_peer_count", "/eth/v1/node/peer_count", Limits::SMALL), read::data)
             .await
     }
 
@@ -107,21 +110,21 @@ impl Client {
         is_preferred: impl Fn(&BlockSummary) -> bool + Send + Sync,
     ) -> Result<Option<BlockSummary>, Error> {
         let call = self.get("block_header", format!("/eth/v1/beacon/headers/{root}"), Limits::HEADER);
-        let named = move |answer: &Answer| match summary(answer)? {
+        let named = move |response: &ApiResponse| match summary(response)? {
             summary if summary.root == root => Ok(summary),
             summary => Err(Problem::Malformed(format!("requested block {root}, got {}", summary.root))),
         };
         let has_choice = self.only.is_none() && self.has_several();
-        let preferred = |answer: &Answer| match named(answer)? {
+        let preferred = |response: &ApiResponse| match named(response)? {
             summary if has_choice && !is_preferred(&summary) => Err(Problem::SecondBest),
             summary => Ok(summary),
         };
-        match self.first_answer(call.clone(), preferred).await {
+        match self.first_response(call.clone(), preferred).await {
             Ok(summary) => Ok(Some(summary)),
             Err(Error::Failed { failures, .. })
                 if failures.iter().any(|failure| failure.problem == Problem::SecondBest) =>
             {
-                self.first_answer(call, named).await.map(Some)
+                self.first_response(call, named).await.map(Some)
             }
             Err(error) if is_unknown(&error) => Ok(None),
             Err(error) => Err(error),
@@ -134,9 +137,9 @@ impl Client {
     /// When an endpoint failed and none of the others has a block there.
     pub async fn block_if_shown(&self, slot: Slot) -> Result<Option<BlockSummary>, Error> {
         let call = self.get("block_header", format!("/eth/v1/beacon/headers/{slot}"), Limits::HEADER);
-        match self.first_answer(call, summary).await {
+        match self.first_response(call, summary).await {
             Err(error) if is_unknown(&error) => Ok(None),
-            answer => answer.map(Some),
+            response => response.map(Some),
         }
     }
 
@@ -146,7 +149,7 @@ impl Client {
     /// When no endpoint answers.
     pub async fn head(&self) -> Result<BlockSummary, Error> {
         let call = self.get("block_header", "/eth/v1/beacon/headers/head", Limits::HEADER);
-        self.first_answer(Call { needs_head: true, ..call }, summary).await
+        self.first_response(Call { needs_head: true, ..call }, summary).await
     }
 
     /// Root of the head block, from the first endpoint that has verified its head and is not syncing. Those that have the
@@ -165,16 +168,16 @@ impl Client {
         struct Named {
             root: Root,
         }
-        let verified = |answer: &Answer| match read::json(answer)? {
+        let verified = |response: &ApiResponse| match read::json(response)? {
             Entry { execution_optimistic: true, .. } => Err(Problem::Unverified),
             Entry { data, .. } => Ok(data.root),
         };
-        self.first_answer(Call { needs_sync: true, ..self.head_root_call() }, verified).await
+        self.first_response(Call { needs_sync: true, ..self.head_root_call() }, verified).await
     }
 
     /// The answer about the head's root exactly as the beacon node sends it.
     pub(crate) async fn head_root_json(&self) -> Result<Value, Error> {
-        self.first_answer(self.head_root_call(), read::json).await
+        self.first_response(self.head_root_call(), read::json).await
     }
 
     fn head_root_call(&self) -> Call {
@@ -195,7 +198,7 @@ pub(super) fn is_unknown(error: &Error) -> bool {
     failures.iter().all(|failure| matches!(failure.problem, Problem::Status { code: 404, .. }))
 }
 
-fn summary(answer: &Answer) -> Result<BlockSummary, Problem> {
+fn summary(response: &ApiResponse) -> Result<BlockSummary, Problem> {
     #[derive(Deserialize)]
     struct Entry {
         #[serde(default, deserialize_with = "eth::optional::or_default")]
@@ -216,7 +219,7 @@ fn summary(answer: &Answer) -> Result<BlockSummary, Problem> {
         slot: Slot,
         parent_root: Root,
     }
-    let Entry { execution_optimistic, data: Named { root, header } } = read::json(answer)?;
+    let Entry { execution_optimistic, data: Named { root, header } } = read::json(response)?;
     let Header { slot, parent_root } = header.message;
     Ok(BlockSummary { root, slot, parent_root, execution_optimistic })
 }

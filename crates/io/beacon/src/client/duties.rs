@@ -32,7 +32,7 @@ impl Client {
         let config = &self.inner.config;
         let request = "attester_duties";
         let send = |part| {
-            self.first_answer(
+            self.first_response(
                 at_head(Call::post_json(config, request, &path, json_body(&part), Limits::DUTIES)),
                 read::json,
             )
@@ -59,7 +59,7 @@ impl Client {
     pub async fn proposer_duties(&self, epoch: Epoch) -> Result<Dependent<Vec<ProposerDuty>>, Error> {
         let send = |version: &str| {
             let path = format!("/eth/{version}/validator/duties/proposer/{epoch}");
-            self.first_answer(at_head(self.get("proposer_duties", path, Limits::DUTIES)), read::json)
+            self.first_response(at_head(self.get("proposer_duties", path, Limits::DUTIES)), read::json)
         };
         match send("v2").await {
             Err(error) if error.has_rejection() => send("v1").await,
@@ -84,14 +84,14 @@ impl Client {
         let send = |part| {
             let call =
                 Call::post_json(config, "sync_committee_duties", &path, json_body(&part), Limits::DUTIES);
-            self.first_answer(at_head(call), read::data)
+            self.first_response(at_head(call), read::data)
         };
         let parts: Vec<Vec<SyncDuty>> = query_in_parts(indices, usize::MAX, send).await?;
         Ok(parts.into_iter().flatten().collect())
     }
 
     /// The complete JSON answer, including unknown fields, for the validator client.
-    pub(crate) async fn answer_json(
+    pub(crate) async fn fetch_json(
         &self,
         name: &'static str,
         path: String,
@@ -101,7 +101,7 @@ impl Client {
             Some(body) => Call::post_json(&self.inner.config, name, path, body, Limits::DUTIES),
             None => self.get(name, path, Limits::DUTIES),
         };
-        self.first_answer(at_head(call), read::json).await
+        self.first_response(at_head(call), read::json).await
     }
 }
 

@@ -10,7 +10,7 @@ use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderMap};
 use tokio::time::Instant;
 use url::Url;
 
-use super::call::{Answer, Call};
+use super::call::{ApiResponse, Call};
 use super::config::{ClientConfig, redacted};
 use super::gloas_routes::GloasRoutes;
 use super::health::{Health, State, Warnings};
@@ -149,17 +149,17 @@ impl Endpoint {
     ///
     /// Retries once if the connection breaks, because a beacon node may close a reused connection at any time. All requests may
     /// safely arrive twice.
-    pub(crate) async fn send(&self, call: &Call) -> Result<Answer, Problem> {
+    pub(crate) async fn send(&self, call: &Call) -> Result<ApiResponse, Problem> {
         match self.send_once(call).await {
             Err(Problem::Broke(_)) => self.send_once(call).await,
             result => result,
         }
     }
 
-    async fn send_once(&self, call: &Call) -> Result<Answer, Problem> {
+    async fn send_once(&self, call: &Call) -> Result<ApiResponse, Problem> {
         #[cfg(feature = "fuzzing")]
-        if let Some(answer) = crate::fuzzing::answer(call) {
-            return answer;
+        if let Some(reply) = crate::fuzzing::response(call) {
+            return reply;
         }
         let mut request = self.http.request(call.method.clone(), self.address(&call.path));
         request = request.headers(self.headers.clone()).header(ACCEPT, call.accept);
@@ -182,7 +182,7 @@ impl Endpoint {
         }
         let status = response.status();
         let headers = response.headers().clone();
-        Ok(Answer { status, headers, body: read_capped(response, call.limit).await? })
+        Ok(ApiResponse { status, headers, body: read_capped(response, call.limit).await? })
     }
 
     /// A request whose answer is forwarded without decompression.

@@ -261,8 +261,8 @@ async fn accepted_topics(client: &Client, endpoint: &Endpoint, topics: &[String]
         return Vec::new();
     }
     let requested = topics.iter().map(|topic| async move {
-        let answer = request(client, endpoint, std::slice::from_ref(topic));
-        match timeout(client.inner.config.timeout, answer).await {
+        let response = request(client, endpoint, std::slice::from_ref(topic));
+        match timeout(client.inner.config.timeout, response).await {
             Ok(Err(problem)) if problem.is_rejection() => None,
             // A timeout counts as accepted, because some beacon nodes answer only with the first event. Refusals come
             // at once.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::Client;
-use super::call::{Answer, Call};
+use super::call::{ApiResponse, Call};
 use super::endpoint::Endpoint;
 use crate::error::Problem;
 
@@ -45,7 +45,7 @@ impl Client {
         &self,
         endpoint: &Endpoint,
         call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
         let Some(form) = &call.plainer_form else {
             return read(&self.request_with_retries(endpoint, call).await?);
@@ -53,7 +53,7 @@ impl Client {
         let plainer = form.of(call);
         let took_plainer = endpoint.takes_plainer_form(call.name, form.preferred_for());
         let (first, second) = if took_plainer { (&plainer, call) } else { (call, &plainer) };
-        match self.request_with_retries(endpoint, first).await.and_then(|answer| read(&answer)) {
+        match self.request_with_retries(endpoint, first).await.and_then(|response| read(&response)) {
             Err(problem) if form.may_avoid(&problem, took_plainer) => {}
             result => return result,
         }
@@ -68,12 +68,12 @@ impl Client {
         limit: Duration,
         endpoint: &Endpoint,
         call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
         read(&self.send_within(limit, endpoint, call).await?)
     }
 
-    async fn request_with_retries(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+    async fn request_with_retries(&self, endpoint: &Endpoint, call: &Call) -> Result<ApiResponse, Problem> {
         let limit = self.time_limit(call);
         if limit <= call.timeout {
             return self.send_within(limit, endpoint, call).await;
@@ -101,13 +101,13 @@ impl Client {
         limit: Duration,
         endpoint: &Endpoint,
         call: &Call,
-    ) -> Result<Answer, Problem> {
+    ) -> Result<ApiResponse, Problem> {
         endpoint.await_first_lookup().await;
         timeout(limit, self.send(endpoint, call)).await.unwrap_or(Err(Problem::TimedOut(limit)))
     }
 
     /// The future is boxed because it is large, and its callers would hold several copies.
-    async fn send(&self, endpoint: &Endpoint, call: &Call) -> Result<Answer, Problem> {
+    async fn send(&self, endpoint: &Endpoint, call: &Call) -> Result<ApiResponse, Problem> {
         Box::pin(async {
             endpoint.verify(&self.inner).await?;
             endpoint.send(call).await

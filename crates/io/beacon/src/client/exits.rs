@@ -44,7 +44,7 @@ impl Client {
 
     async fn has_pooled_exit(&self, validator: ValidatorIndex) -> bool {
         let call = self.get("voluntary_exits", POOL, Limits::VALIDATORS);
-        let pool: Vec<SignedVoluntaryExit> = self.first_answer(call, read::data).await.unwrap_or_default();
+        let pool: Vec<SignedVoluntaryExit> = self.first_response(call, read::data).await.unwrap_or_default();
         pool.iter().any(|exit| exit.message.validator_index == validator)
     }
 

@@ -14,7 +14,7 @@ use futures::stream::FuturesUnordered;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use super::Client;
-use super::call::{Answer, Call, Limits};
+use super::call::{ApiResponse, Call, Limits};
 use super::endpoint::Endpoint;
 use super::gather::gather;
 use super::health::State;
@@ -48,10 +48,10 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Failed`] with the problem of each endpoint that was asked.
-    pub(crate) async fn first_answer<T: Send>(
+    pub(crate) async fn first_response<T: Send>(
         &self,
         call: Call,
-        read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
+        read: impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync,
     ) -> Result<T, Error> {
         let order = if call.needs_head { self.order_by_head() } else { self.order() };
         let started = self.begin_request(&call);
@@ -63,15 +63,15 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Failed`] with the problem of each endpoint that was asked.
-    pub(crate) async fn best_answer<T: Send>(
+    pub(crate) async fn best_response<T: Send>(
         &self,
         call: Call,
-        read: impl Fn(&Answer) -> Result<T, Problem> + Send + Sync,
+        read: impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync,
         worth: impl Fn(&T) -> usize + Send + Sync,
     ) -> Result<T, Error> {
         let Order { preferred, reserve } = self.order();
         let started = self.begin_request(&call);
-        let of_preferred = Box::pin(self.best_answer_of(&preferred, &call, &read, &worth));
+        let of_preferred = Box::pin(self.best_response_of(&preferred, &call, &read, &worth));
         let of_reserve =
             Box::pin(self.race_endpoints(Order { preferred: Vec::new(), reserve }, &call, &read));
         let overdue_after = if self.outlasts_timeout(&call) { Some(call.timeout) } else { None };
@@ -79,25 +79,25 @@ impl Client {
         self.finish_request(outcome, &call, started)
     }
 
-    async fn best_answer_of<T: Send>(
+    async fn best_response_of<T: Send>(
         &self,
         preferred: &[Arc<Endpoint>],
         call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
         worth: &(impl Fn(&T) -> usize + Send + Sync),
     ) -> Outcome<T> {
         let is_awaited =
             |endpoint: &Endpoint| endpoint.state() == State::Healthy && !self.lacks_head(endpoint.position);
-        let timeout = |answers: &[Option<Result<T, Problem>>]| {
-            let mut running = preferred.iter().zip(answers).filter(|(_, answer)| answer.is_none());
-            if answers.iter().flatten().any(Result::is_ok) {
+        let timeout = |responses: &[Option<Result<T, Problem>>]| {
+            let mut running = preferred.iter().zip(responses).filter(|(_, response)| response.is_none());
+            if responses.iter().flatten().any(Result::is_ok) {
                 let is_worth_waiting = running.any(|(endpoint, _)| is_awaited(endpoint));
                 return Some(if is_worth_waiting { self.inner.config.grace } else { Duration::ZERO });
             }
-            let is_denied = answers
+            let is_denied = responses
                 .iter()
                 .flatten()
-                .any(|answer| answer.as_ref().is_err_and(|problem| !problem.is_own_fault()));
+                .any(|response| response.as_ref().is_err_and(|problem| !problem.is_own_fault()));
             let are_all_silent = running.all(|(endpoint, _)| endpoint.is_silent());
             if !is_denied {
                 return None;
@@ -106,11 +106,11 @@ impl Client {
         };
         let requests: Vec<_> =
             preferred.iter().map(|endpoint| self.try_endpoint(endpoint, call, read)).collect();
-        let answers = gather(requests, timeout).await;
+        let responses = gather(requests, timeout).await;
         let mut values = Vec::new();
         let mut failures = Vec::new();
-        for (endpoint, answer) in preferred.iter().zip(answers) {
-            match answer {
+        for (endpoint, response) in preferred.iter().zip(responses) {
+            match response {
                 Some(Ok(value)) => values.push((endpoint.position, value)),
                 Some(Err(problem)) => failures.push(endpoint.failure(problem)),
                 None => {}
@@ -139,7 +139,7 @@ impl Client {
         &self,
         order: Order,
         call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
     ) -> Outcome<T> {
         let hedge_delay = self.hedge_delay(order.preferred.first(), call);
         let outlasts_timeout = self.outlasts_timeout(call);
@@ -211,7 +211,7 @@ impl Client {
         &self,
         endpoint: &Endpoint,
         call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
         let mut result = self.exchange(endpoint, call, read).await;
         if call.needs_sync && result.is_ok() && !self.is_known_in_sync(endpoint) {
@@ -252,16 +252,17 @@ impl Client {
 
     /// Requests the sync status, and remembers whether the endpoint is behind.
     async fn sync_status(&self, endpoint: &Endpoint) -> Result<Syncing, Problem> {
-        let status =
-            self.exchange(endpoint, &self.sync_status_call(), &|answer| self.read_sync_status(answer)).await;
+        let status = self
+            .exchange(endpoint, &self.sync_status_call(), &|response| self.read_sync_status(response))
+            .await;
         endpoint.health.lock().behind = status.as_ref().ok().and_then(sync_problem);
         status
     }
 
     /// Decodes a sync status. Grandine says that it syncs, at a distance of 0, while it only loads old blocks. A beacon node that has
     /// not found its peers yet may say the same, so this machine's clock has to confirm the head.
-    pub(super) fn read_sync_status(&self, answer: &Answer) -> Result<Syncing, Problem> {
-        let mut status: Syncing = read::data(answer)?;
+    pub(super) fn read_sync_status(&self, response: &ApiResponse) -> Result<Syncing, Problem> {
+        let mut status: Syncing = read::data(response)?;
         let followed = self.inner.followed.read();
         if let Some(spec) = followed.as_ref().or(self.inner.config.chain.as_ref().map(|known| &known.spec)) {
             let present = now_s().saturating_sub(spec.genesis.genesis_time) * 1_000 / spec.slot_duration_ms;
@@ -272,8 +273,8 @@ impl Client {
     }
 
     /// Decodes a sync status. An endpoint that is not synced counts as failed, so that the next one is asked.
-    pub(super) fn read_synced(&self, answer: &Answer) -> Result<Syncing, Problem> {
-        let status = self.read_sync_status(answer)?;
+    pub(super) fn read_synced(&self, response: &ApiResponse) -> Result<Syncing, Problem> {
+        let status = self.read_sync_status(response)?;
         sync_problem(&status).map_or(Ok(status), Err)
     }
 

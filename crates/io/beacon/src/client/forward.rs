@@ -87,7 +87,7 @@ impl Client {
         headers: HeaderMap,
         bytes: Bytes,
     ) -> Result<Forwarded, Error> {
-        let mut failed_answer = None;
+        let mut failed_response = None;
         let mut failures = Vec::new();
         for endpoint in self.ranked() {
             let send = || {
@@ -100,16 +100,17 @@ impl Client {
                 sent => sent,
             };
             match sent {
-                Ok(answer)
-                    if answer.status.is_server_error() && answer.status != StatusCode::NOT_IMPLEMENTED =>
+                Ok(response)
+                    if response.status.is_server_error()
+                        && response.status != StatusCode::NOT_IMPLEMENTED =>
                 {
-                    failed_answer.get_or_insert(answer);
+                    failed_response.get_or_insert(response);
                 }
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(problem) => failures.push(endpoint.failure(problem)),
             }
         }
-        failed_answer.ok_or_else(|| self.not_forwarded(failures))
+        failed_response.ok_or_else(|| self.not_forwarded(failures))
     }
 
     async fn forward_to(

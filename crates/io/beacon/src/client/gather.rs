@@ -12,11 +12,11 @@ pub(super) async fn gather<T>(
     requests: Vec<impl Future<Output = T>>,
     timeout: impl Fn(&[Option<T>]) -> Option<Duration>,
 ) -> Vec<Option<T>> {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut running = FuturesUnordered::new();
     for (place, request) in requests.into_iter().enumerate() {
-        answers.push(None);
-        running.push(request.map(move |answer| (place, answer)));
+        responses.push(None);
+        running.push(request.map(move |response| (place, response)));
     }
     let mut end: Option<Instant> = None;
     loop {
@@ -25,8 +25,8 @@ pub(super) async fn gather<T>(
             Some(end) => timeout_at(end, running.next()).await.ok().flatten(),
             None => running.next().await,
         };
-        let Some((place, answer)) = next else { return answers };
-        answers[place] = Some(answer);
-        end = end.into_iter().chain(timeout(&answers).map(|more| Instant::now() + more)).min();
+        let Some((place, response)) = next else { return responses };
+        responses[place] = Some(response);
+        end = end.into_iter().chain(timeout(&responses).map(|more| Instant::now() + more)).min();
     }
 }

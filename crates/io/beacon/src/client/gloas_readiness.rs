@@ -11,7 +11,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::call::{Answer, Call, json_body};
+use super::call::{ApiResponse, Call, json_body};
 use super::gloas_routes::{BLOCKS, PREFERENCES, PROBE, lacks_route, refuses_content};
 use super::observation::HEAD_STATE;
 use super::{Client, read};
@@ -126,7 +126,7 @@ impl Client {
                 Err(Problem::Status { code, .. }) if lacks_route(code) || refuses_content(code) => {
                     return Ok(None);
                 }
-                answer => answer?,
+                response => response?,
             };
         let mut registered = BTreeSet::new();
         for entry in entries.iter().filter(|entry| keys.contains(&entry.builder.pubkey)) {
@@ -146,9 +146,9 @@ impl Client {
 }
 
 /// Some proxies answer every path with status 200 and a page.
-fn empty_or_json(answer: &Answer) -> Result<(), Problem> {
-    if answer.body.trim_ascii().is_empty() {
+fn empty_or_json(response: &ApiResponse) -> Result<(), Problem> {
+    if response.body.trim_ascii().is_empty() {
         return Ok(());
     }
-    read::json::<IgnoredAny>(answer).map(drop)
+    read::json::<IgnoredAny>(response).map(drop)
 }

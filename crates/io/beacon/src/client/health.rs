@@ -14,7 +14,7 @@ pub(crate) struct Health {
     pub(crate) behind: Option<Problem>,
     /// Its latest problem, also if it has answered since.
     latest: Option<(Instant, Problem)>,
-    answered_at: Option<Instant>,
+    last_response_at: Option<Instant>,
     may_have_restarted: bool,
     /// How often it has returned from a failure in which it may have restarted.
     recoveries: u64,
@@ -47,15 +47,15 @@ impl Health {
         matches!(self.failure, Some(Problem::TimedOut(_)))
     }
 
-    pub(crate) fn has_answered_since(&self, moment: Instant) -> bool {
-        self.answered_at.is_some_and(|at| at > moment)
+    pub(crate) fn has_responded_since(&self, moment: Instant) -> bool {
+        self.last_response_at.is_some_and(|at| at > moment)
     }
 
     /// Notes that a request has run for `timeout` and goes on. That is no sign of a restart, after which a slow endpoint would get all
     /// subscriptions again.
     pub(crate) fn note_overdue(&mut self, started: Instant, timeout: Duration) {
         self.latest = Some((started + timeout, Problem::TimedOut(timeout)));
-        if !self.has_answered_since(started) {
+        if !self.has_responded_since(started) {
             self.failure.get_or_insert(Problem::TimedOut(timeout));
         }
     }
@@ -71,7 +71,7 @@ impl Health {
     pub(crate) fn note(&mut self, problem: Option<&Problem>, now: Instant) -> bool {
         let Some(problem) = problem.filter(|problem| !problem.is_behind()) else {
             self.failure = None;
-            self.answered_at = Some(now);
+            self.last_response_at = Some(now);
             self.behind = problem.cloned().or(self.behind.take());
             self.recoveries += u64::from(std::mem::take(&mut self.may_have_restarted));
             return false;
@@ -87,7 +87,7 @@ impl Health {
         };
         self.latest = Some((now, problem.clone()));
         // A request that began before the latest answer says nothing of the endpoint's present state.
-        if matches!(problem, Problem::TimedOut(limit) if self.answered_at.is_some_and(|at| now.duration_since(at) < *limit))
+        if matches!(problem, Problem::TimedOut(limit) if self.last_response_at.is_some_and(|at| now.duration_since(at) < *limit))
         {
             return false;
         }

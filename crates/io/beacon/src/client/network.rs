@@ -9,7 +9,7 @@ use eth::{Epoch, Genesis, Slot, Spec};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::call::{Answer, Call, Limits};
+use super::call::{ApiResponse, Call, Limits};
 use super::endpoint::Endpoint;
 use super::gather::gather;
 use super::health::State;
@@ -39,8 +39,8 @@ impl Client {
         &self,
         is_enough: impl Fn(&[Option<&Spec>]) -> bool,
     ) -> Vec<Result<Spec, EndpointFailure>> {
-        let is_enough = |answers: &[Option<Result<Spec, Problem>>]| {
-            is_enough(&answers.iter().map(|answer| answer.as_ref()?.as_ref().ok()).collect::<Vec<_>>())
+        let is_enough = |responses: &[Option<Result<Spec, Problem>>]| {
+            is_enough(&responses.iter().map(|response| response.as_ref()?.as_ref().ok()).collect::<Vec<_>>())
         };
         self.specs_of(&self.inner.endpoints, is_enough).await
     }
@@ -52,11 +52,12 @@ impl Client {
     ) -> Vec<Result<Spec, EndpointFailure>> {
         let timeout = self.inner.config.hedge_delay;
         let requests: Vec<_> = endpoints.iter().map(|endpoint| self.spec_of(endpoint)).collect();
-        let time_left = |answers: &[Option<Result<Spec, Problem>>]| {
-            if is_enough(answers) { Some(timeout) } else { None }
+        let time_left = |responses: &[Option<Result<Spec, Problem>>]| {
+            if is_enough(responses) { Some(timeout) } else { None }
         };
-        let answers = gather(requests, time_left).await;
-        let results = answers.into_iter().map(|reported| reported.unwrap_or(Err(Problem::TimedOut(timeout))));
+        let responses = gather(requests, time_left).await;
+        let results =
+            responses.into_iter().map(|reported| reported.unwrap_or(Err(Problem::TimedOut(timeout))));
         results
             .zip(endpoints)
             .map(|(reported, endpoint)| reported.map_err(|problem| endpoint.failure(problem)))
@@ -119,11 +120,11 @@ impl Endpoint {
     /// Its genesis, if that has the configured fork version.
     async fn genesis(&self, inner: &Inner) -> Result<Genesis, Problem> {
         let call = Call::get(&inner.config, "genesis", "/eth/v1/beacon/genesis", Limits::SMALL);
-        let answer = self.send(&call).await.map_err(|problem| match problem {
+        let response = self.send(&call).await.map_err(|problem| match problem {
             Problem::Status { code, message, .. } => Problem::NoGenesis { code, message },
             problem => problem,
         })?;
-        let found = read::genesis(&answer)?;
+        let found = read::genesis(&response)?;
         match inner.config.genesis_fork_version {
             Some(expected) if expected != found.genesis_fork_version => {
                 Err(Problem::WrongNetwork { expected, found: found.genesis_fork_version.to_string() })
@@ -171,8 +172,8 @@ impl Inner {
     }
 }
 
-pub(super) fn read_spec(answer: &Answer, genesis: Genesis) -> Result<Spec, Problem> {
-    let values: BTreeMap<String, Value> = read::data(answer)?;
+pub(super) fn read_spec(response: &ApiResponse, genesis: Genesis) -> Result<Spec, Problem> {
+    let values: BTreeMap<String, Value> = read::data(response)?;
     Spec::from_api(&values, genesis).map_err(read::malformed)
 }
 

@@ -34,7 +34,7 @@ impl Client {
     pub async fn contents_if_shown(&self, slot: Slot) -> Result<Option<Block>, Error> {
         let block: Block = match self.observe(self.blinded_block_call(slot)).await {
             Err(error) if is_unknown(&error) => return Ok(None),
-            answer => answer?,
+            response => response?,
         };
         if block.slot() == slot {
             self.inner.sync_cache.lock().add_block(&block);
@@ -57,7 +57,7 @@ impl Client {
     pub async fn payment_if_shown(&self, id: impl std::fmt::Display) -> Result<Option<BlockPayment>, Error> {
         match self.observe(self.get("block", format!("/eth/v2/beacon/blocks/{id}"), Limits::BLOCK)).await {
             Err(error) if is_unknown(&error) => Ok(None),
-            answer => answer.map(Some),
+            response => response.map(Some),
         }
     }
 
@@ -77,7 +77,7 @@ impl Client {
         let path = format!("/eth/v1/beacon/execution_payload_envelopes/{block}");
         match self.observe::<Signed>(self.get("payload", path, Limits::BLOCK)).await {
             Err(error) if is_unknown(&error) => Ok(None),
-            answer => answer.map(|signed| Some(signed.message.payload)),
+            response => response.map(|signed| Some(signed.message.payload)),
         }
     }
 
@@ -126,8 +126,8 @@ impl Client {
 
     pub(super) async fn observe<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
         let endpoint = self.ranked().into_iter().next().expect("a client has an endpoint");
-        let answer = self.exchange(&endpoint, &call, &read::data).await;
-        answer.map_err(|problem| Error::Failed {
+        let response = self.exchange(&endpoint, &call, &read::data).await;
+        response.map_err(|problem| Error::Failed {
             request: call.name,
             failures: vec![endpoint.failure(problem)],
         })

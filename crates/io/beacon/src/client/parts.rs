@@ -5,7 +5,7 @@
 use serde_json::value::RawValue;
 
 use super::Client;
-use super::call::{Answer, Call, json_body};
+use super::call::{ApiResponse, Call, json_body};
 use super::endpoint::Endpoint;
 use crate::api::{IndexedFailure, MediaType};
 use crate::error::{Error, Problem};
@@ -20,7 +20,7 @@ impl Client {
         &self,
         endpoint: &Endpoint,
         call: &Call,
-        read: &(impl Fn(&Answer) -> Result<T, Problem> + Send + Sync),
+        read: &(impl Fn(&ApiResponse) -> Result<T, Problem> + Send + Sync),
     ) -> Result<T, Problem> {
         let json = call.body.as_ref().filter(|(media, _)| *media == MediaType::Json);
         let json: &[u8] = json.map_or(&[], |(_, body)| body);
@@ -101,8 +101,8 @@ pub(super) async fn query_in_parts<'a, T, R, F: Future<Output = Result<R, Error>
     mut size: usize,
     send: impl Fn(&'a [T]) -> F,
 ) -> Result<Vec<R>, Error> {
-    let mut answers = Vec::new();
-    while answers.is_empty() || !items.is_empty() {
+    let mut responses = Vec::new();
+    while responses.is_empty() || !items.is_empty() {
         let (part, rest) = items.split_at(size.min(items.len()));
         match send(part).await {
             Err(Error::Failed { failures, .. })
@@ -110,13 +110,13 @@ pub(super) async fn query_in_parts<'a, T, R, F: Future<Output = Result<R, Error>
             {
                 size = part.len().div_ceil(2);
             }
-            answer => {
-                answers.push(answer?);
+            response => {
+                responses.push(response?);
                 items = rest;
             }
         }
     }
-    Ok(answers)
+    Ok(responses)
 }
 
 /// Whether the body, the address or the head of the request was too large (RFC 9110 15.5.14 and 15.5.15, RFC 6585 5).

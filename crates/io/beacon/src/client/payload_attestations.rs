@@ -6,7 +6,7 @@ use eth::{
 use reqwest::StatusCode;
 
 use super::Client;
-use super::call::{Answer, Call, Limits, json_body};
+use super::call::{ApiResponse, Call, Limits, json_body};
 use super::read;
 use crate::api::Dependent;
 use crate::error::{Error, Problem};
@@ -32,7 +32,7 @@ impl Client {
         let path = format!("/eth/v1/validator/duties/ptc/{epoch}");
         let call =
             Call::post_json(&self.inner.config, "ptc_duties", path, json_body(&indices), Limits::DUTIES);
-        self.first_answer(call, read::json).await
+        self.first_response(call, read::json).await
     }
 
     /// What the committee of `slot` votes on; none if no endpoint has seen a block of the slot, for then nobody votes. Some
@@ -44,11 +44,11 @@ impl Client {
         &self,
         slot: Slot,
     ) -> Result<Option<PayloadAttestationData>, Error> {
-        let read = |answer: &Answer| {
-            if answer.status == StatusCode::NO_CONTENT {
+        let read = |response: &ApiResponse| {
+            if response.status == StatusCode::NO_CONTENT {
                 return Err(Problem::NoBlock);
             }
-            let data: PayloadAttestationData = read::data(answer)?;
+            let data: PayloadAttestationData = read::data(response)?;
             if data.slot != slot {
                 let why = format!("requested slot {slot}, got slot {}", data.slot);
                 return Err(Problem::Malformed(why));
@@ -58,22 +58,22 @@ impl Client {
         let path = "/eth/v1/validator/payload_attestation_data";
         let send = |path| {
             let call = self.get("payload_attestation_data", path, Limits::SMALL);
-            self.first_answer(Call { may_be_early: true, ..call }, read)
+            self.first_response(Call { may_be_early: true, ..call }, read)
         };
-        let sees_none = |answer: &Result<_, Error>| {
-            let Err(Error::Failed { failures, .. }) = answer else { return false };
+        let sees_none = |response: &Result<_, Error>| {
+            let Err(Error::Failed { failures, .. }) = response else { return false };
             failures.iter().any(|failure| failure.problem == Problem::NoBlock)
         };
-        let mut answer = send(format!("{path}?slot={slot}")).await;
-        let mut is_none = sees_none(&answer);
-        if answer.as_ref().is_err_and(Error::has_rejection) {
+        let mut response = send(format!("{path}?slot={slot}")).await;
+        let mut is_none = sees_none(&response);
+        if response.as_ref().is_err_and(Error::has_rejection) {
             // Some beacon nodes have the slot in the path.
-            answer = send(format!("{path}/{slot}")).await;
-            is_none |= sees_none(&answer);
+            response = send(format!("{path}/{slot}")).await;
+            is_none |= sees_none(&response);
         }
-        match answer {
+        match response {
             Err(Error::Failed { .. }) if is_none => Ok(None),
-            answer => answer.map(Some),
+            response => response.map(Some),
         }
     }
 

@@ -114,17 +114,17 @@ impl Client {
             let call = call.clone();
             submissions.push(tokio::spawn(async move { client.send_to(&endpoint, &call, rejection).await }));
         }
-        let answers = gather(submissions, |answers| {
-            let is_accepted = answers.iter().any(|answer| matches!(answer, Some(Ok(Ok(())))));
+        let responses = gather(submissions, |responses| {
+            let is_accepted = responses.iter().any(|response| matches!(response, Some(Ok(Ok(())))));
             let is_awaited = endpoints
                 .iter()
-                .zip(answers)
-                .any(|(endpoint, answer)| answer.is_none() && !endpoint.is_silent());
+                .zip(responses)
+                .any(|(endpoint, response)| response.is_none() && !endpoint.is_silent());
             if is_accepted && !is_awaited { Some(Duration::ZERO) } else { None }
         });
         let mut acknowledgements = Vec::new();
-        for (answer, endpoint) in answers.await.into_iter().zip(&endpoints) {
-            let result = answer.and_then(Result::ok).unwrap_or(Err(Problem::TimedOut(call.timeout)));
+        for (response, endpoint) in responses.await.into_iter().zip(&endpoints) {
+            let result = response.and_then(Result::ok).unwrap_or(Err(Problem::TimedOut(call.timeout)));
             acknowledgements.push((endpoint.name().to_owned(), result));
         }
         let is_failed =

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::Client;
-use super::call::{Answer, Call, Limits};
+use super::call::{ApiResponse, Call, Limits};
 use super::endpoint::Endpoint;
 use super::gather::gather;
 use super::read;
@@ -420,10 +420,10 @@ impl Client {
     /// Whether a preferred endpoint has it. The callers ask again after a pause, so a slow endpoint is waited for no longer than that.
     async fn any_has(&self, published: Published) -> bool {
         let preferred = self.order().preferred;
-        let timeout = |answers: &[Option<bool>]| {
+        let timeout = |responses: &[Option<bool>]| {
             let is_awaited =
-                preferred.iter().zip(answers).any(|(endpoint, has)| has.is_none() && !endpoint.is_silent());
-            Some(if is_awaited && !answers.contains(&Some(true)) { POLL_INTERVAL } else { Duration::ZERO })
+                preferred.iter().zip(responses).any(|(endpoint, has)| has.is_none() && !endpoint.is_silent());
+            Some(if is_awaited && !responses.contains(&Some(true)) { POLL_INTERVAL } else { Duration::ZERO })
         };
         let requests: Vec<_> =
             preferred.iter().map(|endpoint| self.has_published(endpoint, published)).collect();
@@ -448,13 +448,13 @@ impl Client {
             Published::Block(root) => {
                 let path = format!("/eth/v1/beacon/headers/{root}");
                 let call = self.get("block_header", path, Limits::HEADER);
-                let header = |answer: &Answer| read::data::<Header>(answer);
+                let header = |response: &ApiResponse| read::data::<Header>(response);
                 self.exchange(endpoint, &call, &header).await.is_ok_and(|found| found.root == root)
             }
             Published::PayloadOf(root) => {
                 let path = format!("/eth/v1/beacon/execution_payload_envelopes/{root}");
                 let call = self.get("payload", path, Limits::BLOCK);
-                let payload = |answer: &Answer| read::data::<Payload>(answer);
+                let payload = |response: &ApiResponse| read::data::<Payload>(response);
                 let found = self.exchange(endpoint, &call, &payload).await;
                 found.is_ok_and(|found| found.message.beacon_block_root == root)
             }

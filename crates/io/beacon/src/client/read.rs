@@ -4,38 +4,38 @@ use eth::{Fork, Genesis, UnknownFork, UnsupportedFork};
 use reqwest::header::CONTENT_TYPE;
 use serde::de::DeserializeOwned;
 
-use super::call::Answer;
+use super::call::ApiResponse;
 use crate::api::{Data, MediaType};
 use crate::error::Problem;
 
 /// A JSON answer of any shape.
-pub(crate) fn json<T: DeserializeOwned>(answer: &Answer) -> Result<T, Problem> {
-    if media_type(answer) == Some(MediaType::Ssz) {
+pub(crate) fn json<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Problem> {
+    if media_type(response) == Some(MediaType::Ssz) {
         return Err(Problem::Malformed("expected JSON, got SSZ".to_owned()));
     }
-    serde_json::from_slice(&answer.body).map_err(|error| not_json(answer, &error))
+    serde_json::from_slice(&response.body).map_err(|error| not_json(response, &error))
 }
 
 /// A JSON answer in the plain envelope.
-pub(crate) fn data<T: DeserializeOwned>(answer: &Answer) -> Result<T, Problem> {
-    json::<Data<T>>(answer).map(|envelope| envelope.data)
+pub(crate) fn data<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Problem> {
+    json::<Data<T>>(response).map(|envelope| envelope.data)
 }
 
 /// The encoding of an answer; JSON if it does not name one.
-pub(crate) fn media_type(answer: &Answer) -> Option<MediaType> {
-    match answer.headers.get(CONTENT_TYPE) {
+pub(crate) fn media_type(response: &ApiResponse) -> Option<MediaType> {
+    match response.headers.get(CONTENT_TYPE) {
         None => Some(MediaType::Json),
         Some(value) => value.to_str().ok().and_then(MediaType::of_content_type),
     }
 }
 
 /// A header as text.
-pub(crate) fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
-    answer.headers.get(name).and_then(|value| value.to_str().ok())
+pub(crate) fn header<'a>(response: &'a ApiResponse, name: &str) -> Option<&'a str> {
+    response.headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-pub(crate) fn genesis(answer: &Answer) -> Result<Genesis, Problem> {
-    data(answer)
+pub(crate) fn genesis(response: &ApiResponse) -> Result<Genesis, Problem> {
+    data(response)
 }
 
 /// The fork of an answer, by its name.
@@ -53,8 +53,8 @@ pub(crate) fn malformed(error: impl std::fmt::Display) -> Problem {
     Problem::Malformed(error.to_string())
 }
 
-fn not_json(answer: &Answer, error: &serde_json::Error) -> Problem {
-    let claimed = header(answer, CONTENT_TYPE.as_str()).unwrap_or("no content type");
+fn not_json(response: &ApiResponse, error: &serde_json::Error) -> Problem {
+    let claimed = header(response, CONTENT_TYPE.as_str()).unwrap_or("no content type");
     if MediaType::of_content_type(claimed) == Some(MediaType::Json) {
         Problem::Malformed(error.to_string())
     } else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Client;
-use super::call::{Answer, Call, Limits};
+use super::call::{ApiResponse, Call, Limits};
 use super::observation::HEAD_STATE;
 use crate::error::Problem;
 
@@ -21,7 +21,7 @@ impl Client {
         let call = Call::post_json(&self.inner.config, "request_size", path, body.into(), Limits::ERROR);
 
         match self
-            .exchange_within(TIMEOUT, &self.inner.endpoints[position], &call, &|_: &Answer| Ok(()))
+            .exchange_within(TIMEOUT, &self.inner.endpoints[position], &call, &|_: &ApiResponse| Ok(()))
             .await
         {
             Ok(()) => Some(true),

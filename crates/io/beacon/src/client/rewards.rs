@@ -13,7 +13,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use super::call::{Answer, Call, Limits, json_body};
+use super::call::{ApiResponse, Call, Limits, json_body};
 use super::chain::is_unknown;
 use super::endpoint::Endpoint;
 use super::health::State;
@@ -110,7 +110,7 @@ impl RewardSource {
         let call = self.client.get("block_header", format!("/eth/v1/beacon/headers/{id}"), Limits::HEADER);
         match self.request::<Named>(call).await {
             Err(error) if is_unknown(&error) => Ok(None),
-            answer => answer.map(|named| Some(named.header.message)),
+            response => response.map(|named| Some(named.header.message)),
         }
     }
 
@@ -246,13 +246,13 @@ impl RewardSource {
             execution_optimistic: Option<bool>,
             data: T,
         }
-        let verified = |answer: &Answer| match read::json::<Envelope<T>>(answer)? {
+        let verified = |response: &ApiResponse| match read::json::<Envelope<T>>(response)? {
             Envelope { execution_optimistic: Some(true), .. } => Err(Problem::Unverified),
             Envelope { data, .. } => Ok(data),
         };
         let call = Call { timeout: TIMEOUT, is_retried: false, ..call };
-        let answer = self.client.exchange(&self.endpoint, &call, &verified).await;
-        answer.map_err(|problem| Error::Failed {
+        let response = self.client.exchange(&self.endpoint, &call, &verified).await;
+        response.map_err(|problem| Error::Failed {
             request: call.name,
             failures: vec![self.endpoint.failure(problem)],
         })

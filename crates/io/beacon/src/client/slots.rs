@@ -40,8 +40,8 @@ impl Client {
         self.outcome(slot, self.payment_if_shown(slot).await).await
     }
 
-    async fn outcome<T>(&self, slot: Slot, answer: Result<Option<T>, Error>) -> AtSlot<T> {
-        let is_skipped = match answer {
+    async fn outcome<T>(&self, slot: Slot, response: Result<Option<T>, Error>) -> AtSlot<T> {
+        let is_skipped = match response {
             Ok(Some(block)) => return AtSlot::Block(block),
             Ok(None) => self.is_skipped(slot).await,
             Err(error) => Err(error),

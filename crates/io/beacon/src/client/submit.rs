@@ -11,7 +11,7 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 
 use super::Client;
-use super::call::{Answer, Call, json_body};
+use super::call::{ApiResponse, Call, json_body};
 use super::endpoint::Endpoint;
 use super::transport::message;
 use crate::api::{IndexedFailure, MediaType, is_already_known};
@@ -112,8 +112,9 @@ impl Client {
         self.note_submission(endpoint, &result);
         let problem = result.as_ref().err().filter(|problem| !problem.is_duplicate());
         self.log_result(endpoint, call.name, problem);
-        let is_doubted =
-            result.as_ref().is_ok_and(|answer| !answer.is_imported && !is_already_known(&answer.message));
+        let is_doubted = result
+            .as_ref()
+            .is_ok_and(|response| !response.is_imported && !is_already_known(&response.message));
         match result {
             Ok(Accepted { message, .. }) if self.should_warn(endpoint.position, "import", is_doubted) => {
                 let name = endpoint.name();
@@ -137,9 +138,9 @@ pub(crate) struct Accepted {
     pub(crate) message: String,
 }
 
-pub(crate) fn accepted(answer: &Answer) -> Result<Accepted, Problem> {
-    let is_imported = answer.status != StatusCode::ACCEPTED;
-    Ok(Accepted { is_imported, message: if is_imported { String::new() } else { message(&answer.body) } })
+pub(crate) fn accepted(response: &ApiResponse) -> Result<Accepted, Problem> {
+    let is_imported = response.status != StatusCode::ACCEPTED;
+    Ok(Accepted { is_imported, message: if is_imported { String::new() } else { message(&response.body) } })
 }
 
 impl Client {
@@ -199,10 +200,10 @@ mod tests {
     use super::*;
 
     fn endpoint(items: &[(usize, &str)]) -> EndpointFailure {
-        answering(400, items)
+        responding(400, items)
     }
 
-    fn answering(code: u16, items: &[(usize, &str)]) -> EndpointFailure {
+    fn responding(code: u16, items: &[(usize, &str)]) -> EndpointFailure {
         let failures = items
             .iter()
             .map(|&(index, message)| IndexedFailure { index, message: message.to_owned() })
@@ -231,7 +232,7 @@ mod tests {
         assert!(combine_failures("submit", failures).is_ok(), "one endpoint accepted each item");
         let failures = vec![endpoint(&[(0, "PriorAttestationKnown")])];
         assert!(combine_failures("submit", failures).is_ok(), "an already known item is accepted");
-        let failures = vec![answering(500, &[(0, "could not broadcast")])];
+        let failures = vec![responding(500, &[(0, "could not broadcast")])];
         assert!(
             matches!(combine_failures("submit", failures), Err(Error::Failed { .. })),
             "no endpoint checked the items"

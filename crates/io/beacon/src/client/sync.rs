@@ -7,7 +7,7 @@ use eth::{
 use serde_json::value::RawValue;
 
 use super::Client;
-use super::call::{Answer, Limits};
+use super::call::{ApiResponse, Limits};
 use super::read;
 use crate::error::{Error, Problem};
 
@@ -29,8 +29,8 @@ impl Client {
         let path = format!(
             "/eth/v1/validator/sync_committee_contribution?slot={slot}&subcommittee_index={subcommittee}&beacon_block_root={block}"
         );
-        let read = |answer: &Answer| {
-            let found = read_contribution(preset, answer)?;
+        let read = |response: &ApiResponse| {
+            let found = read_contribution(preset, response)?;
             let requested = (slot, subcommittee, block);
             if (found.slot(), found.subcommittee_index(), found.beacon_block_root()) == requested {
                 return Ok(found);
@@ -42,7 +42,7 @@ impl Client {
                 found.beacon_block_root()
             )))
         };
-        self.best_answer(self.get("sync_committee_contribution", path, Limits::SMALL), read, worth).await
+        self.best_response(self.get("sync_committee_contribution", path, Limits::SMALL), read, worth).await
     }
 
     /// Submits sync committee messages to all endpoints. An item is accepted if one endpoint accepts it or already has
@@ -70,8 +70,8 @@ impl Client {
 }
 
 /// Decodes a contribution with at least one vote.
-fn read_contribution(preset: Preset, answer: &Answer) -> Result<SyncCommitteeContribution, Problem> {
-    let data: Box<RawValue> = read::data(answer)?;
+fn read_contribution(preset: Preset, response: &ApiResponse) -> Result<SyncCommitteeContribution, Problem> {
+    let data: Box<RawValue> = read::data(response)?;
     let contribution = SyncCommitteeContribution::from_json(preset, data.get().as_bytes());
     let contribution = contribution.map_err(read::malformed)?;
     if contribution.participants().is_empty() {

@@ -117,7 +117,7 @@ impl Client {
                 json_body(&part),
                 Limits::VALIDATORS,
             );
-            self.first_answer(Call { timeout, ..call }, read::json)
+            self.first_response(Call { timeout, ..call }, read::json)
         };
         let by_get = |ids: &[String]| {
             let call = self.get(
@@ -125,7 +125,7 @@ impl Client {
                 format!("{path}?{}", query(ids, &wanted.statuses)),
                 Limits::VALIDATORS,
             );
-            self.first_answer(Call { timeout, ..call }, read::json)
+            self.first_response(Call { timeout, ..call }, read::json)
         };
         let parts: Vec<ValidatorList<E>> = match query_in_parts(&wanted.ids, IDS_PER_POST, by_post).await {
             Err(Error::Failed { failures, .. })
@@ -152,7 +152,7 @@ impl Client {
     /// One validator, exactly as the beacon node sends it.
     pub(crate) async fn validator_json(&self, state: &str, id: &str) -> Result<Box<RawValue>, Error> {
         let path = format!("/eth/v1/beacon/states/{state}/validators/{id}");
-        self.first_answer(self.get("validator", path, Limits::HEADER), read::json).await
+        self.first_response(self.get("validator", path, Limits::HEADER), read::json).await
     }
 }
 
@@ -196,9 +196,9 @@ impl Client {
         let send = |part| {
             let call =
                 Call::post_json(&self.inner.config, "liveness", &path, json_body(&part), Limits::DUTIES);
-            self.first_answer(call, read::data)
+            self.first_response(call, read::data)
         };
-        let answers: Vec<Vec<Liveness>> = query_in_parts(validators, usize::MAX, send).await?;
-        Ok(answers.into_iter().flatten().map(|entry| (entry.index, entry.is_live)).collect())
+        let responses: Vec<Vec<Liveness>> = query_in_parts(validators, usize::MAX, send).await?;
+        Ok(responses.into_iter().flatten().map(|entry| (entry.index, entry.is_live)).collect())
     }
 }

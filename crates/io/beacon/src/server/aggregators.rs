@@ -19,7 +19,7 @@ use super::request::{media_type, whole};
 use super::{ApiError, App, Backend};
 use crate::api::{Data, LIST_BODY_MAX, MediaType};
 
-type Answer<T> = Result<Json<Data<Vec<T>>>, ApiError>;
+type JsonResult<T> = Result<Json<Data<Vec<T>>>, ApiError>;
 
 const BEACON_COMMITTEE: Kind<BeaconCommitteeSelection> =
     Kind { name: "beacon committee selections", from_json: plain_json, ssz: None };
@@ -34,7 +34,7 @@ pub(crate) async fn beacon_committee_selections<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
     body: Body,
-) -> Answer<BeaconCommitteeSelection> {
+) -> JsonResult<BeaconCommitteeSelection> {
     let (_, items) = app.batch(&BEACON_COMMITTEE, &headers, body).await?.readable()?;
     let data = if items.is_empty() { items } else { app.backend.committee_selections(items).await? };
     Ok(Json(Data { data }))
@@ -45,7 +45,7 @@ pub(crate) async fn sync_committee_selections<B: Backend>(
     State(app): State<Arc<App<B>>>,
     headers: HeaderMap,
     body: Body,
-) -> Answer<SyncCommitteeSelection> {
+) -> JsonResult<SyncCommitteeSelection> {
     let (_, items) = app.batch(&SYNC_COMMITTEE, &headers, body).await?.readable()?;
     let data = if items.is_empty() { items } else { app.backend.sync_selections(items).await? };
     Ok(Json(Data { data }))
@@ -59,14 +59,14 @@ pub(crate) async fn is_aggregator<B: Backend>(
     body: Body,
 ) -> Result<Json<Vec<bool>>, ApiError> {
     let batch = app.batch(&QUERIES, &headers, body).await?;
-    let mut answers = vec![false; batch.submitted];
+    let mut responses = vec![false; batch.submitted];
     let (positions, items) = batch.readable()?;
     let selected = if items.is_empty() { Vec::new() } else { app.backend.are_aggregators(items).await? };
     assert_eq!(selected.len(), positions.len(), "the backend answers every item once");
     for (position, selected) in positions.into_iter().zip(selected) {
-        answers[position] = selected;
+        responses[position] = selected;
     }
-    Ok(Json(answers))
+    Ok(Json(responses))
 }
 
 /// `POST /eth/v1/validator/beacon_committee_subscriptions`

@@ -11,7 +11,7 @@ use eth::{Attestation, CommitteeIndex, Container, Fork, SignedAggregateAndProof,
 
 use super::batch::{Kind, Ssz, plain_json, plain_ssz};
 use super::request::{Query, accepted, fork};
-use super::{ApiError, App, Backend, answer};
+use super::{ApiError, App, Backend, encoding};
 
 const ATTESTATIONS: Kind<SingleAttestation> =
     Kind { name: "attestations", from_json: plain_json, ssz: plain_ssz() };
@@ -27,7 +27,7 @@ pub(crate) async fn data<B: Backend>(
     let query = Query::of(&uri);
     let committee = query.optional("committee_index")?.unwrap_or(CommitteeIndex(0));
     let data = app.backend.attestation_data(query.required("slot")?, committee).await?;
-    Ok(answer::plain(encoding, data, Container::to_ssz))
+    Ok(encoding::plain(encoding, data, Container::to_ssz))
 }
 
 /// `POST /eth/v2/beacon/pool/attestations`
@@ -64,7 +64,7 @@ pub(crate) async fn aggregate<B: Backend>(
     let committee = query.required("committee_index")?;
     let fork = app.fork_of(slot)?;
     let aggregate = app.backend.aggregate(slot, data_root, committee).await?;
-    Ok(answer::versioned(encoding, fork, aggregate, Attestation::to_ssz))
+    Ok(encoding::versioned(encoding, fork, aggregate, Attestation::to_ssz))
 }
 
 /// `POST /eth/v2/validator/aggregate_and_proofs`

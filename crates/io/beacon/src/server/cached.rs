@@ -26,7 +26,7 @@ pub(crate) struct CacheUsage {
 
 struct Last<T> {
     at: Instant,
-    answer: Result<T, ApiError>,
+    response: Result<T, ApiError>,
 }
 
 impl<T: Clone> Cached<T> {
@@ -52,22 +52,22 @@ impl<T: Clone> Cached<T> {
     {
         let requested = Instant::now();
         let mut last = self.last.lock().await;
-        if let Some(Last { at, answer }) = &*last
-            && (*at >= requested || answer.is_ok() && at.elapsed() < self.age_max)
+        if let Some(Last { at, response }) = &*last
+            && (*at >= requested || response.is_ok() && at.elapsed() < self.age_max)
         {
             self.usage.hits.inc();
-            return answer.clone();
+            return response.clone();
         }
         self.usage.misses.inc();
-        let answer = match (send().await, &*last) {
-            (Err(error), Some(Last { answer: Ok(before), .. })) if self.stale_on_failure => {
+        let response = match (send().await, &*last) {
+            (Err(error), Some(Last { response: Ok(before), .. })) if self.stale_on_failure => {
                 tracing::warn!("Validator API is serving a cached beacon node response: {error}");
                 Ok(before.clone())
             }
-            (answer, _) => answer,
+            (response, _) => response,
         };
-        *last = Some(Last { at: Instant::now(), answer: answer.clone() });
-        answer
+        *last = Some(Last { at: Instant::now(), response: response.clone() });
+        response
     }
 }
 
@@ -87,12 +87,12 @@ mod tests {
     async fn simultaneous_requests_get_the_same_answer_or_failure() {
         let cached: Cached<u32> = Cached::new(Duration::ZERO);
         let requested = Cell::new(0);
-        let send = |answer: Result<u32, ApiError>| {
+        let send = |response: Result<u32, ApiError>| {
             let requested = &requested;
             cached.get_or(move || async move {
                 requested.set(requested.get() + 1);
                 tokio::task::yield_now().await;
-                answer
+                response
             })
         };
         let (first, second, third) = tokio::join!(send(Err(failure())), send(Ok(2)), send(Ok(3)));

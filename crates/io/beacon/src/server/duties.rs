@@ -16,7 +16,7 @@ use super::{ApiError, App, Backend};
 use crate::api::{LIST_BODY_MAX, MediaType};
 use crate::client::json_body;
 
-type Answer = Result<Json<Box<RawValue>>, ApiError>;
+type JsonResult = Result<Json<Box<RawValue>>, ApiError>;
 
 /// `POST /eth/v1/validator/duties/attester/{epoch}`
 pub(crate) async fn attester<B: Backend>(
@@ -24,7 +24,7 @@ pub(crate) async fn attester<B: Backend>(
     Path(epoch): Path<String>,
     headers: HeaderMap,
     body: Body,
-) -> Answer {
+) -> JsonResult {
     app.duties_of(&headers, body, "attester_duties", "v1/validator/duties/attester", &epoch).await
 }
 
@@ -34,7 +34,7 @@ pub(crate) async fn sync<B: Backend>(
     Path(epoch): Path<String>,
     headers: HeaderMap,
     body: Body,
-) -> Answer {
+) -> JsonResult {
     app.duties_of(&headers, body, "sync_committee_duties", "v1/validator/duties/sync", &epoch).await
 }
 
@@ -44,7 +44,7 @@ pub(crate) async fn payload_committee<B: Backend>(
     Path(epoch): Path<String>,
     headers: HeaderMap,
     body: Body,
-) -> Answer {
+) -> JsonResult {
     app.duties_of(&headers, body, "ptc_duties", "v1/validator/duties/ptc", &epoch).await
 }
 
@@ -52,7 +52,7 @@ pub(crate) async fn payload_committee<B: Backend>(
 pub(crate) async fn proposer<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(epoch): Path<String>,
-) -> Answer {
+) -> JsonResult {
     app.duties("proposer_duties", "v1/validator/duties/proposer", &epoch, None).await
 }
 
@@ -60,7 +60,7 @@ pub(crate) async fn proposer<B: Backend>(
 pub(crate) async fn proposer_v2<B: Backend>(
     State(app): State<Arc<App<B>>>,
     Path(epoch): Path<String>,
-) -> Answer {
+) -> JsonResult {
     app.duties("proposer_duties", "v2/validator/duties/proposer", &epoch, None).await
 }
 
@@ -72,7 +72,7 @@ impl<B: Backend> App<B> {
         name: &'static str,
         path: &str,
         epoch: &str,
-    ) -> Answer {
+    ) -> JsonResult {
         media_type(headers, &[MediaType::Json])?;
         let body = whole(body, LIST_BODY_MAX, self.config.body_timeout).await?;
         let mut indices: Vec<ValidatorIndex> = json(&body)?;
@@ -91,10 +91,10 @@ impl<B: Backend> App<B> {
         path: &str,
         epoch: &str,
         body: Option<bytes::Bytes>,
-    ) -> Answer {
+    ) -> JsonResult {
         let epoch: Epoch = parse(epoch, "epoch")?;
-        let mut answer = self.client.answer_json(name, format!("/eth/{path}/{epoch}"), body).await?;
-        self.shares.use_share_keys(&mut answer, &["data", "pubkey"], &BTreeSet::new());
-        Ok(Json(answer))
+        let mut response = self.client.fetch_json(name, format!("/eth/{path}/{epoch}"), body).await?;
+        self.shares.use_share_keys(&mut response, &["data", "pubkey"], &BTreeSet::new());
+        Ok(Json(response))
     }
 }

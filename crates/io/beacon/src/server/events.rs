@@ -25,7 +25,7 @@ use crate::error::Problem;
 /// A comment is sent after this time without an event, so that both sides detect a dead connection.
 const COMMENT_EVERY: Duration = Duration::from_secs(15);
 /// After this fraction of a request's time, the stream starts even if no beacon node has answered.
-const ANSWER_SHARE: u32 = 8;
+const RESPONSE_SHARE: u32 = 8;
 const TOPICS_MAX: usize = 32;
 
 /// `GET /eth/v1/events?topics=…`
@@ -47,7 +47,7 @@ pub(crate) async fn events<B: Backend>(
         let mut passed_on = app.client.events(&others);
         if !has_heads {
             let connected = connect(&mut passed_on, app.client.endpoints().len());
-            timeout(app.config.request_timeout / ANSWER_SHARE, connected).await.unwrap_or(Ok(()))?;
+            timeout(app.config.request_timeout / RESPONSE_SHARE, connected).await.unwrap_or(Ok(()))?;
         }
         events = stream::select(events, passed_on).boxed();
     } else if !has_heads {

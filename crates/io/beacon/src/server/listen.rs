@@ -157,7 +157,7 @@ impl ConnectionHandler {
         stream.set_timeout(Some(self.config.write_timeout));
         let stream = TokioIo::new(Box::pin(stream));
         let serving =
-            self.protocol.serve_connection(stream, service_fn(|request| self.answer(connection, request)));
+            self.protocol.serve_connection(stream, service_fn(|request| self.respond(connection, request)));
         tokio::pin!(serving);
         let ended: Result<(), hyper::Error> = tokio::select! {
             ended = serving.as_mut() => ended,
@@ -176,7 +176,7 @@ impl ConnectionHandler {
         }
     }
 
-    async fn answer(
+    async fn respond(
         &self,
         connection: &Arc<Connection>,
         request: Request<Incoming>,
@@ -215,7 +215,7 @@ async fn handshake(tls: &Tls, mut stream: TcpStream) -> Result<TlsStream<TcpStre
         0 => return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into()),
         _ if first[0] == HANDSHAKE_RECORD => {}
         _ => {
-            answer_plain_http(&mut stream).await?;
+            respond_to_plain_http(&mut stream).await?;
             return Err(HandshakeError::Plain);
         }
     }
@@ -224,7 +224,7 @@ async fn handshake(tls: &Tls, mut stream: TcpStream) -> Result<TlsStream<TcpStre
     TlsAcceptor::from(config).accept(stream).await.map_err(HandshakeError::Handshake)
 }
 
-async fn answer_plain_http(stream: &mut TcpStream) -> std::io::Result<()> {
+async fn respond_to_plain_http(stream: &mut TcpStream) -> std::io::Result<()> {
     let message =
         "this port requires TLS: use https:// in the validator client's URL for this node".to_owned();
     let body = json_body(&ErrorBody { code: 400, message, failures: Vec::new() });

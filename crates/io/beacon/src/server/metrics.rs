@@ -98,7 +98,7 @@ impl ServerMetrics {
         self.requests.get_or_create(&Content { endpoint, content_type }).inc();
     }
 
-    pub(crate) fn answered(&self, endpoint: &'static str, took: Duration, status_code: u16) {
+    pub(crate) fn observe_response(&self, endpoint: &'static str, took: Duration, status_code: u16) {
         self.latency.get_or_create(&Endpoint { endpoint }).observe(took.as_secs_f64());
         if status_code >= 400 {
             self.errors.get_or_create(&Failed { endpoint, status_code }).inc();

@@ -23,17 +23,17 @@ use crate::client::json_body;
 const SPEC_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// Cached answers to requests that validator clients repeat often.
-pub(crate) struct PolledAnswers {
+pub(crate) struct PolledResponses {
     spec: Cached<Bytes>,
     syncing: Cached<Syncing>,
     head_root: Cached<Value>,
 }
 
-impl PolledAnswers {
+impl PolledResponses {
     /// Some clients ask for the sync status three times a slot, so it is cached for a third of one.
-    pub(crate) fn new(spec: &Spec, metrics: &ServerMetrics) -> PolledAnswers {
+    pub(crate) fn new(spec: &Spec, metrics: &ServerMetrics) -> PolledResponses {
         let third = Duration::from_millis(spec.slot_duration_ms) / 3;
-        PolledAnswers {
+        PolledResponses {
             spec: Cached::stale_on_failure(SPEC_AGE_MAX).counted(metrics.cache("spec")),
             syncing: Cached::new(third).counted(metrics.cache("node_syncing")),
             head_root: Cached::new(Duration::ZERO).counted(metrics.cache("beacon_block_root")),
@@ -56,7 +56,7 @@ pub(crate) async fn syncing<B: Backend>(
     State(app): State<Arc<App<B>>>,
 ) -> Result<Json<Data<Syncing>>, ApiError> {
     let send = || async { Ok(app.client.syncing().await?) };
-    Ok(Json(Data { data: app.polled_answers.syncing.get_or(send).await? }))
+    Ok(Json(Data { data: app.polled_responses.syncing.get_or(send).await? }))
 }
 
 /// `GET /eth/v1/beacon/genesis`
@@ -70,7 +70,7 @@ pub(crate) async fn genesis<B: Backend>(
 /// difference. While no beacon node answers, the last answer is repeated.
 pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Response, ApiError> {
     let send = || async { Ok(json_body(&app.client.spec_json().await?)) };
-    let body = app.polled_answers.spec.get_or(send).await?;
+    let body = app.polled_responses.spec.get_or(send).await?;
     Ok(([(CONTENT_TYPE, MediaType::Json.as_str())], body).into_response())
 }
 
@@ -81,14 +81,14 @@ pub(crate) async fn spec<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<R
 /// A verified head is replaced by the one that the cluster signs.
 pub(crate) async fn head_root<B: Backend>(State(app): State<Arc<App<B>>>) -> Result<Json<Value>, ApiError> {
     let send = || async {
-        let mut answer = app.client.head_root_json().await?;
-        if answer["execution_optimistic"] != true
-            && let Some(root) = answer.pointer_mut("/data/root")
+        let mut response = app.client.head_root_json().await?;
+        if response["execution_optimistic"] != true
+            && let Some(root) = response.pointer_mut("/data/root")
             && let Ok(local) = Root::deserialize(&*root)
         {
             *root = app.backend.current_sync_head(local).await.to_string().into();
         }
-        Ok(answer)
+        Ok(response)
     };
-    Ok(Json(app.polled_answers.head_root.get_or(send).await?))
+    Ok(Json(app.polled_responses.head_root.get_or(send).await?))
 }

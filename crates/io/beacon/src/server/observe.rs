@@ -39,7 +39,7 @@ pub(crate) async fn observe<B: Send + Sync + 'static>(
     let response = timeout(limit, next.run(request)).await.unwrap_or_else(|_| {
         ApiError::deadline(format!("{name} timed out after {limit:?}; check the node's log")).into_response()
     });
-    app.metrics.answered(name, started.elapsed(), response.status().as_u16());
+    app.metrics.observe_response(name, started.elapsed(), response.status().as_u16());
     response
 }
 

@@ -15,7 +15,7 @@ use eth::{
 
 use super::batch::{Kind, plain_json, plain_ssz};
 use super::request::{Query, accepted, fork, media_type, parse, unsupported_fork, whole};
-use super::{ApiError, App, Backend, answer};
+use super::{ApiError, App, Backend, encoding};
 use crate::api::{BLOBS_INCLUDED, BLOCK_BODY_MAX, MediaType, PAYLOAD_BLINDED};
 
 const PREFERENCES: Kind<SignedProposerPreferences> =
@@ -61,7 +61,7 @@ pub(crate) async fn envelope<B: Backend>(
 ) -> Result<Response, ApiError> {
     let encoding = accepted(&headers)?;
     let payload = app.backend.payload(parse(&slot, "slot")?, parse(&block, "beacon_block_root")?).await?;
-    Ok(answer::versioned(encoding, payload.fork(), payload.envelope(), Container::to_ssz))
+    Ok(encoding::versioned(encoding, payload.fork(), payload.envelope(), Container::to_ssz))
 }
 
 /// `POST /eth/v1/beacon/execution_payload_envelopes`: with blobs or without, as a header says. Only the signature counts: the
@@ -130,6 +130,6 @@ impl<B: Backend> App<B> {
             return Ok(StatusCode::NO_CONTENT.into_response());
         };
         let fork = self.spec.fork_at(self.spec.epoch_of(slot));
-        Ok(answer::versioned(encoding, fork, data, Container::to_ssz))
+        Ok(encoding::versioned(encoding, fork, data, Container::to_ssz))
     }
 }

@@ -58,11 +58,11 @@ pub(crate) async fn proxy<B: Backend>(
     let late = |_| ApiError::new(408, "slow_body", format!("the body did not arrive within {wait:?}"));
     let body = timeout(wait, buffer_body(body)).await.map_err(late)??;
     let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
-    let answer = app.client.forward(head.method, path, head.headers, body).await?;
+    let reply = app.client.forward(head.method, path, head.headers, body).await?;
     app.metrics.proxied(head.uri.path(), started.elapsed());
-    let mut response = Response::new(Body::from_stream(answer.body));
-    *response.status_mut() = answer.status;
-    *response.headers_mut() = answer.headers;
+    let mut response = Response::new(Body::from_stream(reply.body));
+    *response.status_mut() = reply.status;
+    *response.headers_mut() = reply.headers;
     Ok(response)
 }
 

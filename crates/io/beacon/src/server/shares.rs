@@ -140,15 +140,15 @@ mod tests {
             shares.use_share_keys(&mut json, &["data", "pubkey"], requested);
             json.get().to_owned()
         };
-        let answer = |key: &str| {
+        let response = |key: &str| {
             format!(
                 r#"{{"é": 1e400, "data": [{{"pubkey": "{key}"}}, 3, {{"pubkey":"{other}"}}, {{"pubkey":7}},
                 {{"other":"{group}","pubkey":"{key}"}}, [{{"pubkey":"{group}"}}]], "pubkey":"{group}"}}"#
             )
         };
-        let (of_group, of_share) = (answer(&group.to_string()), answer(&share.to_string()));
+        let (of_group, of_share) = (response(&group.to_string()), response(&share.to_string()));
         assert_eq!(translated(&of_group, &BTreeSet::new()), of_share);
-        let escaped = answer(&group.to_string().replace('x', r"\u0078"));
+        let escaped = response(&group.to_string().replace('x', r"\u0078"));
         assert_eq!(translated(&escaped, &BTreeSet::new()), of_share);
         let requested = shares.requested_groups(&[group.to_string()]);
         assert_eq!(translated(&of_group, &requested), of_group, "requested by its group key");

@@ -11,7 +11,7 @@ use eth::{SignedContributionAndProof, SyncCommitteeContribution, SyncCommitteeMe
 
 use super::batch::{Kind, Ssz, plain_json, plain_ssz};
 use super::request::{Query, accepted, named_fork};
-use super::{ApiError, App, Backend, answer};
+use super::{ApiError, App, Backend, encoding};
 
 const MESSAGES: Kind<SyncCommitteeMessage> =
     Kind { name: "sync committee messages", from_json: plain_json, ssz: plain_ssz() };
@@ -49,7 +49,7 @@ pub(crate) async fn contribution<B: Backend>(
     let subcommittee = query.required("subcommittee_index")?;
     let block = query.required("beacon_block_root")?;
     let contribution = app.backend.contribution(slot, subcommittee, block).await?;
-    Ok(answer::plain(encoding, contribution, SyncCommitteeContribution::to_ssz))
+    Ok(encoding::plain(encoding, contribution, SyncCommitteeContribution::to_ssz))
 }
 
 /// `POST /eth/v1/validator/contribution_and_proofs`. The fork header is optional.

@@ -56,9 +56,9 @@ pub(crate) async fn one<B: Backend>(
     app.shares.refuse_other_nodes_shares(ids)?;
     let requested = app.shares.requested_groups(ids);
     let wanted = app.shares.to_group_id(plain_id(&id, "validator id")?);
-    let mut answer = app.client.validator_json(plain_id(&state, "state id")?, &wanted).await?;
-    app.shares.use_share_keys(&mut answer, &["data", "validator", "pubkey"], &requested);
-    Ok(Json(answer))
+    let mut response = app.client.validator_json(plain_id(&state, "state id")?, &wanted).await?;
+    app.shares.use_share_keys(&mut response, &["data", "validator", "pubkey"], &requested);
+    Ok(Json(response))
 }
 
 impl<B: Backend> App<B> {

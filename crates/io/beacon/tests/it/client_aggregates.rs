@@ -15,9 +15,9 @@ use crate::samples::{aggregate, signed_aggregates};
 const GET: &str = "/eth/v2/validator/aggregate_attestation";
 const SUBMIT: &str = "/eth/v2/validator/aggregate_and_proofs";
 
-async fn answering(version: &str, data: &Attestation) -> Node {
-    let answer = json!({ "version": version, "data": data });
-    Node::start(Router::new().route(GET, get(|| async { axum::Json(answer) }))).await
+async fn node_responding(version: &str, data: &Attestation) -> Node {
+    let response = json!({ "version": version, "data": data });
+    Node::start(Router::new().route(GET, get(|| async { axum::Json(response) }))).await
 }
 
 async fn send_request(client: &Client) -> Result<Attestation, Error> {
@@ -32,7 +32,7 @@ fn vote() -> AttestationData {
 async fn the_requested_aggregate_is_accepted() {
     let expected = aggregate(Slot(5), CommitteeIndex(3));
     for version in ["electra", "fulu"] {
-        let node = answering(version, &expected).await;
+        let node = node_responding(version, &expected).await;
         assert_eq!(send_request(&client([node.url()])).await.expect("an answer"), expected);
         let root: Root = vote().root();
         assert_eq!(
@@ -58,7 +58,8 @@ async fn another_aggregate_is_refused_and_the_next_node_is_asked() {
         ),
         (of(&[false, false], vote()), "without attestations"),
     ] {
-        let (wrong, right) = (answering("fulu", &other).await, answering("fulu", &expected).await);
+        let (wrong, right) =
+            (node_responding("fulu", &other).await, node_responding("fulu", &expected).await);
         assert_eq!(
             send_request(&client([wrong.url(), right.url()])).await.expect("the second one's"),
             expected
@@ -72,7 +73,7 @@ async fn another_aggregate_is_refused_and_the_next_node_is_asked() {
 #[tokio::test]
 async fn an_aggregate_of_an_unsupported_fork_is_refused() {
     for (version, word) in [("heze", "unknown fork"), ("deneb", "deneb")] {
-        let node = answering(version, &aggregate(Slot(5), CommitteeIndex(3))).await;
+        let node = node_responding(version, &aggregate(Slot(5), CommitteeIndex(3))).await;
         let text = send_request(&client([node.url()])).await.expect_err("not guessed").to_string();
         assert!(text.contains(word), "{text}");
     }
@@ -91,7 +92,7 @@ async fn a_node_without_such_votes_stays_healthy() {
     let missing = || async { (StatusCode::NOT_FOUND, r#"{"code":404,"message":"no aggregate"}"#) };
     let (first, second) = (
         Node::start(Router::new().route(GET, get(missing))).await,
-        answering("fulu", &aggregate(Slot(5), CommitteeIndex(3))).await,
+        node_responding("fulu", &aggregate(Slot(5), CommitteeIndex(3))).await,
     );
     let client = client([first.url(), second.url()]);
     for _ in 0..3 {

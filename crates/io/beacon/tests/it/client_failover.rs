@@ -16,8 +16,8 @@ use crate::node::{Node, client, client_with, config, unused_address};
 const VERSION: &str = "/eth/v1/node/version";
 
 async fn named(name: &'static str) -> Node {
-    let answer = format!(r#"{{"data":{{"version":"{name}"}}}}"#);
-    Node::start(Router::new().route(VERSION, get(|| async { answer }))).await
+    let response = format!(r#"{{"data":{{"version":"{name}"}}}}"#);
+    Node::start(Router::new().route(VERSION, get(|| async { response }))).await
 }
 
 async fn failing(status: StatusCode) -> Node {
@@ -302,8 +302,8 @@ async fn a_block_is_verified_if_one_endpoint_has_verified_it() {
 #[tokio::test]
 async fn the_head_root_is_that_of_an_endpoint_that_has_verified_its_head() {
     let with_head = |byte: u8, is_optimistic: bool| {
-        let answer = serde_json::json!({ "execution_optimistic": is_optimistic, "data": { "root": Root([byte; 32]) } });
-        Node::start(Router::new().route("/eth/v1/beacon/blocks/head/root", get(axum::Json(answer))))
+        let response = serde_json::json!({ "execution_optimistic": is_optimistic, "data": { "root": Root([byte; 32]) } });
+        Node::start(Router::new().route("/eth/v1/beacon/blocks/head/root", get(axum::Json(response))))
     };
     let (optimistic, verified) = (with_head(1, true).await, with_head(2, false).await);
     assert!(client([optimistic.url()]).head_root().await.expect_err("it is optimistic").is_unverified());
@@ -357,7 +357,7 @@ async fn a_request_on_a_closed_connection_is_retried() {
             let read = stream.read(&mut request).await.expect("a request");
             // Every other connection is closed as soon as it is used.
             if connection % 2 == 1 {
-                let body = answer_to(&String::from_utf8_lossy(&request[..read]));
+                let body = response_to(&String::from_utf8_lossy(&request[..read]));
                 let head =
                     format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
                 stream.write_all(format!("{head}{body}").as_bytes()).await.expect("someone reads");
@@ -367,7 +367,7 @@ async fn a_request_on_a_closed_connection_is_retried() {
     assert_eq!(client([url]).version().await.expect("an answer at the second try"), "patched");
 }
 
-fn answer_to(request: &str) -> String {
+fn response_to(request: &str) -> String {
     if request.starts_with("GET /eth/v1/beacon/genesis") {
         let root = Root([1; 32]);
         format!(

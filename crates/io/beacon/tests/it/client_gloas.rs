@@ -35,7 +35,7 @@ fn wanting(builder_boost_factor: u64) -> BuilderConfig {
 }
 
 /// The answer of a beacon node that prefers SSZ, and of one that only has JSON.
-fn answers(proposal: &Proposal) -> [axum::response::Response; 2] {
+fn responses(proposal: &Proposal) -> [axum::response::Response; 2] {
     let included = if proposal.blinded() { "false" } else { "true" };
     let headers = [
         ("content-type", "application/octet-stream"),
@@ -53,11 +53,11 @@ fn answers(proposal: &Proposal) -> [axum::response::Response; 2] {
 #[tokio::test]
 async fn blocks_are_read_in_both_encodings_with_and_without_their_payload() {
     for proposal in [proposal_with_payload(Slot(9)), proposal_of_builder(Slot(9))] {
-        for answer in answers(&proposal) {
-            let answer = Arc::new(Mutex::new(Some(answer)));
+        for response in responses(&proposal) {
+            let response = Arc::new(Mutex::new(Some(response)));
             let once = move || {
-                let answer = answer.lock().expect("no panic").take().expect("asked once");
-                async move { answer }
+                let response = response.lock().expect("no panic").take().expect("asked once");
+                async move { response }
             };
             let node = Node::start(Router::new().route(BLOCKS, post(once))).await;
             let client = client([node.url()]);
@@ -93,9 +93,9 @@ async fn an_older_beacon_node_is_asked_with_get() {
 
 #[tokio::test]
 async fn the_refusal_of_a_builders_entry_reaches_the_caller() {
-    let answered = proposal_with_payload(Slot(9));
+    let responded = proposal_with_payload(Slot(9));
     let choosy = move |axum::Json(config): axum::Json<BuilderConfig>| {
-        let [ssz, _] = answers(&answered);
+        let [ssz, _] = responses(&responded);
         async move { if config.builders.is_empty() { Ok(ssz) } else { Err(StatusCode::BAD_REQUEST) } }
     };
     let node = Node::start(Router::new().route(BLOCKS, post(choosy))).await;
@@ -110,11 +110,11 @@ async fn the_refusal_of_a_builders_entry_reaches_the_caller() {
 #[tokio::test]
 async fn a_signed_block_is_published_without_its_payload_and_names_its_builder() {
     let proposal = proposal_of_builder(Slot(9));
-    let [ssz, _] = answers(&proposal);
+    let [ssz, _] = responses(&proposal);
     let ssz = Arc::new(Mutex::new(Some(ssz)));
     let once = move || {
-        let answer = ssz.lock().expect("no panic").take().expect("asked once");
-        async move { answer }
+        let response = ssz.lock().expect("no panic").take().expect("asked once");
+        async move { response }
     };
     let routes = Router::new().route(BLOCKS, post(once)).route(PUBLISHED, post(|| async {}));
     let node = Node::start(routes).await;
@@ -138,8 +138,8 @@ async fn a_signed_block_is_published_without_its_payload_and_names_its_builder()
 #[tokio::test]
 async fn a_blocks_builder_is_remembered_although_another_endpoint_has_built_since() {
     let building = async |proposal: Proposal| {
-        let answer = move || std::future::ready(answers(&proposal).into_iter().next().expect("in SSZ"));
-        Node::start(taking_blocks().route(BLOCKS, post(answer))).await
+        let response = move || std::future::ready(responses(&proposal).into_iter().next().expect("in SSZ"));
+        Node::start(taking_blocks().route(BLOCKS, post(response))).await
     };
     let nodes =
         [building(proposal_of_builder(Slot(9))).await, building(proposal_with_payload(Slot(9))).await];
@@ -245,10 +245,10 @@ async fn a_payload_without_its_blobs_is_left_to_the_node_that_has_them() {
 
 #[tokio::test]
 async fn the_committees_duties_are_decoded() {
-    let answer = json!({ "dependent_root": Root([1; 32]), "execution_optimistic": false, "data": [
+    let response = json!({ "dependent_root": Root([1; 32]), "execution_optimistic": false, "data": [
         { "pubkey": PublicKeyBytes([5; 48]), "validator_index": "3", "slot": "57" }] });
     let path = "/eth/v1/validator/duties/ptc/7";
-    let node = Node::start(Router::new().route(path, post(|| async { axum::Json(answer) }))).await;
+    let node = Node::start(Router::new().route(path, post(|| async { axum::Json(response) }))).await;
     let client = client([node.url()]);
     let duties = client.ptc_duties(Epoch(7), &[ValidatorIndex(3), ValidatorIndex(9)]).await;
     let duties = duties.expect("an answer");
@@ -266,13 +266,13 @@ async fn the_committees_data_is_asked_in_both_ways_and_may_be_none() {
         payload_present: true,
         blob_data_available: false,
     };
-    let answer = json!({ "version": "gloas", "data": data });
+    let response = json!({ "version": "gloas", "data": data });
     let in_query = {
-        let answer = answer.clone();
-        Node::start(Router::new().route(DATA, get(|| async { axum::Json(answer) }))).await
+        let response = response.clone();
+        Node::start(Router::new().route(DATA, get(|| async { axum::Json(response) }))).await
     };
     let in_path = format!("{DATA}/{{slot}}");
-    let in_path = Node::start(Router::new().route(&in_path, get(|| async { axum::Json(answer) }))).await;
+    let in_path = Node::start(Router::new().route(&in_path, get(|| async { axum::Json(response) }))).await;
     for node in [&in_query, &in_path] {
         let client = client([node.url()]);
         assert_eq!(client.payload_attestation_data(Slot(9)).await.expect("an answer"), Some(data));

@@ -16,13 +16,13 @@ use serde_json::{Value, json};
 use crate::node::{Node, client};
 
 /// A beacon node that gets requests to this path only up to the limit.
-async fn behind_proxy(path: &str, limit: usize, answer: fn(Value) -> (StatusCode, Value)) -> Node {
+async fn behind_proxy(path: &str, limit: usize, response: fn(Value) -> (StatusCode, Value)) -> Node {
     let route = move |body: Bytes| async move {
         if body.len() > limit {
             return (StatusCode::PAYLOAD_TOO_LARGE, "<html>413</html>".to_owned());
         }
-        let (status, answer) = answer(serde_json::from_slice(&body).expect("JSON"));
-        (status, answer.to_string())
+        let (status, response) = response(serde_json::from_slice(&body).expect("JSON"));
+        (status, response.to_string())
     };
     Node::start(Router::new().route(path, post(route))).await
 }

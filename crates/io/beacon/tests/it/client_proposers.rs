@@ -21,14 +21,15 @@ fn preparation() -> ProposerPreparation {
     ProposerPreparation { validator_index: ValidatorIndex(7), fee_recipient: Address([0xfe; 20]) }
 }
 
-async fn answering(path: &str, status: StatusCode) -> Node {
+async fn node_responding(path: &str, status: StatusCode) -> Node {
     Node::start(Router::new().route(path, post(move || async move { status }))).await
 }
 
 #[tokio::test]
 async fn each_beacon_node_has_its_own_acknowledgement() {
-    let good = answering(PREPARE, StatusCode::OK).await;
-    let (ill, dead) = (answering(PREPARE, StatusCode::INTERNAL_SERVER_ERROR).await, unused_address().await);
+    let good = node_responding(PREPARE, StatusCode::OK).await;
+    let (ill, dead) =
+        (node_responding(PREPARE, StatusCode::INTERNAL_SERVER_ERROR).await, unused_address().await);
     let silent = Node::start(Router::new().route(PREPARE, post(pending::<()>))).await;
     let foreign = Node::start_on_network(Router::new().route(PREPARE, post(|| async {})), "0x90000069").await;
     let endpoints = [good.url(), ill.url(), dead, silent.url(), foreign.url()];
@@ -51,8 +52,8 @@ async fn each_beacon_node_has_its_own_acknowledgement() {
 
 #[tokio::test]
 async fn a_repeated_submission_reaches_the_node_that_failed() {
-    let late = answering(PREPARE, StatusCode::SERVICE_UNAVAILABLE).await;
-    let good = answering(PREPARE, StatusCode::OK).await;
+    let late = node_responding(PREPARE, StatusCode::SERVICE_UNAVAILABLE).await;
+    let good = node_responding(PREPARE, StatusCode::OK).await;
     let client = client([late.url(), good.url()]);
     for reported in 1..=2 {
         let acknowledged = client.prepare_beacon_proposer(&[preparation()]).await;

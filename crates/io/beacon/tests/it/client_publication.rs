@@ -28,14 +28,14 @@ fn soon() -> Instant {
 }
 
 /// The answers of a beacon node in their order, the last one for all that follow.
-fn answering(answers: Vec<(StatusCode, &'static str)>) -> Router {
+fn node_responding(responses: Vec<(StatusCode, &'static str)>) -> Router {
     let requested = Arc::new(AtomicUsize::new(0));
-    let answer = move || {
-        let turn = requested.fetch_add(1, Ordering::SeqCst).min(answers.len() - 1);
-        let answer = answers[turn];
-        async move { answer }
+    let response = move || {
+        let turn = requested.fetch_add(1, Ordering::SeqCst).min(responses.len() - 1);
+        let response = responses[turn];
+        async move { response }
     };
-    Router::new().route(PATH, post(answer))
+    Router::new().route(PATH, post(response))
 }
 
 /// Notes when it is dropped. A handler is dropped when its client closes the connection.
@@ -81,7 +81,7 @@ async fn requests_to_a_slow_beacon_node_are_not_cancelled() {
 async fn a_slow_beacon_node_does_not_stop_retries_at_another() {
     let silent = Node::start(Router::new().route(PATH, post(std::future::pending::<()>))).await;
     let starting = (StatusCode::SERVICE_UNAVAILABLE, "");
-    let second = Node::start(answering(vec![starting, starting, (StatusCode::OK, "")])).await;
+    let second = Node::start(node_responding(vec![starting, starting, (StatusCode::OK, "")])).await;
     let client = client([silent.url(), second.url()]);
     client.submit_block(&block(), soon()).await.expect("the second one has it");
     assert_eq!(second.request_lines().iter().filter(|line| line.contains("/blocks")).count(), 3);
@@ -99,10 +99,10 @@ async fn a_block_that_a_beacon_node_may_be_importing_counts_as_published_only_on
             }
         };
         let headers = format!("/eth/v1/beacon/headers/{root}");
-        let node = Node::start(answering(vec![rejection]).route(&headers, get(header))).await;
+        let node = Node::start(node_responding(vec![rejection]).route(&headers, get(header))).await;
         client([node.url()]).submit_block(&block(), Instant::now()).await.expect("a peer was first");
 
-        let node = Node::start(answering(vec![rejection, (StatusCode::OK, "")])).await;
+        let node = Node::start(node_responding(vec![rejection, (StatusCode::OK, "")])).await;
         client([node.url()]).submit_block(&block(), soon()).await.expect("the second attempt succeeds");
         assert_eq!(
             node.request_lines().iter().filter(|line| line.starts_with("POST")).count(),
@@ -122,7 +122,7 @@ async fn a_block_that_a_beacon_node_may_be_importing_counts_as_published_only_on
 #[tokio::test]
 async fn status_202_is_checked_for_already_known_and_not_imported() {
     let duplicate = (StatusCode::ACCEPTED, r#"{"code":202,"message":"duplicate block"}"#);
-    let node = Node::start(answering(vec![duplicate])).await;
+    let node = Node::start(node_responding(vec![duplicate])).await;
     client([node.url()]).submit_block(&block(), Instant::now()).await.expect("it had it");
     assert_eq!(node.request_lines(), ["POST /eth/v2/beacon/blocks"]);
 
@@ -130,13 +130,13 @@ async fn status_202_is_checked_for_already_known_and_not_imported() {
     let headers = format!("/eth/v1/beacon/headers/{root}");
     let header =
         move |root: Root| get(move || async move { axum::Json(json!({ "data": { "root": root } })) });
-    let node = Node::start(answering(vec![unclear]).route(&headers, header(root))).await;
+    let node = Node::start(node_responding(vec![unclear]).route(&headers, header(root))).await;
     client([node.url()]).submit_block(&block(), Instant::now()).await.expect("its header is there");
 
-    let node = Node::start(answering(vec![unclear])).await;
+    let node = Node::start(node_responding(vec![unclear])).await;
     let error = client([node.url()]).submit_block(&block(), Instant::now()).await.expect_err("not there");
     assert!(error.to_string().contains("did not import it"), "{error}");
-    let node = Node::start(answering(vec![unclear, duplicate])).await;
+    let node = Node::start(node_responding(vec![unclear, duplicate])).await;
     client([node.url()]).submit_block(&block(), soon()).await.expect("it has it by now");
 }
 
@@ -188,8 +188,9 @@ async fn the_strictest_requested_validation_is_sent_to_the_beacon_node() {
 #[tokio::test]
 async fn a_block_that_the_reserve_has_is_sent_again_to_a_preferred_endpoint_unless_that_is_unreachable() {
     let busy =
-        Node::start(answering(vec![(StatusCode::SERVICE_UNAVAILABLE, "busy"), (StatusCode::OK, "")])).await;
-    let reserve = Node::start(answering(vec![(StatusCode::OK, "")])).await;
+        Node::start(node_responding(vec![(StatusCode::SERVICE_UNAVAILABLE, "busy"), (StatusCode::OK, "")]))
+            .await;
+    let reserve = Node::start(node_responding(vec![(StatusCode::OK, "")])).await;
     for preferred in [busy.url(), unused_address().await] {
         let (client, block) = (client([preferred, reserve.url()]), block());
         client.rank(ranking(&[0], &[1]));
@@ -220,9 +221,11 @@ async fn a_server_error_keeps_the_validation_if_it_is_the_usual_one_or_the_block
         (BroadcastValidation::Gossip, "no", 2),
         (BroadcastValidation::Consensus, "block is already known", 1),
     ] {
-        let node =
-            Node::start(answering(vec![(StatusCode::INTERNAL_SERVER_ERROR, message), (StatusCode::OK, "")]))
-                .await;
+        let node = Node::start(node_responding(vec![
+            (StatusCode::INTERNAL_SERVER_ERROR, message),
+            (StatusCode::OK, ""),
+        ]))
+        .await;
         let client = client([node.url()]);
         client.request_validation(Slot(9), Some(level));
         client.submit_block(&block(), soon()).await.expect("the block is published");
@@ -242,7 +245,7 @@ async fn a_strict_validation_is_dropped_if_the_beacon_node_cannot_do_it_but_not_
     for (status, second) in
         [(StatusCode::INTERNAL_SERVER_ERROR, "POST /eth/v2/beacon/blocks"), (StatusCode::BAD_REQUEST, strict)]
     {
-        let node = Node::start(answering(vec![(status, "no"), (StatusCode::OK, "")])).await;
+        let node = Node::start(node_responding(vec![(status, "no"), (StatusCode::OK, "")])).await;
         let client = client([node.url()]);
         client.request_validation(Slot(9), Some(BroadcastValidation::Consensus));
         client.submit_block(&block(), soon()).await.expect("the second request succeeds");
@@ -268,8 +271,8 @@ async fn a_failed_request_is_reported_although_a_peer_saves_the_block_and_a_dupl
         };
         let responses =
             responses.iter().map(|(code, body)| (StatusCode::from_u16(*code).expect("a status"), *body));
-        let routes =
-            answering(responses.collect()).route(&format!("/eth/v1/beacon/headers/{root}"), get(header));
+        let routes = node_responding(responses.collect())
+            .route(&format!("/eth/v1/beacon/headers/{root}"), get(header));
         let node = Node::start(routes).await;
 
         let (sender, reports) = std::sync::mpsc::channel();

@@ -16,8 +16,8 @@ const VERSION: &str = "/eth/v1/node/version";
 const AGGREGATE: &str = "/eth/v2/validator/aggregate_attestation";
 const NEVER: Duration = Duration::from_secs(3_600);
 
-async fn serving(path: &str, answer: MethodRouter) -> Node {
-    Node::start(Router::new().route(path, answer)).await
+async fn serving(path: &str, response: MethodRouter) -> Node {
+    Node::start(Router::new().route(path, response)).await
 }
 
 async fn named(name: &str) -> Node {
@@ -121,8 +121,8 @@ async fn with_votes(votes: usize) -> Node {
         AttestationData::default(),
         SignatureBytes([1; 96]),
     );
-    let answer = json!({ "version": "fulu", "data": aggregate.expect("a committee of the preset") });
-    serving(AGGREGATE, get(Json(answer))).await
+    let response = json!({ "version": "fulu", "data": aggregate.expect("a committee of the preset") });
+    serving(AGGREGATE, get(Json(response))).await
 }
 
 async fn votes(client: &Client) -> usize {
@@ -169,8 +169,8 @@ async fn an_endpoint_that_is_known_to_hang_delays_neither_a_404_nor_fee_recipien
         client_with(ClientConfig { timeout: Duration::from_secs(2), submit_timeout: NEVER, ..endpoints });
     client.syncing_at(0).await.expect_err("it hangs");
     assert_eq!(client.block_if_shown(Slot(9)).await.expect("the other one has answered"), None);
-    let answers = soon(client.prepare_beacon_proposer(&[])).await;
-    assert!(matches!(answers[..], [(_, Err(Problem::TimedOut(_))), (_, Ok(()))]), "{answers:?}");
+    let responses = soon(client.prepare_beacon_proposer(&[])).await;
+    assert!(matches!(responses[..], [(_, Err(Problem::TimedOut(_))), (_, Ok(()))]), "{responses:?}");
 }
 
 #[tokio::test]
@@ -264,11 +264,11 @@ async fn the_chain_of_a_spare_is_checked_again_when_it_is_called() {
 #[tokio::test]
 async fn attestation_data_is_requested_with_a_committee_only_while_the_endpoint_demands_one() {
     let (demand, demands) = tokio::sync::watch::channel(true);
-    let answer = move |uri: axum::http::Uri| async move {
+    let response = move |uri: axum::http::Uri| async move {
         let is_valid = uri.to_string().ends_with("&committee_index=0") == *demands.borrow();
         is_valid.then(|| Json(json!({ "data": AttestationData::default() }))).ok_or(StatusCode::BAD_REQUEST)
     };
-    let node = serving("/eth/v1/validator/attestation_data", get(answer)).await;
+    let node = serving("/eth/v1/validator/attestation_data", get(response)).await;
     let client = client([node.url()]);
     for (is_demanded, requests_so_far) in [(true, 2), (true, 3), (false, 5), (false, 6)] {
         demand.send_replace(is_demanded);

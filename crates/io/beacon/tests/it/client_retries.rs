@@ -18,7 +18,7 @@ use crate::node::{Node, client, client_with, config};
 use crate::samples::proposal;
 
 const VERSION: &str = "/eth/v1/node/version";
-const ANSWER: &str = r#"{"data":{"version":"late"}}"#;
+const RESPONSE: &str = r#"{"data":{"version":"late"}}"#;
 
 /// A client whose requests are overdue at once, and of use for an hour.
 fn retrying(endpoints: ClientConfig) -> Client {
@@ -33,15 +33,15 @@ async fn silent() -> Node {
 #[tokio::test]
 async fn the_first_request_still_counts_when_its_company_is_turned_away() {
     let (requests, has_company) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
-    let answer = move || async move {
+    let response = move || async move {
         if requests.fetch_add(1, Ordering::SeqCst) > 0 {
             has_company.notify_one();
             return StatusCode::TOO_MANY_REQUESTS.into_response();
         }
         has_company.notified().await;
-        ANSWER.into_response()
+        RESPONSE.into_response()
     };
-    let node = Node::start(Router::new().route(VERSION, get(answer))).await;
+    let node = Node::start(Router::new().route(VERSION, get(response))).await;
     let with_long_timeouts =
         ClientConfig { timeout: Duration::from_secs(1), retries_queries: true, ..config([node.url()]) };
     let client = client_with(with_long_timeouts).until(Instant::now() + Duration::from_secs(3_600));
@@ -53,7 +53,7 @@ async fn the_first_request_still_counts_when_its_company_is_turned_away() {
 #[tokio::test]
 async fn the_spare_is_asked_while_the_preferred_endpoint_is_overdue() {
     let hung = silent().await;
-    let spare = Node::start(Router::new().route(VERSION, get(ANSWER))).await;
+    let spare = Node::start(Router::new().route(VERSION, get(RESPONSE))).await;
     let client = retrying(ClientConfig { spares: 1, ..config([hung.url(), spare.url()]) });
     assert_eq!(client.version().await.expect("an answer"), "late");
 }
@@ -83,13 +83,13 @@ async fn a_block_whose_headers_are_dropped_is_requested_in_json_from_then_on() {
     let json =
         format!(r#"{{"version":"{}","execution_payload_blinded":false,"data":{data}}}"#, block.fork().name());
     let ssz = block.to_ssz().to_vec();
-    let answer = move |headers: HeaderMap| async move {
+    let response = move |headers: HeaderMap| async move {
         if headers["accept"] == "application/json" {
             return ([("content-type", "application/json")], json).into_response();
         }
         ([("content-type", "application/octet-stream")], ssz).into_response()
     };
-    let node = Node::start(Router::new().route("/eth/v3/validator/blocks/9", get(answer))).await;
+    let node = Node::start(Router::new().route("/eth/v3/validator/blocks/9", get(response))).await;
     let client = client([node.url()]);
     for requests in [2, 3] {
         let produced = client.produce_block(Preset::Minimal, Slot(9), SignatureBytes([1; 96]), None, 0).await;

@@ -18,9 +18,9 @@ const MESSAGES: &str = "/eth/v1/beacon/pool/sync_committees";
 const CONTRIBUTIONS: &str = "/eth/v1/validator/contribution_and_proofs";
 const BLOCK: Root = Root([0xb1; 32]);
 
-async fn answering(data: &SyncCommitteeContribution) -> Node {
-    let answer = json!({ "data": data });
-    Node::start(Router::new().route(GET, get(|| async { axum::Json(answer) }))).await
+async fn node_responding(data: &SyncCommitteeContribution) -> Node {
+    let response = json!({ "data": data });
+    Node::start(Router::new().route(GET, get(|| async { axum::Json(response) }))).await
 }
 
 async fn send_request(client: &Client) -> Result<SyncCommitteeContribution, Error> {
@@ -30,9 +30,10 @@ async fn send_request(client: &Client) -> Result<SyncCommitteeContribution, Erro
 #[tokio::test]
 async fn positions_in_the_sync_committee_are_decoded() {
     let key = PublicKeyBytes([5; 48]);
-    let answer = json!({ "execution_optimistic": false, "data": [{
+    let response = json!({ "execution_optimistic": false, "data": [{
         "pubkey": key, "validator_index": "3", "validator_sync_committee_indices": ["4", "17"] }] });
-    let route = Router::new().route("/eth/v1/validator/duties/sync/7", post(|| async { axum::Json(answer) }));
+    let route =
+        Router::new().route("/eth/v1/validator/duties/sync/7", post(|| async { axum::Json(response) }));
     let node = Node::start(route).await;
     let indices = [ValidatorIndex(3), ValidatorIndex(9)];
     let duties = client([node.url()]).sync_duties(Epoch(7), &indices).await.expect("an answer");
@@ -45,7 +46,7 @@ async fn positions_in_the_sync_committee_are_decoded() {
 #[tokio::test]
 async fn the_requested_contribution_is_accepted() {
     let expected = contribution(Slot(5), SubcommitteeIndex(3), BLOCK);
-    let node = answering(&expected).await;
+    let node = node_responding(&expected).await;
     assert_eq!(send_request(&client([node.url()])).await.expect("an answer"), expected);
     assert_eq!(
         node.request_lines(),
@@ -70,7 +71,7 @@ async fn another_contribution_is_refused_and_the_next_node_is_asked() {
         (contribution(Slot(5), SubcommitteeIndex(3), Root([0xb2; 32])), "0xb2b2"),
         (without_participants.expect("of the preset"), "without messages"),
     ] {
-        let (wrong, right) = (answering(&other).await, answering(&expected).await);
+        let (wrong, right) = (node_responding(&other).await, node_responding(&expected).await);
         assert_eq!(
             send_request(&client([wrong.url(), right.url()])).await.expect("the second one's"),
             expected

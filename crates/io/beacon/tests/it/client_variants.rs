@@ -48,9 +48,9 @@ impl Lighthouse {
 
     /// One question per key.
     async fn find(&self, key: PublicKeyBytes) -> Value {
-        let answer = self.get(&format!("{VALIDATORS}/{key}")).await;
-        assert_eq!(answer["data"]["validator"]["pubkey"], json!(key));
-        answer["data"]["index"].clone()
+        let response = self.get(&format!("{VALIDATORS}/{key}")).await;
+        assert_eq!(response["data"]["validator"]["pubkey"], json!(key));
+        response["data"]["index"].clone()
     }
 
     /// What it asks about three times a slot, and once.
@@ -70,8 +70,8 @@ impl Lighthouse {
                     "subcommittee_index": subcommittee.to_string(), "selection_proof": proof })
         };
         let path = "/eth/v1/validator/sync_committee_selections";
-        let answer = self.request(path, json!([entry(signature(1))])).await;
-        assert_eq!(answer["data"], json!([entry(COMBINED)]));
+        let response = self.request(path, json!([entry(signature(1))])).await;
+        assert_eq!(response["data"], json!([entry(COMBINED)]));
     }
 
     /// SSZ or nothing.
@@ -104,7 +104,7 @@ impl Lighthouse {
 async fn lighthouse_asks_for_one_key_and_for_one_selection_at_a_time_and_polls() {
     const SLOTS: u64 = 5;
     // The six selections of a slot are under way at once, and each is answered only when all are there.
-    let script = script().answering_selections_in(6);
+    let script = script().responding_selections_in(6);
     let (node, api) = script.start(ServerConfig::default()).await;
     let lighthouse = Lighthouse { api };
     let keys: Vec<PublicKeyBytes> = script.validators.iter().map(|one| one.share).collect();
@@ -180,10 +180,10 @@ impl Vero {
         );
         let request = head + body.as_deref().unwrap_or_default();
         self.stream.write_all(request.as_bytes()).await.expect("the connection is open");
-        self.answer(path).await
+        self.response(path).await
     }
 
-    async fn answer(&mut self, path: &str) -> Value {
+    async fn response(&mut self, path: &str) -> Value {
         let (mut line, mut length) = (String::new(), 0);
         self.stream.read_line(&mut line).await.expect("a status line");
         assert_eq!(line, "HTTP/1.1 200 OK\r\n", "{path}");

@@ -2,7 +2,6 @@
 
 mod backend;
 mod client_aggregates;
-mod client_answers;
 mod client_blocks;
 mod client_events;
 mod client_exits;
@@ -13,6 +12,7 @@ mod client_parts;
 mod client_proposers;
 mod client_publication;
 mod client_ranking;
+mod client_responses;
 mod client_retries;
 mod client_submissions;
 mod client_sync;

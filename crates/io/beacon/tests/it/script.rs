@@ -63,7 +63,7 @@ impl Script {
     }
 
     /// Answers selections only when so many questions are there at once, as if each completed the others.
-    pub(crate) fn answering_selections_in(self, queries: usize) -> Script {
+    pub(crate) fn responding_selections_in(self, queries: usize) -> Script {
         Script { gate: Some(Arc::new(Barrier::new(queries))), ..self }
     }
 

@@ -18,9 +18,9 @@ async fn status(api: &Api, request: &str, headers: &[&str]) -> u16 {
     let request = format!("{request} HTTP/1.1\r\n{headers}\r\nconnection: close\r\n\r\n");
     let mut stream = TcpStream::connect(api.address).await.expect("it listens");
     stream.write_all(request.as_bytes()).await.expect("it reads");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("it answers");
-    answer.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a status")
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.expect("it answers");
+    response.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a status")
 }
 
 #[tokio::test]

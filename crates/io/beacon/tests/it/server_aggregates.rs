@@ -50,8 +50,8 @@ async fn an_aggregate_comes_in_the_preferred_encoding_with_its_fork() {
         let response = requested(&api, 5, accept).await;
         assert_eq!(response.headers()["content-type"], "application/json");
         assert_eq!(response.headers()["eth-consensus-version"], "fulu");
-        let answer: Value = response.json().await.expect("JSON");
-        assert_eq!(answer, json!({ "version": "fulu", "data": expected }));
+        let reply: Value = response.json().await.expect("JSON");
+        assert_eq!(reply, json!({ "version": "fulu", "data": expected }));
     }
     assert_eq!(rejection(requested(&api, 5, "text/html").await).await.0, 406);
     assert_eq!(api.backend.given.lock().expect("no panic").votes, [VOTE; 4]);

@@ -30,8 +30,8 @@ fn items(validators: &[u64]) -> Vec<Value> {
 async fn decided_data_comes_in_the_plain_envelope() {
     let (_node, api) = api().await;
     let response = api.get("/eth/v1/validator/attestation_data?committee_index=2&slot=5").await;
-    let answer: Value = response.json().await.expect("JSON");
-    assert_eq!((&answer["data"]["slot"], &answer["data"]["index"]), (&json!("5"), &json!("2")));
+    let reply: Value = response.json().await.expect("JSON");
+    assert_eq!((&reply["data"]["slot"], &reply["data"]["index"]), (&json!("5"), &json!("2")));
 }
 
 #[tokio::test]
@@ -51,8 +51,8 @@ async fn decided_data_comes_in_ssz_where_that_is_preferred() {
 async fn the_committee_may_be_left_out() {
     let (_node, api) = api().await;
     let response = api.get("/eth/v1/validator/attestation_data?slot=5").await;
-    let answer: Value = response.json().await.expect("JSON");
-    assert_eq!(answer["data"]["index"], "0");
+    let reply: Value = response.json().await.expect("JSON");
+    assert_eq!(reply["data"]["index"], "0");
 }
 
 #[tokio::test]

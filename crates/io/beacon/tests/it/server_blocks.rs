@@ -47,10 +47,10 @@ async fn a_block_is_answered_in_the_encoding_the_client_prefers() {
                 assert_eq!(response.bytes().await.expect("a body"), expected.to_ssz());
             } else {
                 assert_eq!(header("content-type"), "application/json");
-                let answer: Value = response.json().await.expect("JSON");
+                let reply: Value = response.json().await.expect("JSON");
                 let data: Value = serde_json::from_slice(&expected.to_json()).expect("JSON");
                 assert_eq!(
-                    answer,
+                    reply,
                     json!({ "version": "fulu", "execution_payload_blinded": blinded == "true",
                     "execution_payload_value": "1", "consensus_block_value": "1", "data": data })
                 );
@@ -69,10 +69,10 @@ async fn a_block_whose_payload_a_node_holds_is_blinded_and_not_a_builders() {
     assert_eq!(response.headers()["eth-execution-payload-blinded"], "true");
     assert_eq!(response.headers()["eth-execution-payload-source"], "engine");
     assert_eq!(response.bytes().await.expect("a body"), held.to_ssz());
-    let answer: Value = produced(&api, 555, "application/json").await.json().await.expect("JSON");
+    let reply: Value = produced(&api, 555, "application/json").await.json().await.expect("JSON");
     let data: Value = serde_json::from_slice(&held.to_json()).expect("JSON");
     assert_eq!(
-        answer,
+        reply,
         json!({ "version": "fulu", "execution_payload_blinded": true, "execution_payload_source": "engine",
         "execution_payload_value": "1", "consensus_block_value": "1", "data": data })
     );

@@ -28,10 +28,10 @@ async fn api(config: ServerConfig) -> (Node, Api) {
 async fn raw(api: &Api, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(api.address).await.expect("it listens");
     stream.write_all(request).await.expect("it reads");
-    let mut answer = Vec::new();
-    let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut answer)).await;
+    let mut response = Vec::new();
+    let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut response)).await;
     read.expect("it closes").expect("it closes in order");
-    String::from_utf8_lossy(&answer).into_owned()
+    String::from_utf8_lossy(&response).into_owned()
 }
 
 #[tokio::test]
@@ -81,26 +81,26 @@ async fn headers_beyond_their_limit_are_431() {
     let (_node, api) = api(ServerConfig::default()).await;
     let long =
         format!("GET /eth/v1/node/version HTTP/1.1\r\nhost: a\r\nx-long: {}\r\n\r\n", "x".repeat(500_000));
-    let answer = raw(&api, long.as_bytes()).await;
-    assert!(answer.starts_with("HTTP/1.1 431"), "{answer}");
+    let response = raw(&api, long.as_bytes()).await;
+    assert!(response.starts_with("HTTP/1.1 431"), "{response}");
     let many = format!("GET /eth/v1/node/version HTTP/1.1\r\nhost: a\r\n{}\r\n", "x: y\r\n".repeat(200));
-    let answer = raw(&api, many.as_bytes()).await;
-    assert!(answer.starts_with("HTTP/1.1 431"), "{answer}");
+    let response = raw(&api, many.as_bytes()).await;
+    assert!(response.starts_with("HTTP/1.1 431"), "{response}");
 }
 
 #[tokio::test]
 async fn an_idle_connection_is_closed() {
     let (_node, api) =
         api(ServerConfig { idle_timeout: Duration::from_millis(50), ..Default::default() }).await;
-    let answer = raw(&api, b"GET /eth/v1/node/version HTTP/1.1\r\nhost: a\r\n\r\n").await;
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let response = raw(&api, b"GET /eth/v1/node/version HTTP/1.1\r\nhost: a\r\n\r\n").await;
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
 }
 
 #[tokio::test]
 async fn garbage_is_400() {
     let (_node, api) = api(ServerConfig::default()).await;
-    let answer = raw(&api, b"\x16\x03\x01\x02\x00\x01\x00 TLS to a plain port\r\n\r\n").await;
-    assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 400"), "{answer}");
+    let response = raw(&api, b"\x16\x03\x01\x02\x00\x01\x00 TLS to a plain port\r\n\r\n").await;
+    assert!(response.is_empty() || response.starts_with("HTTP/1.1 400"), "{response}");
 }
 
 #[tokio::test]
@@ -112,11 +112,11 @@ async fn a_busy_connection_stays_open_and_new_ones_wait() {
     let request = b"GET /eth/v1/node/version HTTP/1.1\r\nhost: a\r\n\r\n";
     let mut second = TcpStream::connect(api.address).await.expect("the system accepts for it");
     second.write_all(request).await.expect("the system buffers");
-    let mut answered = tokio::spawn(async move { second.read_exact(&mut [0; 12]).await.map(|_| ()) });
-    let early = tokio::time::timeout(Duration::from_millis(50), &mut answered).await;
+    let mut responded = tokio::spawn(async move { second.read_exact(&mut [0; 12]).await.map(|_| ()) });
+    let early = tokio::time::timeout(Duration::from_millis(50), &mut responded).await;
     assert!(early.is_err(), "the limit is reached");
     drop(events);
-    let late = tokio::time::timeout(Duration::from_secs(20), answered).await.expect("now there is room");
+    let late = tokio::time::timeout(Duration::from_secs(20), responded).await.expect("now there is room");
     late.expect("no panic").expect("served");
 }
 

@@ -49,10 +49,10 @@ async fn block(response: reqwest::Response, included: bool) -> Proposal {
         let ssz = response.bytes().await.expect("a body");
         return Proposal::from_ssz(preset, Fork::Gloas, !included, &ssz).expect("a block");
     }
-    let answer: Value = response.json().await.expect("JSON");
-    assert_eq!(answer["execution_payload_included"], json!(included));
-    assert_eq!(answer["version"], "gloas");
-    Proposal::from_json(preset, Fork::Gloas, !included, answer["data"].to_string().as_bytes())
+    let reply: Value = response.json().await.expect("JSON");
+    assert_eq!(reply["execution_payload_included"], json!(included));
+    assert_eq!(reply["version"], "gloas");
+    Proposal::from_json(preset, Fork::Gloas, !included, reply["data"].to_string().as_bytes())
         .expect("a block")
 }
 
@@ -98,8 +98,8 @@ async fn a_payload_is_fetched_and_handed_in_with_and_without_its_blobs() {
     let (_node, api) = api().await;
     let payload = proposal_with_payload(Slot(1001)).own_payload().expect("a full block");
     let path = format!("/eth/v1/validator/execution_payload_envelopes/1001/{}", payload.block_root());
-    let answer: Value = api.get(&path).await.json().await.expect("JSON");
-    assert_eq!(answer, json!({ "version": "gloas", "data": payload.envelope() }));
+    let response: Value = api.get(&path).await.json().await.expect("JSON");
+    assert_eq!(response, json!({ "version": "gloas", "data": payload.envelope() }));
     let ssz = api.http.get(api.url(&path)).header("accept", SSZ).send().await.expect("an answer");
     assert_eq!(ssz.bytes().await.expect("a body"), payload.envelope().to_ssz());
     let path = format!("/eth/v1/validator/execution_payload_envelopes/1003/{}", payload.block_root());
@@ -139,10 +139,10 @@ async fn a_payload_is_fetched_and_handed_in_with_and_without_its_blobs() {
 
 #[tokio::test]
 async fn the_committees_duties_have_share_keys() {
-    let answer = json!({ "dependent_root": "0x00", "execution_optimistic": false, "data": [
+    let response = json!({ "dependent_root": "0x00", "execution_optimistic": false, "data": [
         { "pubkey": GROUP, "validator_index": "2", "slot": "1001" }] });
     let path = "/eth/v1/validator/duties/ptc/125";
-    let (node, api) = api_with(Router::new().route(path, post(|| async { axum::Json(answer) }))).await;
+    let (node, api) = api_with(Router::new().route(path, post(|| async { axum::Json(response) }))).await;
     let request = api.http.post(api.url(path)).json(&["2"]);
     let duties: Value = request.send().await.expect("an answer").json().await.expect("JSON");
     assert_eq!(duties["data"][0]["pubkey"], json!(SHARE));
@@ -155,8 +155,8 @@ async fn what_the_committee_votes_on_is_asked_by_query_and_path_and_may_be_nothi
     let data = PayloadAttestationData { slot: Slot(1002), payload_present: true, ..Default::default() };
     let path = "/eth/v1/validator/payload_attestation_data";
     for of_slot in [|slot| format!("?slot={slot}"), |slot| format!("/{slot}")] as [fn(u64) -> String; 2] {
-        let answer: Value = api.get(&format!("{path}{}", of_slot(1002))).await.json().await.expect("JSON");
-        assert_eq!(answer, json!({ "version": "gloas", "data": data }));
+        let response: Value = api.get(&format!("{path}{}", of_slot(1002))).await.json().await.expect("JSON");
+        assert_eq!(response, json!({ "version": "gloas", "data": data }));
         let nothing = api.get(&format!("{path}{}", of_slot(1001))).await;
         assert_eq!((nothing.status().as_u16(), nothing.bytes().await.expect("no body").len()), (204, 0));
     }

@@ -51,8 +51,8 @@ async fn validators_are_asked_by_share_key_and_answered_with_it() {
     let by_body =
         json_of(api.post(VALIDATORS, "application/json").body(body).send().await.expect("an answer")).await;
     let by_query = json_of(api.get(&format!("{VALIDATORS}?id={SHARE}&id=8&status=active")).await).await;
-    for answer in [by_body, by_query] {
-        assert_eq!(answer, of_keys(&[SHARE, STRANGER]));
+    for response in [by_body, by_query] {
+        assert_eq!(response, of_keys(&[SHARE, STRANGER]));
     }
     for request in node.requests() {
         let body: Value = serde_json::from_slice(&request.body).expect("JSON");
@@ -64,10 +64,10 @@ async fn validators_are_asked_by_share_key_and_answered_with_it() {
 async fn a_group_key_asked_for_as_such_stays() {
     let node = chain().await;
     let api = Api::start(client([node.url()])).await;
-    let answer = json_of(api.get(&format!("{VALIDATORS}?id={GROUP},{STRANGER}")).await).await;
-    assert_eq!(answer, of_keys(&[GROUP, STRANGER]));
-    let answer = json_of(api.get(&format!("{VALIDATORS}/{GROUP}")).await).await;
-    assert_eq!(answer["data"], validator(GROUP));
+    let response = json_of(api.get(&format!("{VALIDATORS}?id={GROUP},{STRANGER}")).await).await;
+    assert_eq!(response, of_keys(&[GROUP, STRANGER]));
+    let response = json_of(api.get(&format!("{VALIDATORS}/{GROUP}")).await).await;
+    assert_eq!(response["data"], validator(GROUP));
 }
 
 #[tokio::test]
@@ -88,8 +88,8 @@ async fn one_validator_is_found_by_share_key_and_by_index() {
     let node = chain().await;
     let api = Api::start(client([node.url()])).await;
     for id in [SHARE.to_string(), "7".to_owned()] {
-        let answer = json_of(api.get(&format!("{VALIDATORS}/{id}")).await).await;
-        assert_eq!(answer, json!({ "finalized": true, "data": validator(SHARE) }));
+        let response = json_of(api.get(&format!("{VALIDATORS}/{id}")).await).await;
+        assert_eq!(response, json!({ "finalized": true, "data": validator(SHARE) }));
     }
     assert_eq!(node.request_lines(), [format!("GET {VALIDATORS}/{GROUP}"), format!("GET {VALIDATORS}/7")]);
 }
@@ -98,19 +98,22 @@ async fn one_validator_is_found_by_share_key_and_by_index() {
 async fn duties_carry_share_keys_and_everything_else_as_it_was() {
     let node = chain().await;
     let api = Api::start(client([node.url()])).await;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for path in ["attester", "sync"] {
         let request = api.post(&format!("/eth/v1/validator/duties/{path}/2"), "application/json");
-        answers.push(json_of(request.body(r#"["7","8"]"#).send().await.expect("an answer")).await);
+        responses.push(json_of(request.body(r#"["7","8"]"#).send().await.expect("an answer")).await);
     }
     for version in ["v1", "v2"] {
-        answers.push(json_of(api.get(&format!("/eth/{version}/validator/duties/proposer/2")).await).await);
+        responses.push(json_of(api.get(&format!("/eth/{version}/validator/duties/proposer/2")).await).await);
     }
-    for answer in answers {
-        assert_eq!(answer["dependent_root"], json!(Root([9; 32])));
-        assert_eq!((&answer["execution_optimistic"], &answer["of_the_future"]), (&json!(true), &json!([1])));
+    for response in responses {
+        assert_eq!(response["dependent_root"], json!(Root([9; 32])));
+        assert_eq!(
+            (&response["execution_optimistic"], &response["of_the_future"]),
+            (&json!(true), &json!([1]))
+        );
         let keys: Vec<&Value> =
-            answer["data"].as_array().expect("a list").iter().map(|duty| &duty["pubkey"]).collect();
+            response["data"].as_array().expect("a list").iter().map(|duty| &duty["pubkey"]).collect();
         assert_eq!(keys, [&json!(SHARE), &json!(STRANGER)]);
     }
     assert!(

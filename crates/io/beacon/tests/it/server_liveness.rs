@@ -44,7 +44,7 @@ async fn send_request(api: &Api, indices: Value) -> reqwest::Response {
     request.body(indices.to_string()).send().await.expect("an answer")
 }
 
-async fn answer(api: &Api, indices: Value) -> Value {
+async fn read_response(api: &Api, indices: Value) -> Value {
     let response = send_request(api, indices).await;
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()["content-type"], "application/json");
@@ -57,7 +57,7 @@ async fn own_validators_are_not_live_and_others_are_as_the_chain_reports() {
     let api = api(&node).await;
     let entry = |index: &str, is_live: bool| json!({ "index": index, "is_live": is_live });
     assert_eq!(
-        answer(&api, json!(["7", "10", "8", "20"])).await,
+        read_response(&api, json!(["7", "10", "8", "20"])).await,
         json!({ "data": [entry("7", true), entry("10", false), entry("8", false), entry("20", false)] })
     );
     let requests = node.requests();
@@ -71,10 +71,10 @@ async fn for_own_validators_the_chain_is_asked_for_indices_but_not_for_liveness(
     let node = Node::start(chain()).await;
     let api = api(&node).await;
     for _ in 0..3 {
-        let answer = answer(&api, json!(["10", "20", "10"])).await;
+        let response = read_response(&api, json!(["10", "20", "10"])).await;
         let alive =
-            answer["data"].as_array().expect("a list").iter().filter(|entry| entry["is_live"] == true);
-        assert_eq!((answer["data"].as_array().map(Vec::len), alive.count()), (Some(3), 0));
+            response["data"].as_array().expect("a list").iter().filter(|entry| entry["is_live"] == true);
+        assert_eq!((response["data"].as_array().map(Vec::len), alive.count()), (Some(3), 0));
     }
     assert_eq!(node.request_lines(), [format!("POST {VALIDATORS}")]);
 }
@@ -87,7 +87,7 @@ async fn a_validator_left_out_by_the_beacon_node_is_left_out() {
         Node::start(Router::new().route("/eth/v1/validator/liveness/7", post(silent)).merge(routes)).await;
     let api = api(&node).await;
     assert_eq!(
-        answer(&api, json!(["7", "10"])).await,
+        read_response(&api, json!(["7", "10"])).await,
         json!({ "data": [{ "index": "10", "is_live": false }] })
     );
 }

@@ -54,8 +54,8 @@ async fn many_polling_clients_cause_one_request_to_the_beacon_node() {
     let mut requests = node.request_lines();
     requests.sort();
     assert_eq!(requests, ["GET /eth/v1/config/spec", "GET /eth/v1/node/syncing"]);
-    let answer: Value = api.get("/eth/v1/node/syncing").await.json().await.expect("JSON");
-    assert_eq!(answer, syncing());
+    let reply: Value = api.get("/eth/v1/node/syncing").await.json().await.expect("JSON");
+    assert_eq!(reply, syncing());
 }
 
 #[tokio::test]
@@ -63,9 +63,9 @@ async fn the_head_root_is_never_cached_and_keeps_all_fields() {
     let node = chain().await;
     let api = api(&node).await;
     for _ in 0..3 {
-        let answer: Value = api.get(HEAD_ROOT).await.json().await.expect("JSON");
-        assert_eq!(answer["execution_optimistic"], true);
-        assert_eq!(answer["data"]["root"], "0x11");
+        let response: Value = api.get(HEAD_ROOT).await.json().await.expect("JSON");
+        assert_eq!(response["execution_optimistic"], true);
+        assert_eq!(response["data"]["root"], "0x11");
     }
     assert_eq!(node.request_lines().len(), 3);
 }
@@ -84,9 +84,9 @@ async fn only_a_verified_head_is_replaced_by_the_clusters() {
 async fn clients_that_ask_for_the_head_at_the_same_time_share_an_answer() {
     let node = chain().await;
     let api = api(&node).await;
-    let answers = join_all((0..200).map(|_| api.get(HEAD_ROOT))).await;
-    assert!(answers.iter().all(|answer| answer.status() == 200));
-    assert!(node.request_lines().len() < answers.len(), "one question for each of {}", answers.len());
+    let responses = join_all((0..200).map(|_| api.get(HEAD_ROOT))).await;
+    assert!(responses.iter().all(|response| response.status() == 200));
+    assert!(node.request_lines().len() < responses.len(), "one question for each of {}", responses.len());
 }
 
 #[tokio::test]

@@ -215,9 +215,9 @@ async fn a_path_that_leaves_the_endpoints_base_path_is_not_forwarded() {
     let mut stream = tokio::net::TcpStream::connect(api.address).await.expect("it listens");
     let request = b"GET /../admin HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n";
     stream.write_all(request).await.expect("it reads");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("it answers");
-    assert!(answer.starts_with("HTTP/1.1 400"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.expect("it answers");
+    assert!(response.starts_with("HTTP/1.1 400"), "{response}");
     assert!(node.request_lines().iter().all(|line| !line.contains("admin")), "{:?}", node.request_lines());
 }
 

@@ -25,8 +25,8 @@ pub(crate) async fn agreeable() -> Node {
 async fn the_node_names_itself() {
     let node = agreeable().await;
     let api = Api::start(client([node.url()])).await;
-    let answer: Value = api.get("/eth/v1/node/version").await.json().await.expect("JSON");
-    let version = answer["data"]["version"].as_str().expect("text");
+    let response: Value = api.get("/eth/v1/node/version").await.json().await.expect("JSON");
+    let version = response["data"]["version"].as_str().expect("text");
     assert!(version.starts_with("phalanx/") && version.matches('/').count() == 2, "{version}");
     assert!(version.contains("charon"), "Vouch takes no block otherwise: {version}");
     assert_eq!(node.request_lines(), [""; 0]);
@@ -35,9 +35,9 @@ async fn the_node_names_itself() {
 #[tokio::test]
 async fn genesis_and_configuration_come_from_the_beacon_node_and_are_cached() {
     let spec = json!({ "data": { "SECONDS_PER_SLOT": "12", "SOMETHING_NEW": ["1", { "a": "b" }] } });
-    let answer = spec.clone();
+    let response = spec.clone();
     let node =
-        Node::start(Router::new().route("/eth/v1/config/spec", get(|| async { axum::Json(answer) }))).await;
+        Node::start(Router::new().route("/eth/v1/config/spec", get(|| async { axum::Json(response) }))).await;
     let api = Api::start(client([node.url()])).await;
     for _ in 0..3 {
         assert_eq!(api.get("/eth/v1/config/spec").await.json::<Value>().await.expect("JSON"), spec);

@@ -53,7 +53,7 @@ async fn posted(api: &Api, path: &str, body: &Value) -> reqwest::Response {
     request.body(body.to_string()).send().await.expect("an answer")
 }
 
-async fn answered(api: &Api, path: &str, body: &Value) -> Value {
+async fn responded(api: &Api, path: &str, body: &Value) -> Value {
     let response = posted(api, path, body).await;
     assert_eq!(
         (response.status().as_u16(), &response.headers()["content-type"]),
@@ -65,36 +65,36 @@ async fn answered(api: &Api, path: &str, body: &Value) -> Value {
 #[tokio::test]
 async fn partial_proofs_are_answered_with_complete_ones() {
     let (_node, api) = api().await;
-    let answer = answered(&api, BEACON, &json!([beacon(2, PARTIAL), beacon(4, PARTIAL)])).await;
-    assert_eq!(answer, json!({ "data": [beacon(2, COMBINED), beacon(4, COMBINED)] }));
-    let answer = answered(&api, SYNC, &json!([sync(2, 0, PARTIAL), sync(2, 3, PARTIAL)])).await;
-    assert_eq!(answer, json!({ "data": [sync(2, 0, COMBINED), sync(2, 3, COMBINED)] }));
+    let response = responded(&api, BEACON, &json!([beacon(2, PARTIAL), beacon(4, PARTIAL)])).await;
+    assert_eq!(response, json!({ "data": [beacon(2, COMBINED), beacon(4, COMBINED)] }));
+    let response = responded(&api, SYNC, &json!([sync(2, 0, PARTIAL), sync(2, 3, PARTIAL)])).await;
+    assert_eq!(response, json!({ "data": [sync(2, 0, COMBINED), sync(2, 3, COMBINED)] }));
 }
 
 #[tokio::test]
 async fn items_that_cannot_be_combined_or_decoded_are_left_out() {
     let (_node, api) = api().await;
     let requested = json!([beacon(2, PARTIAL), beacon(3, PARTIAL), { "slot": "x" }, beacon(4, PARTIAL)]);
-    let answer = answered(&api, BEACON, &requested).await;
-    assert_eq!(answer, json!({ "data": [beacon(2, COMBINED), beacon(4, COMBINED)] }));
+    let response = responded(&api, BEACON, &requested).await;
+    assert_eq!(response, json!({ "data": [beacon(2, COMBINED), beacon(4, COMBINED)] }));
     let requested = json!([sync(3, 1, PARTIAL), null, sync(4, 1, PARTIAL)]);
-    assert_eq!(answered(&api, SYNC, &requested).await, json!({ "data": [sync(4, 1, COMBINED)] }));
+    assert_eq!(responded(&api, SYNC, &requested).await, json!({ "data": [sync(4, 1, COMBINED)] }));
 }
 
 #[tokio::test]
 async fn is_aggregator_returns_a_boolean_for_each_item() {
     let (_node, api) = api().await;
     let requested = json!([query(3), query(2), { "slot": "x" }, query(4)]);
-    assert_eq!(answered(&api, IS_AGGREGATOR, &requested).await, json!([false, true, false, true]));
+    assert_eq!(responded(&api, IS_AGGREGATOR, &requested).await, json!([false, true, false, true]));
 }
 
 #[tokio::test]
 async fn an_empty_list_gets_an_empty_answer() {
     let (_node, api) = api().await;
     for path in [BEACON, SYNC] {
-        assert_eq!(answered(&api, path, &json!([])).await, json!({ "data": [] }));
+        assert_eq!(responded(&api, path, &json!([])).await, json!({ "data": [] }));
     }
-    assert_eq!(answered(&api, IS_AGGREGATOR, &json!([])).await, json!([]));
+    assert_eq!(responded(&api, IS_AGGREGATOR, &json!([])).await, json!([]));
     assert_eq!(api.backend.given.lock().expect("no panic").queries, 0);
 }
 
@@ -140,8 +140,8 @@ async fn selections_come_in_chunks_without_a_length() {
         text.chunks(1000).map(|chunk| Ok::<_, std::io::Error>(text.slice_ref(chunk))).collect();
     let request = api.http.post(api.url(BEACON)).header("content-type", "application/json");
     let request = request.body(reqwest::Body::wrap_stream(stream::iter(chunks)));
-    let answer: Value = request.send().await.expect("an answer").json().await.expect("JSON");
-    assert_eq!(answer["data"].as_array().map(Vec::len), Some(50));
+    let response: Value = request.send().await.expect("an answer").json().await.expect("JSON");
+    assert_eq!(response["data"].as_array().map(Vec::len), Some(50));
 }
 
 #[test]

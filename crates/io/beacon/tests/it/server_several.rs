@@ -53,7 +53,7 @@ async fn start(api: &Api, keys: &[u8]) -> (Vec<Value>, Vec<Value>) {
     };
     let ids: Vec<PublicKeyBytes> = keys.iter().map(|index| share(*index)).collect();
     let validators = send(VALIDATORS, json!({ "ids": ids })).await;
-    let list = |answer: &Value| answer["data"].as_array().expect("a list").clone();
+    let list = |reply: &Value| reply["data"].as_array().expect("a list").clone();
     let indices: Vec<Value> = list(&validators).iter().map(|entry| entry["index"].clone()).collect();
     let duties = send("/eth/v1/validator/duties/attester/2", json!(indices)).await;
     let of = |list: Vec<Value>, pointer: &str| {

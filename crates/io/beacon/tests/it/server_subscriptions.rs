@@ -13,18 +13,18 @@ const PATHS: [&str; 2] =
     ["/eth/v1/validator/beacon_committee_subscriptions", "/eth/v1/validator/sync_committee_subscriptions"];
 const BODY: &str = r#"[{"validator_index":"12","committee_index":"0","is_aggregator":true}]"#;
 
-async fn answering(status: StatusCode) -> Node {
-    let answer = move || async move { status };
-    let routes = PATHS.into_iter().fold(Router::new(), |routes, path| routes.route(path, post(answer)));
+async fn node_responding(status: StatusCode) -> Node {
+    let response = move || async move { status };
+    let routes = PATHS.into_iter().fold(Router::new(), |routes, path| routes.route(path, post(response)));
     Node::start(routes).await
 }
 
 #[tokio::test]
 async fn every_beacon_node_gets_the_subscriptions() {
     let nodes = [
-        answering(StatusCode::OK).await,
-        answering(StatusCode::BAD_GATEWAY).await,
-        answering(StatusCode::OK).await,
+        node_responding(StatusCode::OK).await,
+        node_responding(StatusCode::BAD_GATEWAY).await,
+        node_responding(StatusCode::OK).await,
     ];
     let api = Api::start(client(nodes.iter().map(Node::url))).await;
     for (reported, path) in PATHS.into_iter().enumerate() {
@@ -50,7 +50,7 @@ async fn every_beacon_node_gets_the_subscriptions() {
 
 #[tokio::test]
 async fn only_a_refusal_by_all_beacon_nodes_is_an_error() {
-    let refusing = answering(StatusCode::BAD_REQUEST).await;
+    let refusing = node_responding(StatusCode::BAD_REQUEST).await;
     let api = Api::start(client([unused_address().await, refusing.url()])).await;
     let response = api.post(PATHS[0], "application/json").body(BODY).send().await.expect("an answer");
     assert_eq!(rejection(response).await.0, 400);

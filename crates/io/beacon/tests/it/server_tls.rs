@@ -153,10 +153,10 @@ async fn a_plain_http_client_on_a_tls_port_gets_a_helpful_error() {
         format!("POST {VERSION} HTTP/1.1\r\nhost: a\r\ncontent-length: 3000\r\n\r\n{}", "x".repeat(3000));
     stream.write_all(request.as_bytes()).await.expect("it reads");
     stream.shutdown().await.expect("it reads");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("it ends in order");
-    assert!(answer.starts_with("HTTP/1.1 400") && answer.contains("use https://"), "{answer}");
-    let body = answer.split_once("\r\n\r\n").expect("a body").1;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.expect("it ends in order");
+    assert!(response.starts_with("HTTP/1.1 400") && response.contains("use https://"), "{response}");
+    let body = response.split_once("\r\n\r\n").expect("a body").1;
     let body: beacon::api::ErrorBody = serde_json::from_str(body).expect("an error body");
     assert_eq!(body.code, 400);
 }

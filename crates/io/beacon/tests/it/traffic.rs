@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::backend::Api;
 use crate::script::Script;
-use expect::Answer;
+use expect::ReadResponse;
 use recording::Recorded;
 
 /// How many requests of each kind a recording has.
@@ -101,7 +101,7 @@ async fn replayed(name: &str, expected: &str) {
             streams.push(expect::event_stream(response).await);
             continue;
         }
-        expect::answer(request, &Answer::read(response).await, &script);
+        expect::check_response(request, &ReadResponse::read(response).await, &script);
         *given.entry(request.kind).or_default() += request.items();
     }
     for kind in [
@@ -206,7 +206,7 @@ impl<'a> Request<'a> {
 impl Recorded {
     /// How many blobs came with the block that was answered: each has 131 072 bytes, and 128 proofs of 48.
     fn blobs(&self) -> usize {
-        let size = self.answer.as_ref().and_then(|answer| answer["ssz_bytes"].as_u64()).unwrap_or(0);
+        let size = self.response.as_ref().and_then(|response| response["ssz_bytes"].as_u64()).unwrap_or(0);
         usize::try_from(size).expect("a size") / (131_072 + 128 * 48)
     }
 }

@@ -30,8 +30,8 @@ async fn send_request(shown: &Certificate, key: &KeyPair, trusted: &[&Certificat
     let tls = client_tls_trusting(trusted).expect("a certificate");
     let http =
         reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls).build().expect("a client");
-    let answer = http.get(format!("https://{}/eth/v1/node/version", api.address)).send().await;
-    answer.map(|_| ()).map_err(|error| certificate_rejection(&error).expect("the certificate is at fault"))
+    let response = http.get(format!("https://{}/eth/v1/node/version", api.address)).send().await;
+    response.map(|_| ()).map_err(|error| certificate_rejection(&error).expect("the certificate is at fault"))
 }
 
 #[tokio::test]

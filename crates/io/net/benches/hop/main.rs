@@ -35,7 +35,7 @@ fn main() {
     runtimes[1].spawn(async move {
         loop {
             let message = next(&mut second).await;
-            answer(&second, 1, message.duty.slot.0);
+            respond(&second, 1, message.duty.slot.0);
         }
     });
     let measured = runtimes[0].spawn(async move {
@@ -56,7 +56,7 @@ async fn there_and_back(node: &mut Node, from: u64) -> Vec<Duration> {
     let mut times = Vec::new();
     for slot in from..from + ROUND_TRIPS {
         let begun = Instant::now();
-        answer(node, 0, slot);
+        respond(node, 0, slot);
         next(node).await;
         times.push(begun.elapsed());
         // Peers may send so many messages a second.
@@ -65,7 +65,7 @@ async fn there_and_back(node: &mut Node, from: u64) -> Vec<Duration> {
     times
 }
 
-fn answer(node: &Node, from: u8, slot: u64) {
+fn respond(node: &Node, from: u8, slot: u64) {
     let expires = Instant::now() + Duration::from_secs(20);
     node.host.send_consensus(To::Peer(PeerIndex(1 - from)), &samples::prepare(from, slot), true, expires);
 }

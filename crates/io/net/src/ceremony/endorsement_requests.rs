@@ -24,17 +24,17 @@ impl EndorsementRequests {
         let mut requests = self.lock();
         let request_id = RequestId(requests.next);
         requests.next += 1;
-        let (answer, answered) = oneshot::channel();
-        requests.open.insert((from, topic), (request_id, answer));
-        (request_id, answered)
+        let (response, receiver) = oneshot::channel();
+        requests.open.insert((from, topic), (request_id, response));
+        (request_id, receiver)
     }
 
-    pub(crate) fn answer(&self, request_id: RequestId, signature: Signature) {
+    pub(crate) fn respond(&self, request_id: RequestId, signature: Signature) {
         let mut requests = self.lock();
-        let answered = requests.open.extract_if(.., |_, (open, _)| *open == request_id).next();
-        if let Some((_, (_, answer))) = answered {
+        let responded = requests.open.extract_if(.., |_, (open, _)| *open == request_id).next();
+        if let Some((_, (_, response))) = responded {
             // Sending fails only when the peer is gone.
-            let _ = answer.send(signature);
+            let _ = response.send(signature);
         }
     }
 
@@ -51,12 +51,12 @@ mod tests {
     #[test]
     fn only_the_latest_request_of_a_topic_is_answered() {
         let endorsement_requests = EndorsementRequests::default();
-        let (old, mut unanswered) = endorsement_requests.take(PeerIndex(1), Topic::FrostKeys);
-        let (new, mut answered) = endorsement_requests.take(PeerIndex(1), Topic::FrostKeys);
-        endorsement_requests.answer(old, [1; 65]);
-        endorsement_requests.answer(new, [2; 65]);
-        endorsement_requests.answer(RequestId(u64::MAX), [3; 65]);
-        assert!(unanswered.try_recv().is_err());
-        assert_eq!(answered.try_recv(), Ok([2; 65]));
+        let (old, mut pending) = endorsement_requests.take(PeerIndex(1), Topic::FrostKeys);
+        let (new, mut receiver) = endorsement_requests.take(PeerIndex(1), Topic::FrostKeys);
+        endorsement_requests.respond(old, [1; 65]);
+        endorsement_requests.respond(new, [2; 65]);
+        endorsement_requests.respond(RequestId(u64::MAX), [3; 65]);
+        assert!(pending.try_recv().is_err());
+        assert_eq!(receiver.try_recv(), Ok([2; 65]));
     }
 }

@@ -152,7 +152,7 @@ impl Host {
         match output {
             Output::Step(step) => self.0.status.send_modify(|status| status.step = *step),
             Output::Endorse { request_id, signature } => {
-                self.0.endorsement_requests.answer(*request_id, *signature)
+                self.0.endorsement_requests.respond(*request_id, *signature)
             }
             output => {
                 if let Some(outgoing) = self.0.codec.outgoing(output) {

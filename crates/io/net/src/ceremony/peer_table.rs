@@ -21,7 +21,7 @@ pub(crate) struct PeerState {
     /// The session in which the peer sends reports to us.
     pub(crate) reports: Option<u64>,
     /// The session in which the peer accepts our reports.
-    pub(crate) answers: Option<u64>,
+    pub(crate) responses: Option<u64>,
     /// Whether the peer's last report was for this ceremony.
     pub(crate) is_admitted: bool,
     /// The step it reported last.
@@ -42,7 +42,7 @@ pub(crate) struct PeerState {
 impl PeerState {
     /// The sessions of both directions, if it takes part.
     pub(crate) fn session(&self) -> Option<(u64, u64)> {
-        self.reports.zip(self.answers)
+        self.reports.zip(self.responses)
     }
 
     /// Notes that the peer does not take part in this ceremony. The first reason is kept until the peer joins.
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn a_peer_has_joined_when_both_directions_work() {
         let half = PeerState { reports: Some(1), ..PeerState::default() };
-        let whole = PeerState { answers: Some(2), ..half.clone() };
+        let whole = PeerState { responses: Some(2), ..half.clone() };
         assert!(events(PeerState::default(), half.clone()).is_empty());
         assert_eq!(events(half.clone(), whole.clone()), [Event::Joined(PEER)]);
         assert_eq!(events(whole, half), [Event::Left(PEER)]);
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_quick_restart_of_a_peer_is_reported_as_left_and_joined() {
-        let before = PeerState { reports: Some(1), answers: Some(2), step: 4, ..PeerState::default() };
+        let before = PeerState { reports: Some(1), responses: Some(2), step: 4, ..PeerState::default() };
         let now = PeerState { reports: Some(5), step: 0, ..before.clone() };
         let again = [Event::Reached { peer: PEER, step: 0 }, Event::Left(PEER), Event::Joined(PEER)];
         assert_eq!(events(before, now), again);

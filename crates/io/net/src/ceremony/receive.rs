@@ -78,7 +78,7 @@ impl CeremonyReceiver {
         } else if protocol == registrations::PROTOCOL {
             self.rates.wait(from, 0).await;
             // After a failure the peer asks again, or does without this node's answer.
-            let _ = timeout(TIMEOUT, self.registrations.answer(&mut stream)).await;
+            let _ = timeout(TIMEOUT, self.registrations.respond(&mut stream)).await;
         } else if let Some(channel) = channel {
             let receiving = timeout(TIMEOUT, self.receive(from, channel, &mut stream));
             if let Err(why) = receiving.await.unwrap_or_else(|_| Err("timed out".into())) {
@@ -108,11 +108,11 @@ impl CeremonyReceiver {
         let mut incoming = IncomingMessage { from, channel, bytes: bytes.into(), request_id: None };
         match (channel, subject) {
             (Channel::Endorse, Subject::Topic(topic)) => {
-                let (request_id, answer) = self.endorsement_requests.take(from, topic);
+                let (request_id, reply) = self.endorsement_requests.take(from, topic);
                 incoming.request_id = Some(request_id);
                 self.inbox.put(incoming, reserved);
-                let answer = response(topic, &answer.await?);
-                frame::Frame::new(&answer).write(stream).await?;
+                let reply = response(topic, &reply.await?);
+                frame::Frame::new(&reply).write(stream).await?;
             }
             _ => self.inbox.put(incoming, reserved),
         }

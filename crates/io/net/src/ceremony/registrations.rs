@@ -42,7 +42,7 @@ impl RegistrationExchange {
     }
 
     /// Answers a request, which is an empty message. `None` if the stream fails.
-    pub(crate) async fn answer(&self, stream: &mut Stream) -> Option<()> {
+    pub(crate) async fn respond(&self, stream: &mut Stream) -> Option<()> {
         read(stream, 0).await?;
         let offered = self.offered.subscribe().wait_for(Option::is_some).await.ok()?.clone()?;
         offered.write(stream).await.ok()?;
@@ -61,8 +61,8 @@ impl RegistrationExchange {
                     .wait_for(|all| all.get(&peer).is_some_and(|peer| peer.session().is_some()))
                     .await
                     .ok()?;
-                if let Some(answer) = self.request_once(peer, most.saturating_mul(BYTES)).await {
-                    return Some(answer);
+                if let Some(response) = self.request_once(peer, most.saturating_mul(BYTES)).await {
+                    return Some(response);
                 }
                 tokio::time::sleep(RETRY_DELAY).await;
             }

@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(62);
 /// last one.
 const PARALLEL: usize = 32;
 /// Bytes of the largest endorsement.
-const MAX_ANSWER: usize = 1 << 10;
+const MAX_RESPONSE_BYTES: usize = 1 << 10;
 
 #[derive(Clone)]
 pub(crate) struct CeremonySender(Arc<Shared>);
@@ -133,18 +133,18 @@ impl CeremonySender {
     }
 
     async fn read_endorsement(&self, from: PeerIndex, stream: &mut Stream) -> Result<(), SendError> {
-        let answer = frame::read(stream, MAX_ANSWER, &Budget::new(MAX_ANSWER)).await;
-        let answer = answer.map_err(|error| match error {
+        let response = frame::read(stream, MAX_RESPONSE_BYTES, &Budget::new(MAX_RESPONSE_BYTES)).await;
+        let response = response.map_err(|error| match error {
             FrameError::Io(error) => stream_error(error),
             other => SendError::Stream(std::io::Error::other(other)),
         })?;
         let incoming = IncomingMessage {
             from,
             channel: Channel::Endorsement,
-            bytes: answer.bytes.into(),
+            bytes: response.bytes.into(),
             request_id: None,
         };
-        self.0.inbox.put(incoming, answer.reserved);
+        self.0.inbox.put(incoming, response.reserved);
         Ok(())
     }
 }

@@ -66,7 +66,7 @@ fn printable(text: &str, characters: usize) -> String {
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;
-    use wire::ceremony::{SyncAnswer, SyncReport};
+    use wire::ceremony::{SyncReport, SyncResponse};
     use wire::charon::Timestamp;
 
     use super::*;
@@ -93,7 +93,7 @@ mod tests {
     fn invalid_lengths_are_refused_before_reading() {
         for length in [0, -1, i64::MIN, i64::MAX, MAX_MESSAGE as i64 + 1] {
             let bytes = [length.to_le_bytes().to_vec(), vec![0; 64]].concat();
-            assert!(block_on(read::<SyncAnswer>(&mut bytes.as_slice())).is_err(), "{length}");
+            assert!(block_on(read::<SyncResponse>(&mut bytes.as_slice())).is_err(), "{length}");
         }
     }
 }

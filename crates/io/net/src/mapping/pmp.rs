@@ -103,10 +103,10 @@ impl Pmp {
                 ([&[2, 0, 0, 0, 0, 0, 0, 0][..], &gateway.local.to_ipv6_mapped().octets()].concat(), 8)
             }
         };
-        let Some(answer) = send_request(gateway, &request).await else { return false };
-        let is_success = answer[..2] == [request[0], 128] && answer[3] == 0;
-        let has_same_address = matches!(self, Pmp::Pcp) || answer[8..12] == lease.outer.ip().octets();
-        let router_time_s = u32::from_be_bytes([0, 1, 2, 3].map(|byte| answer[clock_at + byte]));
+        let Some(response) = send_request(gateway, &request).await else { return false };
+        let is_success = response[..2] == [request[0], 128] && response[3] == 0;
+        let has_same_address = matches!(self, Pmp::Pcp) || response[8..12] == lease.outer.ip().octets();
+        let router_time_s = u32::from_be_bytes([0, 1, 2, 3].map(|byte| response[clock_at + byte]));
         // A router's clock may run an eighth slower, and be two seconds behind (RFC 6886, section 3.6).
         let expected_s = u64::from(lease.router_time_s) + lease.granted.elapsed().as_secs() * 7 / 8;
         is_success && has_same_address && u64::from(router_time_s) + 2 >= expected_s
@@ -141,9 +141,9 @@ async fn send_request(gateway: Gateway, request: &[u8]) -> Option<[u8; 12]> {
     let socket = UdpSocket::bind((gateway.local, 0)).await.ok()?;
     socket.connect((gateway.ip, crab_nat::GATEWAY_PORT)).await.ok()?;
     socket.send(request).await.ok()?;
-    let mut answer = [0; 12];
-    let length = timeout(Duration::from_secs(1), socket.recv(&mut answer)).await.ok()?.ok()?;
-    if length == answer.len() { Some(answer) } else { None }
+    let mut response = [0; 12];
+    let length = timeout(Duration::from_secs(1), socket.recv(&mut response)).await.ok()?.ok()?;
+    if length == response.len() { Some(response) } else { None }
 }
 
 fn protocol(transport: Transport) -> InternetProtocol {

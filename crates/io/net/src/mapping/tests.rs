@@ -21,7 +21,7 @@ const OPEN: Mapping = Mapping::Open { ip: PUBLIC, tcp: 3610, udp: Some(3610) };
 /// What a router passes on: protocol and outer port, with the inner socket and the description.
 type Table = BTreeMap<(String, u16), (String, String)>;
 
-type Answer = dyn Fn(&mut TcpStream) + Send + Sync;
+type Handler = dyn Fn(&mut TcpStream) + Send + Sync;
 
 #[derive(Clone, Default)]
 struct Habits {
@@ -29,7 +29,7 @@ struct Habits {
     location: Option<String>,
     control: Option<String>,
     /// What it does in the place of sending its description.
-    describes: Option<Arc<Answer>>,
+    describes: Option<Arc<Handler>>,
     outer: Option<Ipv4Addr>,
     /// The error with which it refuses every lease but a permanent one.
     lease_error: Option<u16>,
@@ -87,7 +87,7 @@ impl Home {
         let floating = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let sender = if habits.is_floating { floating } else { search.try_clone().expect("a copy") };
         let wanted = habits.search_target.unwrap_or_default();
-        answer_packets_from(search, sender, move |requested| {
+        respond_to_packets_from(search, sender, move |requested| {
             if !String::from_utf8_lossy(requested).contains(wanted) {
                 return Vec::new();
             }
@@ -120,7 +120,7 @@ impl Home {
                 table.lock().insert(key, Default::default())
             };
         };
-        answer_packets(
+        respond_to_packets(
             UdpSocket::bind((home.gateway.ip, crab_nat::GATEWAY_PORT)).expect("the port"),
             move |requested| {
                 let head = [version, 128 | requested[1], 0, u8::from(requested[0] != version)];
@@ -172,20 +172,20 @@ fn own_sockets() -> Vec<(Transport, SocketAddr)> {
     [Transport::Tcp, Transport::Quic].map(|transport| (transport, SocketAddr::from(([0; 4], 3610)))).into()
 }
 
-fn answer_packets(socket: UdpSocket, answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) {
+fn respond_to_packets(socket: UdpSocket, response: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) {
     let sender = socket.try_clone().expect("a copy");
-    answer_packets_from(socket, sender, answer);
+    respond_to_packets_from(socket, sender, response);
 }
 
-fn answer_packets_from(
+fn respond_to_packets_from(
     socket: UdpSocket,
     sender: UdpSocket,
-    answer: impl Fn(&[u8]) -> Vec<u8> + Send + 'static,
+    response: impl Fn(&[u8]) -> Vec<u8> + Send + 'static,
 ) {
     std::thread::spawn(move || {
         let mut packet = [0; 2048];
         while let Ok((length, from)) = socket.recv_from(&mut packet) {
-            let _ = sender.send_to(&answer(&packet[..length]), from);
+            let _ = sender.send_to(&response(&packet[..length]), from);
         }
     });
 }

@@ -75,10 +75,10 @@ impl Service {
                 && Instant::now() < until
                 && let Ok(Ok((length, from))) = timeout_at(until, socket.recv_from(&mut packet)).await
             {
-                let answer = String::from_utf8_lossy(&packet[..length]);
+                let response = String::from_utf8_lossy(&packet[..length]);
                 // A router with a floating address answers from its own. Televisions and printers must not use up the tries.
-                let is_of_router = from.ip() == gateway.ip || answer.contains("InternetGatewayDevice");
-                let url = location(&answer).and_then(|url| at_gateway(url, gateway));
+                let is_of_router = from.ip() == gateway.ip || response.contains("InternetGatewayDevice");
+                let url = location(&response).and_then(|url| at_gateway(url, gateway));
                 let Some(url) = url.filter(|url| is_of_router && !tried.contains(url)) else { continue };
                 match Service::described_at(&url, gateway).await {
                     Some(services) if !services.is_empty() => return services,
@@ -143,12 +143,12 @@ impl Service {
     }
 
     async fn outer_address(&self) -> Result<Ipv4Addr, Failure> {
-        let answer = match self.call("GetExternalIPAddress", &[]).await {
+        let response = match self.call("GetExternalIPAddress", &[]).await {
             // Some versions of miniupnpd answer so while their own address is private.
             Err(Failure::Upnp(ACTION_FAILED)) => return Err(Failure::NoAddress),
-            answer => answer?,
+            response => response?,
         };
-        let ip = answer.get("NewExternalIPAddress").and_then(|ip| ip.parse::<Ipv4Addr>().ok());
+        let ip = response.get("NewExternalIPAddress").and_then(|ip| ip.parse::<Ipv4Addr>().ok());
         ip.filter(|ip| !ip.is_unspecified()).ok_or(Failure::NoAddress)
     }
 
@@ -221,10 +221,10 @@ impl Service {
         );
         let request =
             self.client.post(self.control.clone()).header(CONTENT_TYPE, "text/xml; charset=\"utf-8\"");
-        let answer = fetch(request.header("SOAPAction", format!("\"{kind}#{action}\"")).body(body)).await?;
+        let response = fetch(request.header("SOAPAction", format!("\"{kind}#{action}\"")).body(body)).await?;
         let error =
-            groups(&answer, "UPnPError").next().and_then(|error| error.get("errorCode")?.parse().ok());
-        groups(&answer, &format!("{action}Response"))
+            groups(&response, "UPnPError").next().and_then(|error| error.get("errorCode")?.parse().ok());
+        groups(&response, &format!("{action}Response"))
             .next()
             .ok_or(error.map_or(Failure::Silent, Failure::Upnp))
     }
@@ -266,8 +266,8 @@ fn other_ports(local: Ipv4Addr, inner: u16) -> impl Iterator<Item = u16> {
     (0..OTHER_PORTS).map(move |step| 0xc000 | first.wrapping_add(997 * step))
 }
 
-fn location(answer: &str) -> Option<Url> {
-    let mut headers = answer.lines().filter_map(|line| line.split_once(':'));
+fn location(response: &str) -> Option<Url> {
+    let mut headers = response.lines().filter_map(|line| line.split_once(':'));
     headers.find(|(name, _)| name.trim().eq_ignore_ascii_case("location"))?.1.trim().parse().ok()
 }
 
@@ -282,8 +282,8 @@ fn at_gateway(mut url: Url, gateway: Gateway) -> Option<Url> {
 
 /// The body of an answer, whatever its status. The client follows no redirect.
 async fn fetch(request: RequestBuilder) -> Result<String, Failure> {
-    let answer = request.send().await.map_err(|_| Failure::Silent)?;
-    let body = https::read_body(answer, MAX_BYTES).await.map_err(|_| Failure::Silent)?;
+    let response = request.send().await.map_err(|_| Failure::Silent)?;
+    let body = https::read_body(response, MAX_BYTES).await.map_err(|_| Failure::Silent)?;
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
 

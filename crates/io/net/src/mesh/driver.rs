@@ -64,7 +64,7 @@ pub(crate) struct Driver {
     /// The end of [`Limits::eager_start`].
     eager_until: Instant,
     pub(super) relays: Relays,
-    relay_answers: Queries,
+    relay_responses: Queries,
     pub(super) unreachable: UnreachablePeers,
     /// The connections of each peer and guest that has any.
     pub(super) connections: BTreeMap<PeerIndex, Links>,
@@ -132,7 +132,7 @@ impl Driver {
         (host, purpose): (&HostConfig, Purpose),
         peer_map: Arc<PeerMap>,
         to_host: HostSenders,
-        (dial_requests, subprotocol_requests, relay_answers): (
+        (dial_requests, subprotocol_requests, relay_responses): (
             mpsc::Receiver<PeerIndex>,
             mpsc::Receiver<Request>,
             Queries,
@@ -172,7 +172,7 @@ impl Driver {
             eager_until,
             dials: BTreeMap::new(),
             relays: Relays::new(seed),
-            relay_answers,
+            relay_responses,
             unreachable: UnreachablePeers::default(),
             connections,
             to_host,
@@ -190,7 +190,7 @@ impl Driver {
             guest_metrics: Metrics::register(&mut Default::default()),
         };
         driver.mark_all_disconnected();
-        for (source, relay) in std::mem::take(&mut driver.relay_answers.known) {
+        for (source, relay) in std::mem::take(&mut driver.relay_responses.known) {
             driver.on_relay_known(source, relay);
         }
         driver.announce_addresses();
@@ -272,7 +272,7 @@ impl Driver {
                 }
                 Some(request) = self.subprotocol_requests.recv() => self.on_request(request),
                 Some(()) = self.subprotocol_ends.next() => self.close_subprotocols(),
-                Some((source, relay)) = self.relay_answers.answers.recv() => self.on_relay_known(source, relay),
+                Some((source, relay)) = self.relay_responses.responses.recv() => self.on_relay_known(source, relay),
                 _ = ticks.tick() => self.on_tick(),
                 () = until(due) => self.dial_due(),
                 () = until(departure) => self.remove_guests(),

@@ -286,9 +286,9 @@ mod tests {
         }
 
         /// Lets time pass, in which these connections answer pings. Returns the choice.
-        fn wait(&mut self, seconds: u64, answering: &[usize]) -> (usize, Option<NewSession>) {
+        fn wait(&mut self, seconds: u64, responding: &[usize]) -> (usize, Option<NewSession>) {
             self.1 += Duration::from_secs(seconds);
-            answering.iter().for_each(|number| self.0.all[*number].last_alive = Some(self.1));
+            responding.iter().for_each(|number| self.0.all[*number].last_alive = Some(self.1));
             let session = self.0.choose(self.1, &Limits::default());
             let chosen = self.0.chosen().expect("there is one").id;
             (self.0.all.iter().position(|link| link.id == chosen).expect("it is live"), session)

@@ -176,9 +176,9 @@ mod tests {
         let mut pinger = quic_swarm(2, ping::Behaviour::new(config(Duration::from_millis(10))));
         holder.listen_on("/ip4/127.0.0.1/udp/0/quic-v1".parse().expect("an address")).expect("a port");
 
-        let mut answered = 0;
+        let mut responded = 0;
         let exchange = async {
-            while answered < 50 {
+            while responded < 50 {
                 tokio::select! {
                     event = holder.select_next_some() => match event {
                         SwarmEvent::NewListenAddr { address, .. } => pinger.dial(address).expect("a dial"),
@@ -188,7 +188,7 @@ mod tests {
                         _ => {}
                     },
                     event = pinger.select_next_some() => {
-                        answered += u32::from(matches!(event, SwarmEvent::Behaviour(ping::Event { result: Ok(_), .. })));
+                        responded += u32::from(matches!(event, SwarmEvent::Behaviour(ping::Event { result: Ok(_), .. })));
                     }
                 }
             }

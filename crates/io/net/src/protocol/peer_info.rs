@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use wire::charon::{Ability, PeerInfo};
 
-use super::request::{RequestError, Requester, decode_answer};
+use super::request::{RequestError, Requester, decode_response};
 use crate::class::Class;
 use crate::config::NodeInfo;
 use crate::decode::Decoder;
@@ -139,14 +139,14 @@ impl PeerInfoClient {
 
             // What changes during the query has to cause another one.
             let refresh = Arc::clone(&self.refresh_peer_info).notified_owned();
-            let is_answered = self.query(&mut shown).await;
+            let has_response = self.query(&mut shown).await;
 
             // A peer that has not answered or is not able is asked again sooner, with pauses that double.
             let is_unable = shown.as_ref().is_some_and(|info| info.is_able == Some(false));
             if std::mem::replace(&mut last_session, session) != session {
                 backoff = Backoff::new(INITIAL_BACKOFF, interval);
             }
-            if is_answered && !is_unable {
+            if has_response && !is_unable {
                 // Only a new session shortens the pause again.
                 backoff = Backoff::new(interval, interval);
             }
@@ -164,12 +164,12 @@ impl PeerInfoClient {
     async fn query(&self, shown: &mut Option<PeerInfo>) -> bool {
         let Requester { peer, event_queues, .. } = &self.requester;
         let begun = Instant::now();
-        let Ok(answer) = timeout(self.requester.limits.send_deadline, self.request()).await else {
+        let Ok(response) = timeout(self.requester.limits.send_deadline, self.request()).await else {
             event_queues.report(*peer, PeerFault::Stalled(Class::PeerInfo));
             return false;
         };
-        let is_answered = answer.is_ok();
-        match answer {
+        let has_response = response.is_ok();
+        match response {
             Ok(info) => {
                 let round_trip = begun.elapsed();
                 let clock_offset_ns = clock_offset_ns(info.sent_at_ns, now_ns(), round_trip);
@@ -189,12 +189,12 @@ impl PeerInfoClient {
                 tracing::debug!(peer = self.requester.name, %error, "Peer info request failed");
             }
         }
-        is_answered
+        has_response
     }
 
     async fn request(&self) -> Result<PeerInfo, RequestError> {
-        let answer = self.requester.request(|| self.local_info.now()).await?;
-        decode_answer(Class::PeerInfo, || PeerInfo::decode(&answer))
+        let response = self.requester.request(|| self.local_info.now()).await?;
+        decode_response(Class::PeerInfo, || PeerInfo::decode(&response))
     }
 
     fn show(&self, info: &PeerInfo, clock_offset_ns: i64, before: Option<PeerInfo>) {

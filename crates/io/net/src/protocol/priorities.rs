@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use wire::charon::{self, Codec, encode_priorities};
 
-use super::request::{RequestError, Requester, decode_answer};
+use super::request::{RequestError, Requester, decode_response};
 use crate::class::{Class, OLD_PRIORITIES};
 use crate::decode::Decoder;
 use crate::fault::PeerFault;
@@ -155,9 +155,9 @@ impl Exchange {
         if name == old {
             (_, stream) = peer.open(vec![old]).await?;
         }
-        let answer = peer.send(stream, || Frame::new(&encode_priorities(own))).await?;
+        let response = peer.send(stream, || Frame::new(&encode_priorities(own))).await?;
         let refused = |reject| RequestError::Peer(PeerFault::Message { class, reject });
-        let received = decode_answer(class, || codec.priorities(&answer, peer.peer))?;
+        let received = decode_response(class, || codec.priorities(&response, peer.peer))?;
         if received.preferences.duty == own.preferences.duty {
             Ok(received)
         } else {

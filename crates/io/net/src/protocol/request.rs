@@ -43,7 +43,7 @@ pub(crate) enum RequestError {
 impl RequestError {
     /// An answer that does not come is no fault. A connection may close under the request, a peer that does not take part closes the
     /// stream, and one that does not speak the protocol refuses it only when the stream is read.
-    fn of_answer(class: Class, error: FrameError) -> RequestError {
+    fn of_response(class: Class, error: FrameError) -> RequestError {
         match error {
             FrameError::Incomplete => stream_error(io::ErrorKind::UnexpectedEof.into()).into(),
             FrameError::Io(error) => stream_error(error).into(),
@@ -87,15 +87,15 @@ impl Requester {
         stream.close().await.map_err(stream_error)?;
         self.metrics.sent(&self.name, class, frame.len(), begun.elapsed());
         let limit = class.frame_limit(&self.limits);
-        let answer = frame::read(&mut stream, limit, &Budget::new(limit)).await;
-        let answer = answer.map_err(|error| RequestError::of_answer(class, error))?;
-        self.metrics.received(&self.name, class, answer.bytes.len());
-        Ok(answer.bytes)
+        let response = frame::read(&mut stream, limit, &Budget::new(limit)).await;
+        let response = response.map_err(|error| RequestError::of_response(class, error))?;
+        self.metrics.received(&self.name, class, response.bytes.len());
+        Ok(response.bytes)
     }
 }
 
 /// Decodes the answer of a peer. It is the peer's fault if the decoder refuses the answer, or panics.
-pub(crate) fn decode_answer<T>(
+pub(crate) fn decode_response<T>(
     class: Class,
     decode: impl FnOnce() -> Result<T, Reject>,
 ) -> Result<T, RequestError> {
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn a_connection_that_closes_under_a_request_is_no_fault_of_the_peer() {
         let is_fault =
-            |error| matches!(RequestError::of_answer(Class::PeerInfo, error), RequestError::Peer(_));
+            |error| matches!(RequestError::of_response(Class::PeerInfo, error), RequestError::Peer(_));
         let broke = FrameError::Io(io::ErrorKind::ConnectionReset.into());
         assert_eq!(
             [broke, FrameError::Incomplete, FrameError::BadLength].map(is_fault),

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use wire::phalanx;
 
-use super::request::{RequestError, Requester, decode_answer};
+use super::request::{RequestError, Requester, decode_response};
 use crate::class::Class;
 use crate::decode::Decoder;
 use crate::event::{Event, WatermarkResponder};
@@ -44,10 +44,10 @@ pub(crate) async fn receive(
     let class = Class::Watermarks;
     let query = decoder.decode(from, class, bytes, |_, bytes| phalanx::decode_watermark_query(bytes)).await?;
     let query = query.map_err(|reject| PeerFault::Message { class, reject })?;
-    let (responder, answer) = oneshot::channel();
+    let (responder, response) = oneshot::channel();
     let event = Event::WatermarkQuery { from, query, responder: WatermarkResponder(responder) };
     decoder.event_queues.send(from, class, event, Some(reserved)).await;
-    if let Ok(reply) = answer.await {
+    if let Ok(reply) = response.await {
         // A write fails only when the peer is gone.
         let _ = Frame::new(&phalanx::encode_watermark_reply(&reply)).write(stream).await;
     }
@@ -68,8 +68,8 @@ impl WatermarkClient {
     pub(crate) async fn query(&self, query: &WatermarkQuery) -> Result<WatermarkReply, WatermarkQueryError> {
         let Ok(_slot) = self.slots.try_acquire() else { return Err(WatermarkQueryError::Failed) };
         let requester = &self.requester;
-        let answer = timeout(requester.limits.send_deadline, self.request(query)).await;
-        match answer.unwrap_or(Err(RequestError::Peer(PeerFault::Stalled(Class::Watermarks)))) {
+        let response = timeout(requester.limits.send_deadline, self.request(query)).await;
+        match response.unwrap_or(Err(RequestError::Peer(PeerFault::Stalled(Class::Watermarks)))) {
             Ok(reply) => Ok(reply),
             Err(RequestError::Peer(fault)) => {
                 requester.event_queues.report(requester.peer, fault);
@@ -87,7 +87,7 @@ impl WatermarkClient {
 
     async fn request(&self, query: &WatermarkQuery) -> Result<WatermarkReply, RequestError> {
         let request = || Frame::new(&phalanx::encode_watermark_query(query));
-        let answer = self.requester.request(request).await?;
-        decode_answer(Class::Watermarks, || phalanx::decode_watermark_reply(&answer))
+        let response = self.requester.request(request).await?;
+        decode_response(Class::Watermarks, || phalanx::decode_watermark_reply(&response))
     }
 }

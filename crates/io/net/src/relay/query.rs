@@ -11,13 +11,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::source::{from_address, from_answer};
+use super::source::{from_address, from_response};
 use super::{RelayConfig, RelayInfo, RelaySource};
 
 /// How long an answer may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest answer, in bytes.
-const ANSWER: usize = 64 << 10;
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// How often a relay is asked for its address.
 const INTERVAL: Duration = Duration::from_secs(120);
 /// The pause after the first failure; it doubles up to the interval.
@@ -26,12 +26,12 @@ const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 const REMIND_EVERY: Duration = Duration::from_secs(3600);
 
 /// What a source says: its position in the configuration, and its relay.
-pub(crate) type Answer = (usize, RelayInfo);
+pub(crate) type SourceResult = (usize, RelayInfo);
 
 /// The configured relays whose addresses are known, and the coming answers of the others.
 pub(crate) struct Queries {
-    pub(crate) known: Vec<Answer>,
-    pub(crate) answers: mpsc::Receiver<Answer>,
+    pub(crate) known: Vec<SourceResult>,
+    pub(crate) responses: mpsc::Receiver<SourceResult>,
 }
 
 impl Queries {
@@ -42,7 +42,7 @@ impl Queries {
         shutdown: &CancellationToken,
     ) -> Result<Queries, reqwest::Error> {
         // One place for each source: an answer replaces the one before.
-        let (sender, answers) = mpsc::channel(config.sources.len().max(1));
+        let (sender, responses) = mpsc::channel(config.sources.len().max(1));
         let mut known = Vec::new();
         let mut client = None;
         for (position, source) in config.sources.iter().enumerate() {
@@ -61,7 +61,7 @@ impl Queries {
                 }
             }
         }
-        Ok(Queries { known, answers })
+        Ok(Queries { known, responses })
     }
 }
 
@@ -70,18 +70,18 @@ fn http_client(config: &RelayConfig) -> Result<Client, reqwest::Error> {
 }
 
 /// Asks until the host stops listening.
-async fn poll_relay(client: Client, url: Url, position: usize, answers: mpsc::Sender<Answer>) {
+async fn poll_relay(client: Client, url: Url, position: usize, responses: mpsc::Sender<SourceResult>) {
     let relay = RelaySource::Url(url.clone());
     let mut backoff = Backoff::new(INITIAL_BACKOFF, INTERVAL);
     let mut logged = None::<Instant>;
     loop {
-        let answer = timeout(TIMEOUT, query_relay(&client, &url)).await;
-        match answer.unwrap_or_else(|_| Err("request timed out".to_owned())) {
+        let response = timeout(TIMEOUT, query_relay(&client, &url)).await;
+        match response.unwrap_or_else(|_| Err("request timed out".to_owned())) {
             Ok(info) => {
                 if logged.take().is_some() {
                     tracing::info!(topic = "p2p", %relay, "Relay address lookup recovered");
                 }
-                if answers.send((position, info)).await.is_err() {
+                if responses.send((position, info)).await.is_err() {
                     return;
                 }
                 backoff.reset();
@@ -104,9 +104,9 @@ async fn query_relay(client: &Client, url: &Url) -> Result<RelayInfo, String> {
     if !response.status().is_success() {
         return Err(format!("the relay returned HTTP {}", response.status().as_u16()));
     }
-    let answer = https::read_body(response, ANSWER).await.map_err(|error| match error {
-        BodyError::TooLarge => format!("the response is larger than {ANSWER} bytes"),
+    let reply = https::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| match error {
+        BodyError::TooLarge => format!("the response is larger than {MAX_RESPONSE_BYTES} bytes"),
         BodyError::Broken(error) => innermost(&error),
     })?;
-    from_answer(&answer).map_err(str::to_owned)
+    from_response(&reply).map_err(str::to_owned)
 }

@@ -87,8 +87,8 @@ pub(super) fn from_address(address: &Multiaddr) -> Option<RelayInfo> {
 /// A relay's answer over HTTP: a JSON list of multiaddrs, or a node record.
 ///
 /// Of a list the first relay counts, as one server is one relay, with the addresses that this node can dial.
-pub(super) fn from_answer(answer: &[u8]) -> Result<RelayInfo, &'static str> {
-    let text = std::str::from_utf8(answer).map_err(|_| "the response is not text")?.trim();
+pub(super) fn from_response(response: &[u8]) -> Result<RelayInfo, &'static str> {
+    let text = std::str::from_utf8(response).map_err(|_| "the response is not text")?.trim();
     if text.starts_with("enr:") {
         let enr: Enr = text.parse().map_err(|_| "the relay's node record (ENR) is invalid")?;
         let socket = enr.ip.zip(enr.tcp).ok_or("the relay's node record (ENR) has no address")?;
@@ -157,7 +157,7 @@ mod tests {
             format!("/ip4/10.0.0.2/tcp/3610/p2p/{other}"),
             format!("/ip4/10.0.0.1/udp/3630/quic-v1/p2p/{ID}"),
         ]);
-        let relay = from_answer(list.to_string().as_bytes()).expect("a relay");
+        let relay = from_response(list.to_string().as_bytes()).expect("a relay");
         assert_eq!(relay.id.to_string(), ID);
         let addresses: Vec<String> = relay.addresses.iter().map(Multiaddr::to_string).collect();
         assert_eq!(addresses, ["/ip4/10.0.0.1/tcp/3610", "/ip4/10.0.0.1/udp/3630/quic-v1"]);
@@ -166,26 +166,29 @@ mod tests {
     #[test]
     fn no_more_addresses_are_kept_than_the_limit() {
         let many: Vec<String> = (1..1000).map(|port| format!("/ip4/10.0.0.1/tcp/{port}/p2p/{ID}")).collect();
-        let answer = serde_json::to_vec(&many).expect("JSON");
-        assert_eq!(from_answer(&answer).expect("a relay").addresses.len(), ADDRESSES);
+        let response = serde_json::to_vec(&many).expect("JSON");
+        assert_eq!(from_response(&response).expect("a relay").addresses.len(), ADDRESSES);
     }
 
     #[test]
     fn a_node_record_names_a_relay() {
         let key = cluster::NodeKey::from_bytes(&[1; 32]).expect("a key");
         let record = |ip| Enr::new(&key, ip, Some(3610)).to_string();
-        let relay = from_answer(format!("{}\n", record(Some(Ipv4Addr::new(10, 0, 0, 1)))).as_bytes());
+        let relay = from_response(format!("{}\n", record(Some(Ipv4Addr::new(10, 0, 0, 1)))).as_bytes());
         let expected = "/ip4/10.0.0.1/tcp/3610".parse().expect("an address");
         assert_eq!(relay, Ok(RelayInfo { id: peer_id(&key.public_key()), addresses: vec![expected] }));
-        assert_eq!(from_answer(record(None).as_bytes()), Err("the relay's node record (ENR) has no address"));
+        assert_eq!(
+            from_response(record(None).as_bytes()),
+            Err("the relay's node record (ENR) has no address")
+        );
     }
 
     #[test]
     fn other_answers_are_refused() {
-        for answer in
+        for response in
             [&b""[..], b"[]", b"{}", b"<html>", b"enr:x", b"[1]", b"\xff", b"[\"/ip4/10.0.0.1/tcp/1\"]"]
         {
-            assert!(from_answer(answer).is_err(), "{answer:?}");
+            assert!(from_response(response).is_err(), "{response:?}");
         }
     }
 }

@@ -131,8 +131,8 @@ impl Opener {
         let _turn = self.opening.get(&peer).ok_or(OpenError::NotConnected)?.acquire().await;
         for protocol in protocols {
             let (_, mut stream) = control.negotiate(peer, vec![PROTOCOL]).await?;
-            let answer = timeout(self.deadline, self.introduce(&mut stream, &protocol)).await;
-            match answer.map_err(|_| OpenError::Timeout)? {
+            let response = timeout(self.deadline, self.introduce(&mut stream, &protocol)).await;
+            match response.map_err(|_| OpenError::Timeout)? {
                 Ok(ACCEPTED) => return Ok((protocol, stream)),
                 Ok(BUSY) => return Err(OpenError::Busy),
                 Ok(_) => {}

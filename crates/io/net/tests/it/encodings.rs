@@ -120,8 +120,8 @@ async fn a_large_message_holds_up_no_other_and_does_not_wait_for_the_negotiation
     node.host.send_consensus(To::All, &second, true, later());
     node.host.send_message(To::All, &skip(), later());
     assert_eq!(next_frame(&mut shared).await, Some(phalanx::encode_message(&skip())));
-    let (mut unanswered, _) = peer.offered(FAST).await;
-    assert!(next_frame(&mut unanswered).await == Some(phalanx::encode_vote(&second, true)));
+    let (mut pending, _) = peer.offered(FAST).await;
+    assert!(next_frame(&mut pending).await == Some(phalanx::encode_vote(&second, true)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

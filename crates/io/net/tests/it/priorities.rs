@@ -68,15 +68,15 @@ async fn an_older_charon_is_understood_and_asked_by_the_former_name() {
     let mut stream = peer.open(LEGACY_NAME).await;
     stream.write_all(&frame(&its_own)).await.expect("the connection is open");
     stream.close().await.expect("the connection is open");
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.expect("it is answered");
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.expect("it is answered");
     let expected = [b"\x13/multistream/1.0.0\n\x16", LEGACY_NAME.as_bytes(), b"\n"].concat();
-    assert_eq!(answer[..expected.len()], expected);
-    let (length, message) = unsigned_varint::decode::usize(&answer[expected.len()..]).expect("a frame");
+    assert_eq!(response[..expected.len()], expected);
+    let (length, message) = unsigned_varint::decode::usize(&response[expected.len()..]).expect("a frame");
     assert_eq!(length, message.len());
-    let answer =
+    let response =
         Codec::new(keys(2), Arc::new(spec())).priorities(message, PeerIndex(0)).expect("it is signed");
-    assert_eq!(answer.preferences.duty.slot, PRIORITY_SLOT);
+    assert_eq!(response.preferences.duty.slot, PRIORITY_SLOT);
 
     let later = Slot(63);
     let host = node.host.clone();
@@ -88,8 +88,8 @@ async fn an_older_charon_is_understood_and_asked_by_the_former_name() {
     assert!(!requested.is_empty());
     let mut its_own = priorities_of(1, &[(VERSIONS, &["v1.10"])]);
     its_own.duty.slot = later;
-    let answer = charon::encode_priorities(&charon::sign_priorities(&key(1), its_own));
-    stream.write_all(&frame(&answer)).await.expect("the connection is open");
+    let response = charon::encode_priorities(&charon::sign_priorities(&key(1), its_own));
+    stream.write_all(&frame(&response)).await.expect("the connection is open");
     stream.close().await.expect("the connection is open");
     let value = exchange.await.expect("it ends").expect("sound preferences");
     assert_eq!(content(&value).on(VERSIONS).collect::<Vec<_>>(), ["v1.10"]);

@@ -143,15 +143,15 @@ impl RawPeer {
     pub(crate) async fn speak(&mut self, topic: &str, version: Option<&str>) -> SubstreamBox {
         let newest = format!("/phalanx/{topic}/2.0.0");
         let (mut stream, offer) = self.offered(&newest).await;
-        let mut answer = offer[..offer.len() - newest.len() - 2].to_vec();
+        let mut response = offer[..offer.len() - newest.len() - 2].to_vec();
         for offered in ["2.0.0", "1.0.0"] {
             let line = frame(format!("/phalanx/{topic}/{offered}\n").as_bytes());
             if offered != "2.0.0" {
                 assert_eq!(read_line(&mut stream).await, line);
             }
             let is_taken = version == Some(offered);
-            answer.extend(if is_taken { line } else { frame(b"na\n") });
-            stream.write_all(&std::mem::take(&mut answer)).await.expect("the connection is open");
+            response.extend(if is_taken { line } else { frame(b"na\n") });
+            stream.write_all(&std::mem::take(&mut response)).await.expect("the connection is open");
             stream.flush().await.expect("the connection is open");
             if is_taken {
                 break;

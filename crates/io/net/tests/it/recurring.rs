@@ -43,18 +43,18 @@ async fn a_peer_is_asked_a_second_time_and_again_after_each_kind_of_failure() {
         ping_timeout: Duration::from_secs(60),
         ..Limits::default()
     };
-    for (failure, failing_answer) in FAILURES {
+    for (failure, failing_response) in FAILURES {
         let mut node = start(with_host(config(0, 2), |host| host.limits = limits)).await;
         let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
         for (attempt, outcome) in OUTCOMES.into_iter().enumerate() {
             let mut stream = assert_comes(failure, attempt, peer.accept(Class::PeerInfo.id())).await;
             let request = read_request(&mut stream).await;
             let nickname = format!("attempt {attempt}");
-            let answer = match outcome {
+            let response = match outcome {
                 Outcome::Success => frame(&PeerInfo { nickname: nickname.clone(), ..request }.encode()),
-                Outcome::Failure => failing_answer.to_vec(),
+                Outcome::Failure => failing_response.to_vec(),
             };
-            stream.write_all(&answer).await.expect("the connection is open");
+            stream.write_all(&response).await.expect("the connection is open");
             stream.close().await.expect("the connection is open");
             if outcome == Outcome::Success {
                 let reported = node.wait_for(|event| match event {

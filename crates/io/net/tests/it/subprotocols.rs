@@ -17,7 +17,7 @@ use crate::cluster::{
 use crate::raw_peer::{RawPeer, frame};
 
 const SUBPROTOCOLS: &str = "/phalanx/lane/1";
-const LIMITS: QueryLimits = QueryLimits { query_bytes: 100, answer_bytes: 200 };
+const LIMITS: QueryLimits = QueryLimits { query_bytes: 100, response_bytes: 200 };
 /// The key of a guest.
 const GUEST: u8 = 50;
 
@@ -45,19 +45,19 @@ async fn echo(config: HostConfig) -> Host {
     let (host, mut queries) = open(config).await;
     tokio::spawn(async move {
         while let Some(query) = queries.recv().await {
-            let answer = [&[query.from.0], &query.bytes[..]].concat();
-            query.answer(answer);
+            let response = [&[query.from.0], &query.bytes[..]].concat();
+            query.respond(response);
         }
     });
     host
 }
 
-async fn answer(host: &Host, peer: u8) -> Vec<u8> {
+async fn respond(host: &Host, peer: u8) -> Vec<u8> {
     let requesting = async {
         loop {
             wait_until(|| host.connected().contains(&PeerIndex(peer))).await;
-            if let Ok(answer) = host.query(PeerIndex(peer), b"?").await {
-                return answer.to_vec();
+            if let Ok(response) = host.query(PeerIndex(peer), b"?").await {
+                return response.to_vec();
             }
         }
     };
@@ -84,8 +84,8 @@ async fn enter(peer: &RawPeer, header: &[u8]) -> (SubstreamBox, u8) {
     stream.flush().await.expect("the connection is open");
     line(&mut stream).await;
     assert_eq!(line(&mut stream).await.trim_end(), SUBPROTOCOLS);
-    let answer = byte(&mut stream).await;
-    (stream, answer)
+    let response = byte(&mut stream).await;
+    (stream, response)
 }
 
 async fn partials_arrive(node: &mut Node) {
@@ -100,10 +100,10 @@ async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
     let _other = echo(subprotocol("other", 1, &[1, 0], Some(&nodes[1]))).await;
     for _ in 0..3 {
         assert!(requester.query(PeerIndex(0), b"?").await.is_err(), "the peer has no such lane");
-        let answering = echo(subprotocol("changes", 1, &[1, 0], Some(&nodes[1]))).await;
+        let responding = echo(subprotocol("changes", 1, &[1, 0], Some(&nodes[1]))).await;
         assert_eq!(requester.query(PeerIndex(0), b"?").await.as_deref(), Ok(&b"\x01?"[..]));
         assert!(requester.query(PeerIndex(0), &[0; 101]).await.is_err(), "the question is too large");
-        drop(answering);
+        drop(responding);
     }
     assert_eq!(nodes[0].metric("p2p_peer_connection_total", ""), 1.0);
     assert!(nodes.iter().all(|node| node.metric("p2p_peer_faults", "") == 0.0));
@@ -120,8 +120,8 @@ async fn a_peer_of_an_earlier_release_leaves_a_question_unanswered_and_is_not_bl
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     let (requester, _queries) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;
     wait_until(|| !requester.connected().is_empty()).await;
-    let (answer, ()) = tokio::join!(requester.query(PeerIndex(1), b"?"), peer.refuse(SUBPROTOCOLS));
-    assert!(answer.is_err());
+    let (response, ()) = tokio::join!(requester.query(PeerIndex(1), b"?"), peer.refuse(SUBPROTOCOLS));
+    assert!(response.is_err());
     assert_eq!(node.metric("p2p_peer_faults", ""), 0.0);
 }
 
@@ -145,9 +145,9 @@ async fn a_guest_can_open_only_its_subprotocols_and_leaves_with_the_last() {
     let (mut stream, accepted) = enter(&guest, b"\x01a\x12/phalanx/joining/1").await;
     stream.write_all(&frame(b"?")).await.expect("the stream is open");
     stream.close().await.expect("the stream is open");
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.expect("the stream stays whole");
-    assert_eq!((accepted, answer), (0, frame(b"\x01?")));
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.expect("the stream stays whole");
+    assert_eq!((accepted, response), (0, frame(b"\x01?")));
     assert_eq!(node.host.connected(), BTreeSet::new());
     assert_eq!(node.metric("p2p_peer_connection", ""), 0.0);
 
@@ -168,8 +168,8 @@ async fn a_node_without_a_port_dials_its_guest_each_time_the_subprotocol_opens()
         let mut config = subprotocol("invitation/0f", 0, &[0, GUEST], Some(&node));
         config.peers[1].addresses = guest.listening().to_vec();
         let inviting = echo(config).await;
-        assert_eq!(answer(&inviting, 1).await, b"\x00?");
-        assert_eq!(answer(&guest, 0).await, b"\x01?");
+        assert_eq!(respond(&inviting, 1).await, b"\x00?");
+        assert_eq!(respond(&guest, 0).await, b"\x01?");
         inviting.shutdown().await;
         wait_until(|| guest.connected().is_empty()).await;
     }
@@ -184,8 +184,8 @@ async fn stuck_subprotocols_refuse_further_streams_and_leave_duties_theirs() {
         subprotocols.push(open(subprotocol(name, 0, &[0, 1], Some(&node))).await);
         let header = [b"\x01", name.as_bytes(), b"\x12/phalanx/joining/1"].concat();
         let streams = futures::future::join_all((0..60).map(|_| enter(&peer, &header))).await;
-        assert!(streams.iter().all(|(_, answer)| [0, 2].contains(answer)));
-        accepted.push(streams.iter().filter(|(_, answer)| *answer == 0).count());
+        assert!(streams.iter().all(|(_, response)| [0, 2].contains(response)));
+        accepted.push(streams.iter().filter(|(_, response)| *response == 0).count());
         stuck.push(streams);
     }
     assert_eq!(accepted, [48, 48, 8]);
@@ -255,7 +255,7 @@ async fn a_visitor_is_answered_beside_the_running_peer_with_its_node_key() {
     visiting.key = key(1).visitor();
     visiting.peers[0].addresses = nodes[0].host.listening().to_vec();
     let visit = Host::visit(visiting, LIMITS).await.expect("it starts");
-    assert_eq!(answer(&visit, 0).await, [2, b'?']);
+    assert_eq!(respond(&visit, 0).await, [2, b'?']);
     assert_eq!(nodes[0].host.connected(), [PeerIndex(1)].into());
     nodes[0].host.send_partials(To::All, &partials(0, 9), Instant::now() + TIMEOUT);
     partials_arrive(&mut nodes[1]).await;
@@ -280,8 +280,8 @@ async fn nodes_with_other_shares_ask_each_other_in_one_subprotocol_although_only
         recovery_link.push(echo(config).await);
         ordinary.push(echo(subprotocol("changes/1", me, &[0, 1], Some(node))).await);
     }
-    assert_eq!(answer(&recovery_link[0], 1).await, [0, b'?']);
-    assert_eq!(answer(&recovery_link[1], 0).await, [1, b'?']);
+    assert_eq!(respond(&recovery_link[0], 1).await, [0, b'?']);
+    assert_eq!(respond(&recovery_link[1], 0).await, [1, b'?']);
     assert_eq!(recovery_link[0].connected(), [PeerIndex(1)].into());
     assert!(ordinary.iter().all(|subprotocol| subprotocol.connected().is_empty()));
     assert!(nodes.iter().all(|node| node.host.connected().is_empty()));

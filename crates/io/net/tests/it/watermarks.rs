@@ -20,7 +20,7 @@ fn query() -> WatermarkQuery {
 async fn a_query_is_answered_on_its_own_stream() {
     let mut nodes = connected(2).await;
     let requester = nodes[0].host.clone();
-    let answer = tokio::spawn(async move { requester.query_watermarks(PeerIndex(1), &query()).await });
+    let response = tokio::spawn(async move { requester.query_watermarks(PeerIndex(1), &query()).await });
     let (from, received, responder) = nodes[1]
         .wait_for(|event| match event {
             Event::WatermarkQuery { from, query, responder } => Some((from, query, responder)),
@@ -36,7 +36,7 @@ async fn a_query_is_answered_on_its_own_stream() {
         duplicate: Some(query().instance),
     };
     responder.send(reply.clone());
-    assert_eq!(answer.await.expect("it ends"), Ok(reply));
+    assert_eq!(response.await.expect("it ends"), Ok(reply));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

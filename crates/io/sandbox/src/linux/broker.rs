@@ -66,7 +66,7 @@ impl Workers<'_> {
     /// Answers requests on this thread until the confined process closes the socket.
     fn work<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) {
         let mut buffer = vec![0; message::MAX_BYTES];
-        while let Ok((request, [answer_to, file])) = message::receive(self.socket, &mut buffer) {
+        while let Ok((request, [response_to, file])) = message::receive(self.socket, &mut buffer) {
             let is_socket_closed = request.is_some_and(<[u8]>::is_empty);
             if is_socket_closed {
                 break;
@@ -81,8 +81,8 @@ impl Workers<'_> {
                 None => Err(Errno::NAMETOOLONG),
             };
             self.idle_count.fetch_add(1, Ordering::SeqCst);
-            if let Some(answer_to) = answer_to {
-                send_answer(&answer_to, outcome);
+            if let Some(response_to) = response_to {
+                send_response(&response_to, outcome);
             }
         }
         // Shutting the socket down ends the other worker threads, and makes all later requests fail.
@@ -107,7 +107,7 @@ impl Workers<'_> {
 
 /// Sends the result of a request without blocking. Each request has its own `socket` for the answer. If the answer cannot be sent, the
 /// confined process sees that the socket is closed. Other requests are not affected.
-fn send_answer(socket: &OwnedFd, outcome: Result<Option<OwnedFd>, Errno>) {
+fn send_response(socket: &OwnedFd, outcome: Result<Option<OwnedFd>, Errno>) {
     let (code, file) = match outcome {
         Ok(file) => (0, file),
         Err(error) => (error.raw_os_error(), None),

@@ -306,9 +306,9 @@ fn call_broker(
     // Close our copy of `broker_end`. Otherwise `receive` below would wait forever if the broker dropped the request.
     drop(broker_end);
     let mut buffer = [0; 4];
-    let (answer, [opened, _]) = message::receive(&our_end, &mut buffer)?;
+    let (response, [opened, _]) = message::receive(&our_end, &mut buffer)?;
     // The answer is an error code of exactly four bytes. Any other length is an I/O error.
-    let code_bytes = answer.unwrap_or_default().try_into().map_err(|_| Errno::IO)?;
+    let code_bytes = response.unwrap_or_default().try_into().map_err(|_| Errno::IO)?;
     match i32::from_ne_bytes(code_bytes) {
         0 => Ok(opened),
         code => Err(Errno::from_raw_os_error(code)),

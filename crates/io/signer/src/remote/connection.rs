@@ -54,7 +54,7 @@ type Changes = Vec<Option<SystemTime>>;
 
 /// An answer.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct HttpResponse {
     pub(super) status: StatusCode,
     /// The body, or its start if it is longer than allowed.
     body: Vec<u8>,
@@ -108,7 +108,7 @@ impl Connection {
     }
 
     /// Asks for a path below `/api/v1/eth2/`.
-    pub(super) async fn get(&self, path: &str, max_bytes: usize) -> Result<Answer, SignerError> {
+    pub(super) async fn get(&self, path: &str, max_bytes: usize) -> Result<HttpResponse, SignerError> {
         self.send(self.http(Reuse::Kept).get(self.address(path)), max_bytes, Reuse::Kept).await
     }
 
@@ -119,7 +119,7 @@ impl Connection {
         json: Vec<u8>,
         max_bytes: usize,
         reuse: Reuse,
-    ) -> Result<Answer, SignerError> {
+    ) -> Result<HttpResponse, SignerError> {
         let request = self.http(reuse).post(self.address(path)).header(CONTENT_TYPE, JSON).body(json);
         self.send(request, max_bytes, reuse).await
     }
@@ -129,7 +129,7 @@ impl Connection {
         request: RequestBuilder,
         max_bytes: usize,
         reuse: Reuse,
-    ) -> Result<Answer, SignerError> {
+    ) -> Result<HttpResponse, SignerError> {
         let places = if reuse == Reuse::Kept { &self.places } else { &self.places_for_new };
         let _place = places.acquire().await;
         https::dns::await_first_lookup(&self.config.url).await;
@@ -150,7 +150,7 @@ impl Connection {
         let status = response.status();
         let retry_after = https::retry_after(&response);
         let body = read_body(response, max_bytes).await.map_err(|error| self.problem(&error))?;
-        Ok(Answer { status, body, max_bytes, retry_after })
+        Ok(HttpResponse { status, body, max_bytes, retry_after })
     }
 
     fn address(&self, path: &str) -> Url {
@@ -171,7 +171,7 @@ impl Connection {
     }
 }
 
-impl Answer {
+impl HttpResponse {
     /// The whole body, or why it is not there.
     pub(super) fn body(&self) -> Result<&[u8], String> {
         let is_whole = self.body.len() <= self.max_bytes;

@@ -53,7 +53,7 @@ pub enum GloasSupport {
 #[derive(Debug, Default)]
 pub(super) struct Experience {
     /// What the latest real request of each kind has shown, until the node takes that.
-    answers: BTreeMap<&'static str, GloasSupport>,
+    responses: BTreeMap<&'static str, GloasSupport>,
     /// When a padded request has last come through.
     took_padding_at: Option<Instant>,
     /// The kinds whose latest real request was signed.
@@ -80,7 +80,7 @@ impl Experience {
         } else {
             self.signed.remove(kind);
         }
-        self.answers.insert(kind, shown);
+        self.responses.insert(kind, shown);
     }
 
     /// Corrects a probe's result: real signatures prove a signer that rejects the probe's key or its made-up messages.
@@ -113,8 +113,8 @@ impl RemoteSigner {
     }
 
     /// What the latest real message of each kind has shown since the last call.
-    pub fn take_gloas_answers(&self) -> BTreeMap<&'static str, GloasSupport> {
-        std::mem::take(&mut self.gloas.lock().answers)
+    pub fn take_gloas_responses(&self) -> BTreeMap<&'static str, GloasSupport> {
+        std::mem::take(&mut self.gloas.lock().responses)
     }
 
     /// Sends one request at a time, so that a signer that hangs holds only one of the duties' connections.
@@ -163,8 +163,8 @@ impl RemoteSigner {
     /// Returns the status of the answer, if one comes in time.
     async fn request_for_unknown_key(&self, json: Vec<u8>) -> Option<u16> {
         let path = format!("sign/{NOBODY}");
-        let answer = timeout(TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
-        Some(answer.await.ok()?.ok()?.status.as_u16())
+        let response = timeout(TIMEOUT, self.connection.post(&path, json, SIGNATURE_MAX, Reuse::Kept));
+        Some(response.await.ok()?.ok()?.status.as_u16())
     }
 }
 
@@ -220,7 +220,7 @@ mod tests {
 
         let expected =
             [GloasSupport::Complete, GloasSupport::LimitsSize, GloasSupport::Lacks(["votes"].into())];
-        assert!(experience.answers.values().eq(&expected));
+        assert!(experience.responses.values().eq(&expected));
         assert_eq!(experience.weigh(GloasSupport::Unknown { status: Some(400) }), GloasSupport::Complete);
     }
 

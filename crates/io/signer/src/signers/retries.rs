@@ -48,7 +48,7 @@ pub(super) struct Delays {
 #[derive(Default)]
 pub(super) struct Health {
     /// When the signer has last signed a message, or has refused one for good.
-    answered_at: Option<Instant>,
+    last_response_at: Option<Instant>,
     /// How long its latest signature has taken.
     latency: Duration,
     /// Until when other signers with its key shares are asked first.
@@ -81,9 +81,9 @@ impl WatchedSigner {
             };
             let why = match result {
                 Err(why) if !why.is_rejection() => why,
-                answer => {
-                    self.note_answer();
-                    return answer;
+                response => {
+                    self.note_response();
+                    return response;
                 }
             };
 
@@ -118,9 +118,9 @@ impl WatchedSigner {
         std::future::pending().await
     }
 
-    fn note_answer(&self) {
+    fn note_response(&self) {
         let mut health = self.health.lock();
-        health.answered_at = Some(Instant::now());
+        health.last_response_at = Some(Instant::now());
         let had_failed = health.rests_until.take().is_some();
         if had_failed {
             tracing::info!(target: LOG_TARGET, topic = "sign", signer = self.signer.name(), "Signer is back online");
@@ -130,7 +130,7 @@ impl WatchedSigner {
     /// Ranks the signer last for a while, unless it has answered another message since this one was first asked for.
     fn note_failure(&self, requested_at: Instant, reason: &str) {
         let mut health = self.health.lock();
-        if health.answered_at >= Some(requested_at) {
+        if health.last_response_at >= Some(requested_at) {
             return;
         }
         let is_first_failure = health.rests_until.is_none();

@@ -11,7 +11,7 @@ use signer::{GloasSupport, RemoteSigner, RemoteSignerConfig};
 use tokio::net::{TcpSocket, TcpStream};
 use url::Url;
 
-use crate::remote_server::{Reply, Server, answer};
+use crate::remote_server::{Reply, Server, response};
 use crate::setting::*;
 
 const SIGNATURE: SignatureBytes = SignatureBytes([9; 96]);
@@ -62,7 +62,7 @@ async fn sign_one(reply: impl Fn() -> Reply + Send + Sync + 'static) -> Result<S
 async fn signatures_come_as_json_or_text() {
     let json = json!({ "signature": SIGNATURE }).to_string();
     for body in [json, SIGNATURE.to_string(), format!("\"{SIGNATURE}\"\n")] {
-        assert_eq!(sign_one(move || answer(200, &body)).await, Ok(SIGNATURE));
+        assert_eq!(sign_one(move || response(200, &body)).await, Ok(SIGNATURE));
     }
 }
 
@@ -83,7 +83,7 @@ async fn each_refusal_has_its_error_and_remedy() {
         (200, "0x1234", "signer_no_signature", "192 hex digits"),
     ];
     for (status, body, code, part) in cases {
-        let error = sign_one(move || answer(status, body)).await.expect_err("no signature");
+        let error = sign_one(move || response(status, body)).await.expect_err("no signature");
         assert_eq!(error.code(), code);
         assert!(error.to_string().contains(part), "{error}");
     }
@@ -112,7 +112,7 @@ async fn a_signer_that_refuses_the_types_of_a_scheduled_gloas_is_found_without_a
         ("GLOAS", 503, GloasSupport::Unknown { status: Some(503) }),
     ] {
         let server = Server::start(move |request| {
-            answer(if request.body.contains(refused) { status } else { 404 }, "")
+            response(if request.body.contains(refused) { status } else { 404 }, "")
         })
         .await;
         let mut spec = spec();
@@ -137,7 +137,7 @@ async fn a_limit_on_the_size_of_requests_is_found_and_a_signer_without_one_gets_
         [(1 << 20, GloasSupport::LimitsSize, 2), (32 << 20, GloasSupport::Complete, 1)]
     {
         let server =
-            Server::start(move |request| answer(if request.body.len() > limit { 413 } else { 404 }, ""))
+            Server::start(move |request| response(if request.body.len() > limit { 413 } else { 404 }, ""))
                 .await;
         let signer = RemoteSigner::new(config(&server.url), &lock(1), spec.clone()).expect("a sound address");
         for _ in 0..2 {
@@ -152,7 +152,7 @@ async fn a_limit_on_the_size_of_requests_is_found_and_a_signer_without_one_gets_
 
 #[tokio::test]
 async fn a_refused_message_of_gloas_names_the_release_that_is_needed() {
-    let server = Server::start(|_| answer(400, "")).await;
+    let server = Server::start(|_| response(400, "")).await;
     let preferences = [(key(1), Message::Duty(Signed::ProposerPreferences(Default::default())))];
     let order = SigningOrder::unslashable(preferences, &spec(), Instant::now() + TIMEOUT).expect("harmless");
     let error = client(&server.url, 1).sign(order).await.remove(0).expect_err("no signature");
@@ -190,8 +190,8 @@ async fn a_signer_that_cannot_be_reached_is_told_from_one_that_is_slow() {
 async fn one_failure_does_not_affect_the_others_and_ends_in_time() {
     let server = Server::start(|request| match request.head {
         _ if request.head.contains(&share(1).to_string()) => Reply::Silence,
-        _ if request.head.contains(&share(2).to_string()) => answer(404, ""),
-        _ => answer(200, &SIGNATURE.to_string()),
+        _ if request.head.contains(&share(2).to_string()) => response(404, ""),
+        _ => response(200, &SIGNATURE.to_string()),
     });
     let server = server.await;
     let signer = client(&server.url, 3);
@@ -208,7 +208,7 @@ async fn one_failure_does_not_affect_the_others_and_ends_in_time() {
 
 #[tokio::test]
 async fn connections_are_few_and_kept() {
-    let server = Server::start(|_| answer(200, &SIGNATURE.to_string())).await;
+    let server = Server::start(|_| response(200, &SIGNATURE.to_string())).await;
     let signer = client(&server.url, 120);
     for _ in 0..2 {
         let signed = signer.sign(reveals(120, TIMEOUT)).await;
@@ -221,7 +221,7 @@ async fn connections_are_few_and_kept() {
 #[tokio::test]
 async fn a_kept_connection_may_have_been_closed() {
     let server = Server::start(|request| match request.before {
-        0 => answer(200, &SIGNATURE.to_string()),
+        0 => response(200, &SIGNATURE.to_string()),
         _ => Reply::Close,
     });
     let server = server.await;
@@ -233,7 +233,7 @@ async fn a_kept_connection_may_have_been_closed() {
 
 #[tokio::test]
 async fn credentials_reach_the_signer_and_no_message() {
-    let server = Server::start(|_| answer(403, "")).await;
+    let server = Server::start(|_| response(403, "")).await;
     let mut url = server.url.clone();
     url.set_username("operator").expect("a host");
     url.set_password(Some("hunter2")).expect("a host");
@@ -267,7 +267,7 @@ async fn the_keys_of_the_lock_are_found_among_others() {
     let server = Server::start(|_| {
         // In other letters, without 0x, and one that is no BLS key.
         let second = share(2).to_string().to_uppercase().replace("0X", "");
-        answer(200, &json!([share(1), second, share(9), "0x1234"]).to_string())
+        response(200, &json!([share(1), second, share(9), "0x1234"]).to_string())
     });
     let server = server.await;
     let signer = client(&server.url, 3);
@@ -289,8 +289,8 @@ async fn a_whole_key_is_noticed_and_not_used_whatever_else_is_listed() {
                 [1, 2].into_iter().filter(|number| has(*number, 1)).map(|number| json!(share(number)));
             let wholes = [1, 2].into_iter().filter(|number| has(*number, 2)).map(|number| json!(key(number)));
             match request.head.starts_with("POST") {
-                true => answer(200, &SIGNATURE.to_string()),
-                false => answer(200, &json!(shares.chain(wholes).collect::<Vec<_>>()).to_string()),
+                true => response(200, &SIGNATURE.to_string()),
+                false => response(200, &json!(shares.chain(wholes).collect::<Vec<_>>()).to_string()),
             }
         });
         let server = server.await;
@@ -312,7 +312,7 @@ async fn a_whole_key_is_noticed_and_not_used_whatever_else_is_listed() {
 
 #[tokio::test]
 async fn a_wrong_path_is_told_from_a_missing_key() {
-    let server = Server::start(|_| answer(404, "")).await;
+    let server = Server::start(|_| response(404, "")).await;
     let error = client(&server.url, 1).refresh().await.expect_err("no list");
     assert!(error.to_string().ends_with("check the path in the URL"), "{error}");
 }
@@ -321,7 +321,7 @@ async fn a_wrong_path_is_told_from_a_missing_key() {
 async fn a_signer_that_lists_nothing_keeps_what_it_listed_before() {
     let is_first = std::sync::atomic::AtomicBool::new(true);
     let server = Server::start(move |_| match is_first.swap(false, std::sync::atomic::Ordering::Relaxed) {
-        true => answer(200, &json!([share(1)]).to_string()),
+        true => response(200, &json!([share(1)]).to_string()),
         false => Reply::Endless,
     });
     let server = server.await;

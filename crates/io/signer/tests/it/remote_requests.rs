@@ -17,7 +17,7 @@ use signer::RemoteSigner;
 use slashing::{DutyId, Item, Request, Signable};
 
 use crate::remote::{TIMEOUT, config, lock, spec};
-use crate::remote_server::{Server, answer};
+use crate::remote_server::{Server, response};
 use crate::setting::*;
 
 const PROOF: SignatureBytes = SignatureBytes([3; 96]);
@@ -58,7 +58,7 @@ pub(crate) fn order(message: Message) -> SigningOrder {
 async fn requested(message: impl Into<Message>, statuses: &'static [u16]) -> Vec<Value> {
     let statuses = Mutex::new(statuses.iter());
     let next = move || statuses.lock().expect("no panic").next().copied().expect("no more requests");
-    let server = Server::start(move |_| answer(next(), &PROOF.to_string())).await;
+    let server = Server::start(move |_| response(next(), &PROOF.to_string())).await;
     let signer = RemoteSigner::new(config(&server.url), &lock(1), spec()).expect("an address");
     let signed = signer.sign(order(message.into())).await;
     assert_eq!(signed, [Ok(PROOF)]);

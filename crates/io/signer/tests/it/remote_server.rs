@@ -23,7 +23,7 @@ pub(crate) struct Received {
 
 /// What to do with a request.
 pub(crate) enum Reply {
-    Answer(String),
+    Response(String),
     /// The head of an answer, then a body without end.
     Endless,
     Silence,
@@ -44,8 +44,8 @@ struct State {
     connections: AtomicUsize,
 }
 
-pub(crate) fn answer(status: u16, body: &str) -> Reply {
-    Reply::Answer(format!("HTTP/1.1 {status} Said\r\ncontent-length: {}\r\n\r\n{body}", body.len()))
+pub(crate) fn response(status: u16, body: &str) -> Reply {
+    Reply::Response(format!("HTTP/1.1 {status} Said\r\ncontent-length: {}\r\n\r\n{body}", body.len()))
 }
 
 impl Server {
@@ -106,7 +106,7 @@ async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, state: &State) -
         let received = read(&mut stream, before).await?;
         state.received.lock().expect("no panic").push(received.clone());
         match (state.script)(&received) {
-            Reply::Answer(answer) => stream.write_all(answer.as_bytes()).await?,
+            Reply::Response(response) => stream.write_all(response.as_bytes()).await?,
             Reply::Endless => {
                 stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n[").await?;
                 loop {

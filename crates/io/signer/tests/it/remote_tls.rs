@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use crate::remote::{config, lock, share, spec};
-use crate::remote_server::{Server, answer};
+use crate::remote_server::{Server, response};
 
 /// A certificate with its key.
 struct Identity {
@@ -69,7 +69,7 @@ impl Identity {
         };
         let key = PrivateKeyDer::try_from(self.key.serialize_der()).expect("a key");
         let tls = builder.with_single_cert(vec![self.certificate.der().clone()], key).expect("a certificate");
-        Server::start_with(Some(tls), |_| answer(200, &json!([share(1)]).to_string())).await
+        Server::start_with(Some(tls), |_| response(200, &json!([share(1)]).to_string())).await
     }
 }
 
@@ -204,8 +204,8 @@ async fn only_a_certificate_that_is_refused_is_called_so() {
     let certificate_authority = Some(files.write("authority.pem", &authority().certificate.pem()));
     let config = RemoteSignerConfig { certificate_authority, ..config(&url.parse().expect("a URL")) };
     let node = RemoteSigner::new(config, &lock(1), spec()).expect("sound files");
-    let (answered, result) = tokio::join!(signer, node.refresh());
-    answered.expect("the node says hello");
+    let (responded, result) = tokio::join!(signer, node.refresh());
+    responded.expect("the node says hello");
     let error = result.expect_err("no connection");
     assert!(
         matches!(&error, SignerError::Unreachable { why, .. } if why.contains("HandshakeFailure")),

@@ -9,16 +9,16 @@ use serde_json::json;
 use signer::{RemoteSigner, Signers};
 
 use crate::remote::{TIMEOUT, config, lock, reveals, share, spec};
-use crate::remote_server::{Received, Reply, Server, answer};
+use crate::remote_server::{Received, Reply, Server, response};
 
 fn signature(number: u8) -> Reply {
-    answer(200, &SignatureBytes([number; 96]).to_string())
+    response(200, &SignatureBytes([number; 96]).to_string())
 }
 
 /// A signer that lists the shares of two validators.
 async fn serve(sign: impl Fn(&Received) -> Reply + Send + Sync + 'static) -> Server {
     Server::start(move |request| match request.head.contains("publicKeys") {
-        true => answer(200, &json!([share(1), share(2)]).to_string()),
+        true => response(200, &json!([share(1), share(2)]).to_string()),
         false => sign(request),
     })
     .await
@@ -49,9 +49,9 @@ async fn the_second_takes_over_however_the_first_fails_and_is_then_asked_first()
     let failures: [fn() -> Reply; 5] = [
         || Reply::Close,
         || Reply::Silence,
-        || answer(503, ""),
-        || answer(404, ""),
-        || answer(200, "<html>"),
+        || response(503, ""),
+        || response(404, ""),
+        || response(200, "<html>"),
     ];
     for failure in failures {
         let (first, second) = (serve(move |_| failure()).await, serve(|_| signature(2)).await);
@@ -66,8 +66,8 @@ async fn the_second_takes_over_however_the_first_fails_and_is_then_asked_first()
 #[tokio::test]
 async fn what_slashing_protection_refuses_is_asked_of_no_other_signer() {
     let refuses_one = |request: &Received| match request.head.contains(&share(1).to_string()) {
-        true => answer(412, "double vote"),
-        false => answer(500, ""),
+        true => response(412, "double vote"),
+        false => response(500, ""),
     };
     let (first, second) = (serve(refuses_one).await, serve(|_| signature(2)).await);
     let signers = pair([&first, &second]).await;
@@ -100,7 +100,7 @@ async fn a_signer_that_lists_its_keys_but_hangs_does_not_hold_up_the_validators_
     let with_share = |number: u8, sign: fn() -> Reply| {
         Server::start(move |request| {
             if request.head.contains("publicKeys") {
-                answer(200, &json!([share(number)]).to_string())
+                response(200, &json!([share(number)]).to_string())
             } else {
                 sign()
             }
@@ -116,7 +116,7 @@ async fn a_signer_that_lists_its_keys_but_hangs_does_not_hold_up_the_validators_
 async fn a_silent_signer_does_not_hold_up_what_another_with_the_same_shares_has_signed() {
     let silent = serve(|_| Reply::Silence).await;
     let fails_for_one = |request: &Received| {
-        if request.head.contains(&share(1).to_string()) { answer(503, "") } else { signature(2) }
+        if request.head.contains(&share(1).to_string()) { response(503, "") } else { signature(2) }
     };
     let working = serve(fails_for_one).await;
     let signers = pair([&silent, &working]).await;

@@ -16,7 +16,7 @@ use signer::{ShareSigner, ShareSources};
 use tempfile::TempDir;
 
 use crate::remote::{config, spec};
-use crate::remote_server::{Server, answer};
+use crate::remote_server::{Server, response};
 use crate::setting::fast_directory;
 
 fn cluster() -> (NewCluster, Vec<GroupKey>) {
@@ -51,11 +51,11 @@ async fn serve(listed: &[SecretKey], secrets: &[SecretKey]) -> Server {
     let (listed, secrets): (Vec<_>, _) = (listed.iter().map(public).collect(), secrets.to_vec());
     Server::start(move |request| {
         let Some(position) = listed.iter().position(|key| request.head.contains(&key.to_string())) else {
-            return answer(200, &json!(listed).to_string());
+            return response(200, &json!(listed).to_string());
         };
         let body: Value = serde_json::from_str(&request.body).expect("JSON");
         let root: Root = serde_json::from_value(body["signingRoot"].clone()).expect("a root");
-        answer(200, &SignatureBytes(secrets[position].sign(root.as_bytes()).to_bytes()).to_string())
+        response(200, &SignatureBytes(secrets[position].sign(root.as_bytes()).to_bytes()).to_string())
     })
     .await
 }
@@ -121,7 +121,7 @@ async fn keystores_and_remote_signers_make_the_same_signatures() {
 #[tokio::test]
 async fn a_missing_share_is_refused_before_anything_is_signed_and_a_dead_signer_is_named() {
     let (cluster, keys) = cluster();
-    let dead = Server::start(|_| answer(503, "starting")).await;
+    let dead = Server::start(|_| response(503, "starting")).await;
     let (_place, local) = keystores(&cluster.nodes[0].shares[..1]);
     let sources = ShareSources { remote_signers: vec![config(&dead.url)], ..local };
     let refused =

@@ -17,7 +17,7 @@ use signer::{RemoteSigner, Signers};
 
 use crate::remote::{TIMEOUT, config, lock, reveals, share, spec};
 use crate::remote_requests::{aggregate, data, order};
-use crate::remote_server::{Received, Reply, Server, answer};
+use crate::remote_server::{Received, Reply, Server, response};
 use crate::setting::key;
 
 const SIGNATURE: SignatureBytes = SignatureBytes([9; 96]);
@@ -25,7 +25,7 @@ const SIGNATURE: SignatureBytes = SignatureBytes([9; 96]);
 /// The table's columns. No answer can be a slot old, because a signature does not depend on the head.
 #[derive(Clone, Copy, Debug)]
 enum TransientFault {
-    NoAnswer,
+    NoResponse,
     /// The answer begins, and its end does not come before the deadline.
     Late,
     Refused,
@@ -37,7 +37,7 @@ enum TransientFault {
 impl TransientFault {
     const ALL: [TransientFault; 6] = [
         TransientFault::UnknownKey,
-        TransientFault::NoAnswer,
+        TransientFault::NoResponse,
         TransientFault::Late,
         TransientFault::Refused,
         TransientFault::CutOff,
@@ -46,14 +46,14 @@ impl TransientFault {
 
     fn reply(self) -> Reply {
         match self {
-            TransientFault::NoAnswer => Reply::Silence,
+            TransientFault::NoResponse => Reply::Silence,
             TransientFault::Late => {
-                Reply::Answer("HTTP/1.1 200 OK\r\ncontent-length: 194\r\n\r\n0x".to_owned())
+                Reply::Response("HTTP/1.1 200 OK\r\ncontent-length: 194\r\n\r\n0x".to_owned())
             }
-            TransientFault::Refused => answer(503, "busy"),
-            TransientFault::UnknownKey => answer(404, "no such key"),
+            TransientFault::Refused => response(503, "busy"),
+            TransientFault::UnknownKey => response(404, "no such key"),
             TransientFault::CutOff => Reply::Close,
-            TransientFault::Empty => answer(200, ""),
+            TransientFault::Empty => response(200, ""),
         }
     }
 }
@@ -123,12 +123,9 @@ fn messages() -> [Message; ROWS] {
 /// A node's only signer, which has the key shares of eight validators.
 async fn only_signer(sign: impl Fn(&Received) -> Reply + Send + Sync + 'static) -> (Server, Signers) {
     let shares = json!(Vec::from_iter((1..=8).map(share))).to_string();
-    let server =
-        Server::start(
-            move |request| {
-                if request.head.contains("publicKeys") { answer(200, &shares) } else { sign(request) }
-            },
-        );
+    let server = Server::start(move |request| {
+        if request.head.contains("publicKeys") { response(200, &shares) } else { sign(request) }
+    });
     let server = server.await;
     let signer = RemoteSigner::new(config(&server.url), &lock(8), spec()).expect("a sound address");
     signer.refresh().await.expect("the keys are listed");
@@ -140,7 +137,7 @@ async fn is_signed_despite(message: Message, fault: TransientFault) -> bool {
     let has_failed = AtomicBool::new(false);
     let fails_once = move |_: &Received| {
         if has_failed.swap(true, Ordering::Relaxed) {
-            answer(200, &SIGNATURE.to_string())
+            response(200, &SIGNATURE.to_string())
         } else {
             fault.reply()
         }
@@ -168,7 +165,7 @@ async fn no_single_lapse_costs_a_signature() {
 #[tokio::test]
 async fn a_firewall_that_has_forgotten_all_kept_connections_costs_no_signature() {
     let only_on_new_connections = |request: &Received| {
-        if request.before == 0 { answer(200, &SIGNATURE.to_string()) } else { Reply::Silence }
+        if request.before == 0 { response(200, &SIGNATURE.to_string()) } else { Reply::Silence }
     };
     let (_server, signers) = only_signer(only_on_new_connections).await;
     assert_eq!(signers.sign(reveals(8, TIMEOUT)).await, vec![Ok(SIGNATURE); 8]);
@@ -188,7 +185,7 @@ async fn only_two_lists_in_a_row_take_a_key_share_away_but_a_whole_key_does_at_o
     ];
     let lists = std::sync::Mutex::new(lists.into_iter());
     let server = Server::start(move |_| {
-        answer(200, &lists.lock().expect("no panic").next().expect("a list").to_string())
+        response(200, &lists.lock().expect("no panic").next().expect("a list").to_string())
     })
     .await;
     let signer = RemoteSigner::new(config(&server.url), &lock(1), spec()).expect("a sound address");

@@ -89,7 +89,7 @@ impl CheckedSuggestion<'_> {
 
 /// The answers that the operator has given on the command line, with `--yes` and `--number`.
 #[derive(Clone, Copy, Default)]
-pub(super) struct FlagAnswers<'a> {
+pub(super) struct ConsentFlags<'a> {
     pub(super) yes: bool,
     pub(super) number: Option<&'a str>,
 }
@@ -368,16 +368,16 @@ impl CheckedChange {
         self,
         pending_changes: &mut PendingChanges<'_>,
         (entry, new_suggestion): (&Entry, Option<SignedMessage>),
-        answers: FlagAnswers<'_>,
+        responses: ConsentFlags<'_>,
     ) -> anyhow::Result<()> {
-        let will_prompt = !answers.yes;
+        let will_prompt = !responses.yes;
         let verification_number = self.show(pending_changes, entry, will_prompt)?;
         let needs_our_approval = entry.needed.operators.contains(&pending_changes.pool().me());
         let word_to_type = self.word(entry.content());
         let confirmation = prompt_for_confirmation(
             word_to_type,
             verification_number.as_deref(),
-            answers,
+            responses,
             needs_our_approval,
         );
         if let Err(error) = confirmation {

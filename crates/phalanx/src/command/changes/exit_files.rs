@@ -21,7 +21,7 @@ use store::chain_file::ChainFile;
 use store::clock::unix_now;
 use store::{cluster_files, directory, names};
 
-use super::consent::{self, CheckedChange, CheckedSuggestion, FlagAnswers};
+use super::consent::{self, CheckedChange, CheckedSuggestion, ConsentFlags};
 use super::pending_changes::{POLL_INTERVAL, PendingChanges};
 use super::{exit_directory, screen, suggest};
 use crate::arguments::ExitFiles;
@@ -77,7 +77,7 @@ pub(super) fn run(arguments: &ExitFiles) -> anyhow::Result<()> {
                 checked.approve(
                     &mut pending_changes,
                     (&entry, new),
-                    FlagAnswers { yes: arguments.common.yes, number: None },
+                    ConsentFlags { yes: arguments.common.yes, number: None },
                 )?;
                 entry.id
             }

@@ -11,7 +11,7 @@ use reconfiguration::limits::LIFETIME_S;
 use setup::joining::{BeaconNodes, PendingInvitation};
 use store::clock::unix_now;
 
-use super::consent::{self, CheckedChange, FlagAnswers};
+use super::consent::{self, CheckedChange, ConsentFlags};
 use super::pending_changes::{POLL_INTERVAL, PendingChanges};
 use super::screen;
 use crate::arguments::InviteFlags;
@@ -48,7 +48,7 @@ pub(super) fn invite(flags: &InviteFlags, replaces: Option<&Operator>) -> anyhow
     let checked = CheckedChange::of(&pending_changes, &flags.common.approver, entry.content())?;
     let can_prompt = std::io::stdin().is_terminal() && !flags.no_wait;
     if can_prompt && pending_changes.pool().waits_for_me(&entry, unix_now()) {
-        return checked.approve(&mut pending_changes, (&entry, None), FlagAnswers::default());
+        return checked.approve(&mut pending_changes, (&entry, None), ConsentFlags::default());
     }
     checked.show(&pending_changes, &entry, false)?;
     terminal::say(&consent::describe_next_steps(&pending_changes, &entry))

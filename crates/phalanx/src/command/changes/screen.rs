@@ -32,13 +32,13 @@ pub(super) fn head(pool: &SuggestionPool, entry: &Entry, operators: &[String]) -
             },
         ),
     ];
-    let answers = [
+    let responses = [
         ("approved", entry.approved()),
         ("declined", entry.said(Kind::Decline)),
         ("failed", entry.said(Kind::Failure)),
         ("waiting for", entry.missing()),
     ];
-    rows.extend(answers.iter().filter(|(_, who)| !who.is_empty()).map(|(what, who)| (*what, names(who))));
+    rows.extend(responses.iter().filter(|(_, who)| !who.is_empty()).map(|(what, who)| (*what, names(who))));
     rows.push(("you are", name(pool.me())));
     let rows = rows.into_iter().map(|(what, value)| format!("\n  {what:<12}{value}"));
     format!("Suggestion {}: {}{}", entry.id, entry.content().title(), rows.collect::<String>())

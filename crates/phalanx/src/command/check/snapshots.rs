@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cluster::GroupKey;
-use diagnosis::probes::beacon_nodes::{Answers, BeaconNodes, Endpoint, Health};
+use diagnosis::probes::beacon_nodes::{BeaconNodes, Endpoint, Health, Responses};
 use diagnosis::probes::machine::{Disk, Machine, WriteTimes};
 use diagnosis::probes::member::{Confinement, Ledger, Member};
 use diagnosis::probes::network::{Peer, Port, Reach};
@@ -24,7 +24,7 @@ fn beacon_nodes(status: &NodeStatus) -> BeaconNodes {
     let own = &status.beacon_nodes.as_ref().expect("the node has reviewed them").own[0];
     let name = own.name.clone();
     if own.help.is_some() {
-        let endpoints = vec![Endpoint { name, answers: Err("connection refused".to_owned()) }];
+        let endpoints = vec![Endpoint { name, responses: Err("connection refused".to_owned()) }];
         return BeaconNodes { endpoints, ..BeaconNodes::default() };
     }
 
@@ -33,9 +33,13 @@ fn beacon_nodes(status: &NodeStatus) -> BeaconNodes {
     spec.forks.iter_mut().find(|it| it.fork == Fork::Gloas).expect("it is known").epoch = GLOAS_EPOCH;
 
     let health = Ok(Health { latency: Duration::from_millis(3), ..Health::default() });
-    let answers =
-        Ok(Answers { spec: spec.clone(), health, lists_proposers: Ok(()), takes_large_requests: Some(true) });
-    BeaconNodes { spec: Some(spec), endpoints: vec![Endpoint { name, answers }], ..BeaconNodes::default() }
+    let responses = Ok(Responses {
+        spec: spec.clone(),
+        health,
+        lists_proposers: Ok(()),
+        takes_large_requests: Some(true),
+    });
+    BeaconNodes { spec: Some(spec), endpoints: vec![Endpoint { name, responses }], ..BeaconNodes::default() }
 }
 
 fn member(status: NodeStatus) -> Member {
@@ -49,7 +53,7 @@ fn member(status: NodeStatus) -> Member {
         let ping = Duration::from_millis(ms);
         metrics
             .pings
-            .insert(peer.name.clone(), Pings { is_answering: peer.is_connected, round_trip: Some(ping) });
+            .insert(peer.name.clone(), Pings { is_responding: peer.is_connected, round_trip: Some(ping) });
 
         let reach = if peer.is_connected { Reach::Connected(ping) } else { Reach::NoAddress };
         peers.push(Peer { operator: peer.operator.clone().expect("a name"), reach });

@@ -24,47 +24,47 @@ use crate::terminal;
 type Resolved = (String, anyhow::Result<Command>);
 
 pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
-    let (mut words, answer) = match arguments {
-        FleetSuggest::FeeRecipient { address, gas_limit, answer } => {
+    let (mut words, consent) = match arguments {
+        FleetSuggest::FeeRecipient { address, gas_limit, consent } => {
             let values = address
                 .map(cluster::shown_address)
                 .into_iter()
                 .chain(gas_limit.map(|gas| format!("--gas-limit={gas}")));
-            (["fee-recipient".to_owned()].into_iter().chain(values).collect(), answer)
+            (["fee-recipient".to_owned()].into_iter().chain(values).collect(), consent)
         }
-        FleetSuggest::Builders { list, answer } => {
+        FleetSuggest::Builders { list, consent } => {
             let mut words = vec!["builders".to_owned()];
             words.extend(list.all().map(|builder| builder.to_argument()));
             if list.none {
                 words.push("--none".to_owned());
             }
-            (words, answer)
+            (words, consent)
         }
-        FleetSuggest::ExitFiles { directory, answer } => {
+        FleetSuggest::ExitFiles { directory, consent } => {
             let directory = std::path::absolute(directory)?.into_os_string().into_string();
             (
                 vec![
                     "exit-files".to_owned(),
                     directory.ok().context("the directory path must be valid UTF-8")?,
                 ],
-                answer,
+                consent,
             )
         }
-        FleetSuggest::NewShares(answer) => (vec!["new-shares".to_owned()], answer),
+        FleetSuggest::NewShares(consent) => (vec!["new-shares".to_owned()], consent),
         FleetSuggest::ReplaceOperator { leaving, invitations, no_wait, choice } => {
             return invite(choice, leaving, invitations, *no_wait);
         }
-        FleetSuggest::RemoveOperator { leaving, answer } => {
-            require_unambiguous(leaving, &answer.choice)?;
-            (vec!["remove-operator".to_owned(), word_for(leaving)], answer)
+        FleetSuggest::RemoveOperator { leaving, consent } => {
+            require_unambiguous(leaving, &consent.choice)?;
+            (vec!["remove-operator".to_owned(), word_for(leaving)], consent)
         }
     };
     words.insert(0, "suggest".to_owned());
-    if answer.yes {
+    if consent.yes {
         words.push("--yes".to_owned());
     }
     let mut earlier = EarlierWork::default();
-    let clusters = resolve(&answer.choice, &words)?;
+    let clusters = resolve(&consent.choice, &words)?;
     let (drafts, mut outcome) = examine(&clusters, |name, command| {
         let Command::Suggest(suggest) = command else { bail!("expected a `suggest` command") };
         match &**suggest {
@@ -76,7 +76,7 @@ pub(super) fn suggest(arguments: &FleetSuggest) -> anyhow::Result<ExitCode> {
     });
     let has_reported = earlier.print()?;
     if !has_reported || !drafts.is_empty() {
-        outcome = decide(drafts, outcome, (answer.yes, None))?;
+        outcome = decide(drafts, outcome, (consent.yes, None))?;
     }
     let ids = earlier.waiting_ids.iter().chain(&outcome.done);
     let digits: Vec<String> = ids.map(|id| id.hex()[..changes::SAFE_DIGITS].to_owned()).collect();

@@ -119,15 +119,15 @@ fn restart_one(name: &str, node: Node, runtime: &Runtime) -> anyhow::Result<()> 
         );
     }
     let began = Instant::now();
-    let mut answered = Instant::now();
+    let mut responded = Instant::now();
     loop {
         match runtime.block_on(node.query()) {
             Ok((status, _)) if status.is_working() => return Ok(()),
-            Ok(_) => answered = Instant::now(),
+            Ok(_) => responded = Instant::now(),
             Err(_) => {}
         }
         ensure!(
-            began.elapsed() < TIMEOUT && answered.elapsed() < SILENCE,
+            began.elapsed() < TIMEOUT && responded.elapsed() < SILENCE,
             Explanation::new("the node did not recover after the restart")
                 .help(format!("Check `journalctl -u {unit}`"))
         );

@@ -100,7 +100,7 @@ impl Node {
     }
 
     /// The node's status, if the node that answers has this directory's lock. The JSON is as it came.
-    pub(super) async fn query(self) -> Answer {
+    pub(super) async fn query(self) -> StatusResult {
         let requested = async {
             match setup::monitoring::fetch_status(self.address).await {
                 Ok(json) => Ok(json),
@@ -143,26 +143,26 @@ impl Node {
 }
 
 /// What a node has told, or why it has not.
-pub(super) type Answer = Result<(NodeStatus, serde_json::Value), Row>;
+pub(super) type StatusResult = Result<(NodeStatus, serde_json::Value), Row>;
 
-fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, Answer)>> {
+fn query_all(choice: &FleetChoice) -> anyhow::Result<Vec<(String, StatusResult)>> {
     let runtime = runtime()?;
     let mut requested = Vec::new();
     for (member, node) in Node::all(choice)? {
         requested.push((member.name, runtime.spawn(async move { node?.query().await })));
     }
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for (name, task) in requested {
-        answers.push((name, runtime.block_on(task)?));
+        responses.push((name, runtime.block_on(task)?));
     }
-    Ok(answers)
+    Ok(responses)
 }
 
 /// The operators of each cluster whose node answers.
 pub(super) fn nicknames(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String, Nicknames>> {
     let mut all = BTreeMap::new();
-    for (name, answer) in query_all(choice)? {
-        if let Ok((status, _)) = answer {
+    for (name, response) in query_all(choice)? {
+        if let Ok((status, _)) = response {
             all.insert(name, Nicknames::of_status(&status));
         }
     }
@@ -171,8 +171,8 @@ pub(super) fn nicknames(choice: &FleetChoice) -> anyhow::Result<BTreeMap<String,
 
 pub(super) fn status(flags: &FleetFlags) -> anyhow::Result<ExitCode> {
     let mut rows = Vec::new();
-    for (name, answer) in query_all(&flags.choice)? {
-        match answer {
+    for (name, response) in query_all(&flags.choice)? {
+        match response {
             Ok((status, details)) => rows.push((name, row(&status, details))),
             Err(failure) => rows.push((name, failure)),
         }

@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) fn find_and_show(connection: &mut Connection, router: &net::PortMapping, stopped: &AtomicBool) {
     let is_stopped = || stopped.load(Ordering::Relaxed);
     let mut has_reported = false;
-    connection.mapping = router.first_answer(|| {
+    connection.mapping = router.first_response(|| {
         if !has_reported {
             eprintln!("Still waiting for the router.");
             has_reported = true;

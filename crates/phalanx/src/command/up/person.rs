@@ -129,7 +129,7 @@ impl Operator for Person {
                 eprintln!("this node will wait until {}", utc_time(until));
                 Ok(())
             }
-            Progress::NoAnswer(why) | Progress::Advice(why) => {
+            Progress::NoResponse(why) | Progress::Advice(why) => {
                 eprintln!("{}", terminal::one_line(&why));
                 Ok(())
             }

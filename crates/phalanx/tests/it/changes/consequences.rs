@@ -8,9 +8,9 @@ use super::*;
 #[test]
 fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
     let scene = Scene::new();
-    for (answer, stored) in [("yes\nno", 0), ("whole keys", 1)] {
+    for (response, stored) in [("yes\nno", 0), ("whole keys", 1)] {
         assert_has(
-            &scene.typed(0, "suggest remove-operator 1 2 3", answer),
+            &scene.typed(0, "suggest remove-operator 1 2 3", response),
             &[
                 "operator 0 alone will hold the FULL KEYS",
                 "operators 1, 2 and 3, including those in backups, can still be combined into the FULL KEYS",

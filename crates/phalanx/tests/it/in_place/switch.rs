@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{Cluster, snapshot};
 use crate::process::wait_until;
 use crate::program::Running;
-use crate::web::{Answer, serve};
+use crate::web::{HttpResponse, serve};
 
 /// A keymanager that answers as Web3Signer does, and the keys that it has got, in their order. It refuses the first import.
 fn keymanager() -> (String, Arc<Mutex<Vec<String>>>) {
@@ -22,7 +22,7 @@ fn keymanager() -> (String, Arc<Mutex<Vec<String>>>) {
                 held.iter().map(|key| json!({ "validating_pubkey": key, "derivation_path": null })).collect()
             }
             Ok(_) if !has_refused.swap(true, Ordering::SeqCst) => {
-                return Answer { status: "503 Service Unavailable", ..Answer::good("starting") };
+                return HttpResponse { status: "503 Service Unavailable", ..HttpResponse::good("starting") };
             }
             Ok(import) => {
                 let take = |text: &Value| {
@@ -33,7 +33,7 @@ fn keymanager() -> (String, Arc<Mutex<Vec<String>>>) {
                 import["keystores"].as_array().expect("a list").iter().map(take).collect()
             }
         };
-        Answer::good(json!({ "data": data }).to_string())
+        HttpResponse::good(json!({ "data": data }).to_string())
     });
     (address, keys)
 }

@@ -172,14 +172,14 @@ async fn optional_data<T: DeserializeOwned>(url: &Url, request: RequestBuilder) 
     struct Data<T> {
         data: T,
     }
-    let answer = async {
+    let reply = async {
         let response = request.header("accept", "application/json").send().await?;
         if response.status() == StatusCode::NOT_FOUND {
             return Ok(None);
         }
-        response.error_for_status()?.json::<Data<T>>().await.map(|answer| Some(answer.data))
+        response.error_for_status()?.json::<Data<T>>().await.map(|reply| Some(reply.data))
     };
-    answer.await.map_err(|why: reqwest::Error| Error::BeaconNode {
+    reply.await.map_err(|why: reqwest::Error| Error::BeaconNode {
         url: url.clone(),
         why: why.without_url().to_string(),
     })

@@ -210,8 +210,8 @@ mod tests {
         };
         let dialler = tokio::net::TcpStream::connect(address).await.expect("the line listens");
         let (dialled, _) = listener.accept().await.expect("the line connects");
-        let (answer, received) = tokio::join!(exchange(dialler, &block), exchange(dialled, b"vote"));
-        assert!(received == block && answer == b"vote");
+        let (response, received) = tokio::join!(exchange(dialler, &block), exchange(dialled, b"vote"));
+        assert!(received == block && response == b"vote");
         assert_eq!(lines.sent(), [500_000, 4]);
     }
 

@@ -56,8 +56,8 @@ async fn unready(
         let ready = monitor.join("readyz").expect("a path joins");
         match http.get(ready).send().await {
             Err(why) => return Some((node, why.to_string())),
-            Ok(answer) if !answer.status().is_success() => {
-                let why = answer.text().await.unwrap_or_default();
+            Ok(response) if !response.status().is_success() => {
+                let why = response.text().await.unwrap_or_default();
                 // The only beacon node of a test chain has no peers, which is no reason to wait.
                 if why != Readiness::BeaconNodeAlone.text() {
                     return Some((node, why));

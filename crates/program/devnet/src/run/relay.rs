@@ -55,7 +55,7 @@ impl Relay {
             let listed: Vec<String> = serde_json::from_slice(&listed).ok()?;
             Some(listed.first()?.rsplit_once("/p2p/")?.1.to_owned())
         };
-        let answered = async {
+        let responded = async {
             loop {
                 match identity().await {
                     Some(identity) => return identity,
@@ -65,7 +65,7 @@ impl Relay {
         };
         let log = directory.join("relay.log");
         let silent = |_| Error::NotReady(format!("the relay is not responding, see {}", log.display()));
-        let identity = tokio::time::timeout(TIMEOUT, answered).await.map_err(silent)?;
+        let identity = tokio::time::timeout(TIMEOUT, responded).await.map_err(silent)?;
         Ok(Relay { url, address: addresses[0], identity, _process: process })
     }
 

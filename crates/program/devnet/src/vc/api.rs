@@ -17,7 +17,7 @@ const CONSENSUS_VERSION: &str = "eth-consensus-version";
 /// Bytes of a chunk of a body.
 const CHUNK_BYTES: usize = 16 << 10;
 /// Bytes of an answer at most.
-const ANSWER_BYTES: usize = 16 << 20;
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 /// The reason for which a request or a duty failed.
 #[derive(Debug, thiserror::Error)]
@@ -35,7 +35,7 @@ pub enum Failure {
     },
     /// The node's answer is invalid.
     #[error("unusable response: {0}")]
-    Answer(String),
+    InvalidResponse(String),
     /// The client itself refuses, or cannot do it.
     #[error("the validator client declined: {0}")]
     Own(String),
@@ -68,12 +68,16 @@ impl Api {
 
     /// GET, the `data` of a JSON answer.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        data(&answer(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED)).await?.1)
+        data(
+            &read_response(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED))
+                .await?
+                .1,
+        )
     }
 
     /// GET with an answer in SSZ or JSON.
     pub(super) async fn get_any(&self, path: &str) -> Result<(Form, Bytes), Failure> {
-        answer(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED)).await
+        read_response(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED)).await
     }
 
     /// GET of a container in SSZ or JSON.
@@ -89,7 +93,11 @@ impl Api {
 
     /// GET, the `data` of a JSON answer and the block it depends on.
     pub(super) async fn get_duties<T: DeserializeOwned>(&self, path: &str) -> Result<Dependent<T>, Failure> {
-        whole(&answer(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED)).await?.1)
+        whole(
+            &read_response(self.request(self.http.get(self.url(path))).header("accept", SSZ_PREFERRED))
+                .await?
+                .1,
+        )
     }
 
     /// POST of JSON with an answer in SSZ or JSON.
@@ -100,14 +108,15 @@ impl Api {
         body: &impl Serialize,
     ) -> Result<(Form, Bytes), Failure> {
         let request = self.request(self.http.post(self.url(path))).header("accept", SSZ_PREFERRED);
-        answer(with_body(request.header(CONSENSUS_VERSION, fork), "application/json", json(body)?)).await
+        read_response(with_body(request.header(CONSENSUS_VERSION, fork), "application/json", json(body)?))
+            .await
     }
 
     /// POST of a signed payload without its blobs, in SSZ.
     pub(super) async fn submit_payload(&self, fork: &str, ssz: Vec<u8>) -> Result<(), Failure> {
         let path = "eth/v1/beacon/execution_payload_envelopes?broadcast_validation=gossip";
         let request = self.announce(path, Some(fork)).header("eth-blob-data-included", "false");
-        answer(with_body(request, "application/octet-stream", ssz)).await.map(drop)
+        read_response(with_body(request, "application/octet-stream", ssz)).await.map(drop)
     }
 
     /// POST of JSON, the `data` of a JSON answer.
@@ -130,7 +139,7 @@ impl Api {
 
     async fn post(&self, path: &str, body: &impl Serialize) -> Result<Bytes, Failure> {
         let request = self.request(self.http.post(self.url(path))).header("accept", SSZ_PREFERRED);
-        Ok(answer(with_body(request, "application/json", json(body)?)).await?.1)
+        Ok(read_response(with_body(request, "application/json", json(body)?)).await?.1)
     }
 
     /// POST of JSON. Ignores the answer's body.
@@ -141,7 +150,7 @@ impl Api {
         body: &impl Serialize,
     ) -> Result<(), Failure> {
         let request = self.announce(path, fork);
-        answer(with_body(request, "application/json", json(body)?)).await.map(drop)
+        read_response(with_body(request, "application/json", json(body)?)).await.map(drop)
     }
 
     /// POST of SSZ. Ignores the answer's body.
@@ -152,7 +161,7 @@ impl Api {
         body: Vec<u8>,
     ) -> Result<(), Failure> {
         let request = self.announce(path, fork);
-        answer(with_body(request, "application/octet-stream", body)).await.map(drop)
+        read_response(with_body(request, "application/octet-stream", body)).await.map(drop)
     }
 
     /// GET of a stream that stays open.
@@ -201,7 +210,7 @@ fn with_body(request: RequestBuilder, content_type: &str, body: Vec<u8>) -> Requ
     request.header("content-type", content_type).body(body)
 }
 
-async fn answer(request: RequestBuilder) -> Result<(Form, Bytes), Failure> {
+async fn read_response(request: RequestBuilder) -> Result<(Form, Bytes), Failure> {
     let mut response = request.send().await?;
     let status = response.status();
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
@@ -213,15 +222,15 @@ async fn answer(request: RequestBuilder) -> Result<(Form, Bytes), Failure> {
     };
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await? {
-        if body.len() + chunk.len() > ANSWER_BYTES {
-            return Err(Failure::Answer(format!("it is longer than {ANSWER_BYTES} bytes")));
+        if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+            return Err(Failure::InvalidResponse(format!("it is longer than {MAX_RESPONSE_BYTES} bytes")));
         }
         body.extend_from_slice(&chunk);
     }
     if status.is_success() {
         return Ok((form, body.into()));
     }
-    let message = serde_json::from_slice::<Value>(&body).ok().map(|answer| answer["message"].to_string());
+    let message = serde_json::from_slice::<Value>(&body).ok().map(|reply| reply["message"].to_string());
     let message = message.unwrap_or_else(|| String::from_utf8_lossy(&body).chars().take(200).collect());
     Err(Failure::Refused { status: status.as_u16(), message })
 }
@@ -234,7 +243,7 @@ pub(super) fn container<T>(
     from_json: impl FnOnce(&[u8]) -> Result<T, DecodeError>,
 ) -> Result<T, Failure> {
     let container = if form.is_ssz { from_ssz(body) } else { from_json(raw_data(body)?) };
-    container.map_err(|why| Failure::Answer(why.to_string()))
+    container.map_err(|why| Failure::InvalidResponse(why.to_string()))
 }
 
 /// The `data` of a JSON answer, as it is written there.
@@ -244,8 +253,9 @@ fn raw_data(body: &[u8]) -> Result<&[u8], Failure> {
         #[serde(borrow)]
         data: &'a RawValue,
     }
-    let answer: Data<'_> = serde_json::from_slice(body).map_err(|why| Failure::Answer(why.to_string()))?;
-    Ok(answer.data.get().as_bytes())
+    let response: Data<'_> =
+        serde_json::from_slice(body).map_err(|why| Failure::InvalidResponse(why.to_string()))?;
+    Ok(response.data.get().as_bytes())
 }
 
 /// The `data` of a JSON answer.
@@ -254,14 +264,14 @@ fn data<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     struct Data<T> {
         data: T,
     }
-    whole(body).map(|answer: Data<T>| answer.data)
+    whole(body).map(|response: Data<T>| response.data)
 }
 
 /// A JSON answer.
 fn whole<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(body).map_err(|why| Failure::Answer(why.to_string()))
+    serde_json::from_slice(body).map_err(|why| Failure::InvalidResponse(why.to_string()))
 }
 
 fn json(body: &impl Serialize) -> Result<Vec<u8>, Failure> {
-    serde_json::to_vec(body).map_err(|why| Failure::Answer(why.to_string()))
+    serde_json::to_vec(body).map_err(|why| Failure::InvalidResponse(why.to_string()))
 }

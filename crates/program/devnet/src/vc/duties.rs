@@ -126,8 +126,8 @@ async fn select(session: &Arc<Session>, epoch: Epoch) {
 /// Keeps only the duties of the client's own keys.
 async fn fetch_attesters(session: &Session, epoch: Epoch) -> Result<(), Failure> {
     let path = format!("eth/v1/validator/duties/attester/{epoch}");
-    let answer = session.node.api.post_for_duties(&path, &indices(session)).await?;
-    let Dependent::<Vec<AttesterDuty>> { dependent_root, data: mut duties } = answer;
+    let response = session.node.api.post_for_duties(&path, &indices(session)).await?;
+    let Dependent::<Vec<AttesterDuty>> { dependent_root, data: mut duties } = response;
     let keys = session.signer.validators();
     duties.retain(|duty| keys.contains(&GroupKey(duty.pubkey)));
     session.client.duties().set_attesters(epoch, Attesters { dependent_root, duties });

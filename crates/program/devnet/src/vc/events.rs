@@ -40,7 +40,7 @@ async fn listen(session: &Session) -> Result<(), Failure> {
     let mut buffer = Vec::new();
     while let Some(chunk) = response.chunk().await? {
         if buffer.len() + chunk.len() > EVENT_BYTES {
-            return Err(Failure::Answer(format!("an event is longer than {EVENT_BYTES} bytes")));
+            return Err(Failure::InvalidResponse(format!("an event is longer than {EVENT_BYTES} bytes")));
         }
         buffer.extend(chunk.iter().filter(|byte| **byte != b'\r'));
         while let Some(end) = buffer.windows(2).position(|pair| pair == b"\n\n") {

@@ -46,8 +46,8 @@ impl HttpNode {
         fork: Option<&str>,
         items: &[impl Serialize],
     ) -> Vec<Result<(), ApiError>> {
-        let answer = self.api.submit_json(path, fork, &items).await.map_err(refused);
-        vec![answer; items.len()]
+        let response = self.api.submit_json(path, fork, &items).await.map_err(refused);
+        vec![response; items.len()]
     }
 
     async fn fetch_block(&self, request: ProposalRequest) -> Result<Proposal, Failure> {
@@ -79,7 +79,7 @@ impl HttpNode {
     }
 
     fn read_block(&self, form: &Form, body: &[u8]) -> Result<Proposal, Failure> {
-        let wrong = |why: String| Failure::Answer(why);
+        let wrong = |why: String| Failure::InvalidResponse(why);
         let preset = self.spec.preset;
         if form.is_ssz {
             let fork = form
@@ -118,15 +118,17 @@ impl validator_client::Node for HttpNode {
             root: Root,
         }
         #[derive(Deserialize)]
-        struct Answer {
+        struct Reply {
             #[serde(default)]
             execution_optimistic: bool,
             data: Block,
         }
         let (_, body) = self.api.get_any("eth/v1/beacon/blocks/head/root").await.map_err(refused)?;
-        match serde_json::from_slice(&body).map_err(|why| refused(Failure::Answer(why.to_string())))? {
-            Answer { execution_optimistic: true, .. } => Err(validator_client::optimistic_head()),
-            Answer { data, .. } => Ok(data.root),
+        match serde_json::from_slice(&body)
+            .map_err(|why| refused(Failure::InvalidResponse(why.to_string())))?
+        {
+            Reply { execution_optimistic: true, .. } => Err(validator_client::optimistic_head()),
+            Reply { data, .. } => Ok(data.root),
         }
     }
 }

@@ -87,7 +87,7 @@ async fn find_validators(session: &Session) -> Result<(), Failure> {
     let own: BTreeMap<ValidatorIndex, PublicKeyBytes> =
         own.map(|known| (known.index, known.validator.pubkey)).collect();
     if own.is_empty() {
-        return Err(Failure::Answer("none of the validator keys were found".to_owned()));
+        return Err(Failure::InvalidResponse("none of the validator keys were found".to_owned()));
     }
     session.client.duties().set_validators(own);
     Ok(())
@@ -96,7 +96,7 @@ async fn find_validators(session: &Session) -> Result<(), Failure> {
 async fn spec(api: &Api) -> Result<Spec, Failure> {
     let genesis: Genesis = api.get("eth/v1/beacon/genesis").await?;
     let spec: BTreeMap<String, Value> = api.get("eth/v1/config/spec").await?;
-    Spec::from_api(&spec, genesis).map_err(|why| Failure::Answer(why.to_string()))
+    Spec::from_api(&spec, genesis).map_err(|why| Failure::InvalidResponse(why.to_string()))
 }
 
 /// Repeats an attempt until it succeeds.

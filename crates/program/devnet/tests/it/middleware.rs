@@ -38,7 +38,7 @@ impl Middleware {
             requested: Arc::default(),
             address: listener.local_addr().expect("bound"),
         };
-        let router = Router::new().fallback(answer).with_state(middleware.clone());
+        let router = Router::new().fallback(respond).with_state(middleware.clone());
         tokio::spawn(axum::serve(listener, router).into_future());
         middleware
     }
@@ -60,7 +60,7 @@ impl Middleware {
     }
 }
 
-async fn answer(State(middleware): State<Middleware>, request: Request) -> Response {
+async fn respond(State(middleware): State<Middleware>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned();
     let body = axum::body::to_bytes(body, 16 << 20).await.expect("a body");
@@ -86,12 +86,12 @@ async fn pass_on(
             request = request.header(name, value);
         }
     }
-    let Ok(answered) = request.send().await else {
+    let Ok(responded) = request.send().await else {
         return axum::http::StatusCode::BAD_GATEWAY.into_response();
     };
     let mut response = Response::new(Body::empty());
-    *response.status_mut() = answered.status();
-    *response.headers_mut() = answered.headers().clone();
-    *response.body_mut() = Body::from_stream(answered.bytes_stream());
+    *response.status_mut() = responded.status();
+    *response.headers_mut() = responded.headers().clone();
+    *response.body_mut() = Body::from_stream(responded.bytes_stream());
     response
 }

@@ -293,8 +293,8 @@ async fn post(lock: &Lock, server: &SigningServer, accept: &str, body: &Value) -
     let _ = ring::default_provider().install_default();
     let http = reqwest::Client::builder().no_proxy().build().expect("a client without options");
     let request = http.post(url).header("accept", accept).json(body);
-    let answer = request.send().await.expect("an answer");
-    (answer.status().as_u16(), answer.text().await.expect("text"))
+    let response = request.send().await.expect("an answer");
+    (response.status().as_u16(), response.text().await.expect("text"))
 }
 
 /// A request as the API's definition has it.

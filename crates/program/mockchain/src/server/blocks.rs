@@ -61,13 +61,13 @@ fn block_response(body: &SignedProposal) -> Result<Response, ErrorReply> {
         serde_json::from_slice(&body.to_json()).map_err(|why| ErrorReply::bad_request(why.to_string()))?;
     // Before Gloas the block is in its contents.
     let signed = contents.get("signed_block").unwrap_or(&contents);
-    let answer = json!({
+    let response = json!({
         "version": body.fork(),
         "execution_optimistic": false,
         "finalized": false,
         "data": signed,
     });
-    Ok((consensus_version(body.fork()), json_body(answer)).into_response())
+    Ok((consensus_version(body.fork()), json_body(response)).into_response())
 }
 
 /// The head's header; filters are not supported.

@@ -22,11 +22,11 @@ pub(super) async fn genesis(State(chain): Api) -> Response {
 
 pub(super) async fn spec(State(chain): Api) -> Response {
     let state = chain.state();
-    let mut answer = json!(constants(&state));
+    let mut response = json!(constants(&state));
     let blobs = state.scenario().blobs;
     let beyond_electra = json!([{ "EPOCH": Epoch(0), "MAX_BLOBS_PER_BLOCK": blobs.to_string() }]);
-    answer["BLOB_SCHEDULE"] = if blobs > BLOBS_OF_ELECTRA { beyond_electra } else { json!([]) };
-    data(answer)
+    response["BLOB_SCHEDULE"] = if blobs > BLOBS_OF_ELECTRA { beyond_electra } else { json!([]) };
+    data(response)
 }
 
 pub(super) async fn fork_schedule(State(chain): Api) -> Response {
@@ -68,9 +68,9 @@ fn scheduled_forks(spec: &Spec) -> impl Iterator<Item = Value> + '_ {
     let scheduled = spec.forks.iter().filter(|fork| fork.epoch != eth::FAR_FUTURE_EPOCH);
     let mut previous = spec.genesis.genesis_fork_version;
     scheduled.map(move |fork| {
-        let answer =
+        let response =
             json!({ "previous_version": previous, "current_version": fork.version, "epoch": fork.epoch });
         previous = fork.version;
-        answer
+        response
     })
 }

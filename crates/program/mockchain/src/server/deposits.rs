@@ -35,9 +35,9 @@ fn queue(chain: &Served, id: &str, entries: impl Serialize) -> Result<Response, 
         let state = chain.state();
         state.fork_of(find_state(chain, &state, id)?.header.slot)
     };
-    let answer =
+    let response =
         json!({ "version": fork, "execution_optimistic": false, "finalized": false, "data": entries });
-    Ok((consensus_version(fork), json_body(answer)).into_response())
+    Ok((consensus_version(fork), json_body(response)).into_response())
 }
 
 /// Takes the place of the deposit contract.

@@ -20,20 +20,20 @@ pub(super) async fn attester(
     let validators: Vec<ValidatorIndex> = read_json(&body)?;
     let state = chain.state();
     let duties = state.attester_duties(chain.now_ns(), epoch, &validators)?;
-    Ok(answer(dependent_root(&chain, &state, epoch), duties))
+    Ok(response(dependent_root(&chain, &state, epoch), duties))
 }
 
 pub(super) async fn proposer(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let duties = state.proposer_duties(chain.now_ns(), epoch)?;
     let head = state.head_at(&chain.node(), chain.now_ns());
-    Ok(answer(state.proposer_dependent_root(&head.root, epoch), duties))
+    Ok(response(state.proposer_dependent_root(&head.root, epoch), duties))
 }
 
 pub(super) async fn proposer_v2(State(chain): Api, Path(epoch): Path<Epoch>) -> Result<Response, ErrorReply> {
     let state = chain.state();
     let duties = state.proposer_duties(chain.now_ns(), epoch)?;
-    Ok(answer(dependent_root(&chain, &state, epoch), duties))
+    Ok(response(dependent_root(&chain, &state, epoch), duties))
 }
 
 pub(super) async fn sync(
@@ -58,7 +58,7 @@ pub(super) async fn payload_committee(
         return Err(ErrorReply::bad_request(format!("epoch {epoch} has no payload committees")));
     }
     let duties = state.payload_committee_duties(chain.now_ns(), epoch, &validators)?;
-    Ok(answer(dependent_root(&chain, &state, epoch), duties))
+    Ok(response(dependent_root(&chain, &state, epoch), duties))
 }
 
 pub(super) async fn liveness(
@@ -82,6 +82,6 @@ fn dependent_root(chain: &Served, state: &ChainState, epoch: Epoch) -> Root {
     state.tree().dependent_root_on(&head.root, epoch.0.checked_sub(1).map(Epoch))
 }
 
-fn answer(dependent_root: Root, duties: impl Serialize) -> Response {
+fn response(dependent_root: Root, duties: impl Serialize) -> Response {
     json_body(json!({ "dependent_root": dependent_root, "execution_optimistic": false, "data": duties }))
 }

@@ -34,11 +34,11 @@ const UNKNOWN_BLOCK: CallError = CallError { code: -32_001, message: "unknown bl
 
 pub(super) async fn call(State(chain): Api, body: Bytes) -> Result<Response, ErrorReply> {
     let Call { id, method, params } = read_json(&body)?;
-    let answer = match result(&chain.state(), &method, &params) {
+    let response = match result(&chain.state(), &method, &params) {
         Ok(result) => json!({ "jsonrpc": "2.0", "id": id, "result": result }),
         Err(error) => json!({ "jsonrpc": "2.0", "id": id, "error": error }),
     };
-    Ok(json_body(answer))
+    Ok(json_body(response))
 }
 
 fn result(state: &ChainState, method: &str, params: &Value) -> Result<Value, CallError> {

@@ -30,7 +30,7 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     chain.endpoint.count(format!("{} {route}", request.method()));
     let (behaviour, requested_ns) = (chain.node().behaviour, chain.now_ns());
     if behaviour.is_hung {
-        return never_answer(&chain, request).await;
+        return never_respond(&chain, request).await;
     }
     if let Some(fault) = behaviour.transient_fault
         && chain.endpoint.take_transient_fault(&route)
@@ -67,7 +67,7 @@ pub(super) async fn apply(State(chain): Api, request: Request, next: Next) -> Re
     response
 }
 
-async fn never_answer(chain: &Served, request: Request) -> Response {
+async fn never_respond(chain: &Served, request: Request) -> Response {
     // Only after the body does the server notice that the client has given up.
     drop(to_bytes(request.into_body(), BODY_BYTES).await);
     chain.ended.cancelled().await;
@@ -76,7 +76,7 @@ async fn never_answer(chain: &Served, request: Request) -> Response {
 
 async fn respond_with_fault(fault: TransientFault, chain: &Served, request: Request, next: Next) -> Response {
     match fault {
-        TransientFault::Lost => never_answer(chain, request).await,
+        TransientFault::Lost => never_respond(chain, request).await,
         TransientFault::Late => {
             let due_ns = chain.now_ns() + chain.state().spec().slot_duration_ns() / 4;
             let response = next.run(request).await;
@@ -88,11 +88,11 @@ async fn respond_with_fault(fault: TransientFault, chain: &Served, request: Requ
             let chunks = [Ok("{\"data\":"), Err(std::io::Error::from(std::io::ErrorKind::ConnectionReset))];
             Body::from_stream(futures::stream::iter(chunks)).into_response()
         }
-        TransientFault::Empty => answer_without_content(request, next).await,
+        TransientFault::Empty => respond_without_content(request, next).await,
     }
 }
 
-async fn answer_without_content(request: Request, next: Next) -> Response {
+async fn respond_without_content(request: Request, next: Next) -> Response {
     let is_posted_query = POSTED_QUERIES.iter().any(|part| request.uri().path().contains(part));
     if request.method() == Method::POST && !is_posted_query {
         return StatusCode::OK.into_response();
@@ -100,10 +100,10 @@ async fn answer_without_content(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     if text(response.headers(), CONTENT_TYPE.as_str()) == Some("application/json") {
         let bytes = to_bytes(std::mem::take(response.body_mut()), usize::MAX).await.unwrap_or_default();
-        let mut answer: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        if answer["data"].is_array() {
-            answer["data"] = json!([]);
-            return with_body(response, answer.to_string().into());
+        let mut reply: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        if reply["data"].is_array() {
+            reply["data"] = json!([]);
+            return with_body(response, reply.to_string().into());
         }
     }
     with_body(response, Body::empty())

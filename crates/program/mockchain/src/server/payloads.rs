@@ -30,8 +30,8 @@ pub(super) async fn produced(
     let envelope = state.produced_payload(chain.node().number, slot, &block);
     let envelope = envelope.ok_or_else(|| ErrorReply::not_found(format!("no payload for block {block}")))?;
     let fork = state.fork_of(slot);
-    let answer = if wants_ssz(&headers) { ssz(envelope.to_ssz()) } else { versioned(fork, envelope) };
-    Ok((consensus_version(fork), answer).into_response())
+    let response = if wants_ssz(&headers) { ssz(envelope.to_ssz()) } else { versioned(fork, envelope) };
+    Ok((consensus_version(fork), response).into_response())
 }
 
 /// The signed payload of a block.
@@ -45,7 +45,7 @@ pub(super) async fn published(
     let missing = || ErrorReply::not_found(format!("no payload apart from block {id}"));
     let signed = state.payload(&block.root).ok_or_else(missing)?;
     let fork = state.fork_of(block.header.slot);
-    let answer = if wants_ssz(&headers) {
+    let response = if wants_ssz(&headers) {
         ssz(signed.to_ssz())
     } else {
         json_body(json!({
@@ -55,7 +55,7 @@ pub(super) async fn published(
             "data": signed,
         }))
     };
-    Ok((consensus_version(fork), answer).into_response())
+    Ok((consensus_version(fork), response).into_response())
 }
 
 /// A header says whether the blobs are in the body.
@@ -101,8 +101,8 @@ pub(super) async fn attestation_data(
         return Ok(StatusCode::NO_CONTENT.into_response());
     };
     let fork = state.fork_of(query.slot);
-    let answer = if wants_ssz(&headers) { ssz(vote.to_ssz()) } else { versioned(fork, vote) };
-    Ok((consensus_version(fork), answer).into_response())
+    let response = if wants_ssz(&headers) { ssz(vote.to_ssz()) } else { versioned(fork, vote) };
+    Ok((consensus_version(fork), response).into_response())
 }
 
 pub(super) async fn vote(

@@ -157,14 +157,14 @@ async fn produce_apart(
         ssz(proposal.to_ssz().to_vec())
     } else {
         let data: Box<RawValue> = raw(&proposal)?;
-        let answer = ProducedApart {
+        let reply = ProducedApart {
             version: fork.name(),
             consensus_block_value: &value.consensus,
             execution_payload_value: &value.payload,
             execution_payload_included: is_included,
             data: &data,
         };
-        axum::Json(answer).into_response()
+        axum::Json(reply).into_response()
     };
     let headers = [
         ("eth-execution-payload-included", is_included.to_string()),
@@ -222,7 +222,7 @@ pub(super) async fn publish_blinded(
 
 fn to_json(proposal: &Proposal, value: &Value) -> Result<Response, ErrorReply> {
     let contents = raw(proposal)?;
-    let answer = Produced {
+    let response = Produced {
         version: proposal.fork().name(),
         execution_payload_blinded: proposal.blinded(),
         execution_payload_value: &value.payload,
@@ -230,7 +230,7 @@ fn to_json(proposal: &Proposal, value: &Value) -> Result<Response, ErrorReply> {
         execution_payload_source: source(proposal),
         data: &contents,
     };
-    Ok(axum::Json(answer).into_response())
+    Ok(axum::Json(response).into_response())
 }
 
 fn raw(proposal: &Proposal) -> Result<Box<RawValue>, ErrorReply> {

@@ -47,16 +47,16 @@ async fn aggregates_come_and_go_in_ssz_too() {
         data.root()
     );
     let request = driver.http.get(driver.url(&path)).header("accept", "application/octet-stream");
-    let answer = request.send().await.expect("an answer");
-    assert_eq!(answer.headers()["eth-consensus-version"], "fulu");
-    let ssz = answer.bytes().await.expect("a body");
+    let response = request.send().await.expect("an answer");
+    assert_eq!(response.headers()["eth-consensus-version"], "fulu");
+    let ssz = response.bytes().await.expect("a body");
     let aggregate = Attestation::from_ssz(Preset::Minimal, &ssz).expect("an attestation");
     let members = members(&driver, 1, 1).await;
     let submitted: Vec<Vec<u8>> =
         members.iter().map(|member| driver.signed_aggregate(*member, aggregate.clone()).to_ssz()).collect();
     let list = join_list(SignedAggregateAndProof::ssz_size(Preset::Minimal), &submitted);
-    let (status, answer) = driver.post_ssz("eth/v2/validator/aggregate_and_proofs", list).await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = driver.post_ssz("eth/v2/validator/aggregate_and_proofs", list).await;
+    assert_eq!(status, 200, "{response}");
     assert_eq!(driver.chain.messages().aggregates(Slot(1), CommitteeIndex(1)).count(), 4);
 }
 
@@ -216,12 +216,12 @@ async fn in_large_committees_only_the_selected_aggregate() {
     for member in &members {
         let submitted = driver.signed_aggregate(*member, aggregate.clone());
         let (message, _) = submitted.clone().into_parts();
-        let answer = driver.publish_aggregates(&[submitted]).await;
+        let response = driver.publish_aggregates(&[submitted]).await;
         if is_aggregator(32, &message.selection_proof()) {
-            assert_eq!(answer.0, 200);
+            assert_eq!(response.0, 200);
             selected += 1;
         } else {
-            driver.refused(answer, "is not selected");
+            driver.refused(response, "is not selected");
             others += 1;
         }
     }

@@ -3,7 +3,7 @@
 use eth::{CommitteeIndex, Epoch, Root, SignatureBytes, SingleAttestation, Slot, ValidatorIndex};
 use mockchain::Rejection;
 
-use crate::driver::{Answer, Driver};
+use crate::driver::{Driver, Reply};
 
 /// A chain in slot 1, with a block.
 async fn begun() -> Driver {
@@ -18,9 +18,9 @@ async fn one(driver: &Driver, slot: u64) -> SingleAttestation {
     driver.attestation(duties.first().expect("an attester"), driver.vote(slot).await)
 }
 
-fn refused(driver: &Driver, (status, answer): Answer, why: &str) {
-    assert_eq!(status, 400, "{answer}");
-    let message = answer["failures"][0]["message"].as_str().expect("a failure");
+fn refused(driver: &Driver, (status, response): Reply, why: &str) {
+    assert_eq!(status, 400, "{response}");
+    let message = response["failures"][0]["message"].as_str().expect("a failure");
     assert!(message.contains(why), "{message:?} does not say {why:?}");
     assert!(driver.chain.messages().rejections().any(|line| line.contains(why)));
 }
@@ -61,10 +61,10 @@ async fn a_wrong_signature_is_refused_and_does_not_touch_its_neighbours() {
     let mut attestations: Vec<_> = duties.iter().map(|duty| driver.attestation(duty, data)).collect();
     assert!(attestations.len() > 1);
     attestations[0].signature = attestations[1].signature;
-    let (status, answer) = driver.publish(&attestations).await;
+    let (status, response) = driver.publish(&attestations).await;
     assert_eq!(status, 400);
-    assert_eq!(answer["failures"].as_array().expect("a list").len(), 1);
-    refused(&driver, (status, answer), "the signature is not");
+    assert_eq!(response["failures"].as_array().expect("a list").len(), 1);
+    refused(&driver, (status, response), "the signature is not");
     let messages = driver.chain.messages();
     assert!(messages.attestation(Slot(2), attestations[0].attester_index).is_none());
     assert!(messages.attestation(Slot(2), attestations[1].attester_index).is_some());

@@ -4,11 +4,11 @@ use eth::containers::minimal::fulu::BlockContents;
 use eth::{Address, Container, Fork, Preset, Proposal, Root, SignatureBytes, Slot, ValidatorIndex};
 use serde_json::json;
 
-use crate::driver::{Answer, Driver};
+use crate::driver::{Driver, Reply};
 
-fn refused(driver: &Driver, (status, answer): Answer, why: &str) {
-    assert_eq!(status, 400, "{answer}");
-    let message = answer["message"].as_str().expect("a message");
+fn refused(driver: &Driver, (status, response): Reply, why: &str) {
+    assert_eq!(status, 400, "{response}");
+    let message = response["message"].as_str().expect("a message");
     assert!(message.contains(why), "{message:?} does not say {why:?}");
     assert_eq!(driver.chain.messages().rejections().last().map(|line| line.contains(why)), Some(true));
 }
@@ -141,11 +141,11 @@ async fn blocks_that_contradict_the_chain_are_refused() {
     for (alter, why) in cases {
         let driver = Driver::minimal().await;
         let block = altered(&driver, alter).await;
-        let answer = driver.publish_block(&block).await;
+        let response = driver.publish_block(&block).await;
         if block.slot() == Slot(0) && driver.proposer(0) != driver.proposer(1) {
-            refused(&driver, answer, "proposes in that slot");
+            refused(&driver, response, "proposes in that slot");
         } else {
-            refused(&driver, answer, why);
+            refused(&driver, response, why);
         }
         assert_eq!(driver.chain.status().head, Slot(0));
     }
@@ -167,10 +167,10 @@ async fn blocks_are_only_produced_for_the_current_slot() {
     driver.at(1, 10);
     for (slot, why) in [(2, "has not begun"), (0, "too long ago")] {
         let randao = driver.randao(driver.proposer(slot), slot);
-        let (status, answer) =
+        let (status, response) =
             driver.get(&format!("eth/v3/validator/blocks/{slot}?randao_reveal={randao}")).await;
         assert_eq!(status, 400);
-        assert!(answer["message"].as_str().expect("a message").contains(why));
+        assert!(response["message"].as_str().expect("a message").contains(why));
     }
 }
 

@@ -4,7 +4,7 @@ use eth::containers::minimal::fulu::BlockContents;
 use eth::{Address, Container, Fork, Preset, Proposal, SignedProposal, Slot};
 use mockchain::Scenario;
 
-use crate::driver::{Answer, Driver};
+use crate::driver::{Driver, Reply};
 
 const MINE: Address = Address([0xAA; 20]);
 const REGISTERED: Address = Address([0xBB; 20]);
@@ -24,17 +24,17 @@ async fn made(driver: &Driver, boost: &str) -> (Proposal, String) {
     let randao = driver.randao(driver.proposer(1), 1);
     let path = format!("eth/v3/validator/blocks/1?randao_reveal={randao}{boost}");
     let request = driver.http.get(driver.url(&path)).header("accept", "application/octet-stream");
-    let answer = request.send().await.expect("an answer");
-    assert_eq!(answer.status().as_u16(), 200);
-    let header = |name: &str| answer.headers()[name].to_str().expect("text").to_owned();
+    let response = request.send().await.expect("an answer");
+    assert_eq!(response.status().as_u16(), 200);
+    let header = |name: &str| response.headers()[name].to_str().expect("text").to_owned();
     assert_eq!(header("eth-consensus-version"), "fulu");
     let (blinded, source) = (header("eth-execution-payload-blinded"), header("eth-execution-payload-source"));
     let blinded = blinded.parse().expect("true or false");
-    let ssz = answer.bytes().await.expect("a body");
+    let ssz = response.bytes().await.expect("a body");
     (Proposal::from_ssz(driver.spec.preset, Fork::Fulu, blinded, &ssz).expect("a block"), source)
 }
 
-async fn publish_blinded(driver: &Driver, version: &str, signed: &SignedProposal) -> Answer {
+async fn publish_blinded(driver: &Driver, version: &str, signed: &SignedProposal) -> Reply {
     driver.post_ssz(&format!("eth/{version}/beacon/blinded_blocks"), signed.to_ssz()).await
 }
 

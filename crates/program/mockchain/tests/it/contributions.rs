@@ -199,12 +199,12 @@ async fn in_large_subcommittees_only_the_selected_contribute() {
         for member in members {
             let signed = driver.contribute(member, contribution.clone());
             let (message, _) = signed.clone().into_parts();
-            let answer = driver.publish_contributions(&[signed]).await;
+            let response = driver.publish_contributions(&[signed]).await;
             if eth::is_sync_committee_aggregator(Preset::Mainnet, &message.selection_proof()) {
-                assert_eq!(answer.0, 200);
+                assert_eq!(response.0, 200);
                 selected += 1;
             } else {
-                driver.refused(answer, "is not selected");
+                driver.refused(response, "is not selected");
                 others += 1;
             }
         }

@@ -32,7 +32,7 @@ pub(crate) struct Driver {
 }
 
 /// A status and a JSON body.
-pub(crate) type Answer = (u16, Value);
+pub(crate) type Reply = (u16, Value);
 
 impl Driver {
     pub(crate) async fn start(preset: Preset, validators: u64) -> Driver {
@@ -77,24 +77,26 @@ impl Driver {
         self.target.join(path).expect("a path joins").to_string()
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
-        answer(self.http.get(self.url(path))).await
+    pub(crate) async fn get(&self, path: &str) -> Reply {
+        read_response(self.http.get(self.url(path))).await
     }
 
-    pub(crate) async fn post(&self, path: &str, body: &Value) -> Answer {
-        answer(self.http.post(self.url(path)).header("eth-consensus-version", self.fork().name()).json(body))
-            .await
+    pub(crate) async fn post(&self, path: &str, body: &Value) -> Reply {
+        read_response(
+            self.http.post(self.url(path)).header("eth-consensus-version", self.fork().name()).json(body),
+        )
+        .await
     }
 
-    pub(crate) async fn post_ssz(&self, path: &str, ssz: Vec<u8>) -> Answer {
+    pub(crate) async fn post_ssz(&self, path: &str, ssz: Vec<u8>) -> Reply {
         let request = self.http.post(self.url(path)).header("eth-consensus-version", self.fork().name());
-        answer(request.header("content-type", "application/octet-stream").body(ssz)).await
+        read_response(request.header("content-type", "application/octet-stream").body(ssz)).await
     }
 
     /// Asserts that the chain refused an item, with the same reason in its message log.
-    pub(crate) fn refused(&self, (status, answer): Answer, why: &str) {
-        assert_eq!(status, 400, "{answer}");
-        let message = answer["failures"][0]["message"].as_str().or(answer["message"].as_str());
+    pub(crate) fn refused(&self, (status, response): Reply, why: &str) {
+        assert_eq!(status, 400, "{response}");
+        let message = response["failures"][0]["message"].as_str().or(response["message"].as_str());
         let message = message.expect("a message");
         assert!(message.contains(why), "{message:?} does not say {why:?}");
         let last = self.chain.messages().rejections().last().map(str::to_owned);
@@ -104,16 +106,16 @@ impl Driver {
     pub(crate) async fn duties(&self, epoch: u64) -> Vec<AttesterDuty> {
         let all: Vec<String> = (0..self.validators).map(|index| index.to_string()).collect();
         let path = format!("eth/v1/validator/duties/attester/{epoch}");
-        let (status, answer) = self.post(&path, &serde_json::json!(all)).await;
-        assert_eq!(status, 200, "{answer}");
-        serde_json::from_value(answer["data"].clone()).expect("duties")
+        let (status, response) = self.post(&path, &serde_json::json!(all)).await;
+        assert_eq!(status, 200, "{response}");
+        serde_json::from_value(response["data"].clone()).expect("duties")
     }
 
     pub(crate) async fn vote(&self, slot: u64) -> AttestationData {
         let path = format!("eth/v1/validator/attestation_data?slot={slot}&committee_index=0");
-        let (status, answer) = self.get(&path).await;
-        assert_eq!(status, 200, "{answer}");
-        serde_json::from_value(answer["data"].clone()).expect("attestation data")
+        let (status, response) = self.get(&path).await;
+        assert_eq!(status, 200, "{response}");
+        serde_json::from_value(response["data"].clone()).expect("attestation data")
     }
 
     pub(crate) fn sign(
@@ -144,7 +146,7 @@ impl Driver {
         duties
     }
 
-    pub(crate) async fn publish(&self, attestations: &[SingleAttestation]) -> Answer {
+    pub(crate) async fn publish(&self, attestations: &[SingleAttestation]) -> Reply {
         self.post("eth/v2/beacon/pool/attestations", &serde_json::json!(attestations)).await
     }
 
@@ -154,8 +156,8 @@ impl Driver {
         let duties = self.duties_at(slot).await;
         let attestations: Vec<_> = duties.iter().map(|duty| self.attestation(duty, data)).collect();
         if !attestations.is_empty() {
-            let (status, answer) = self.publish(&attestations).await;
-            assert_eq!(status, 200, "{answer}");
+            let (status, response) = self.publish(&attestations).await;
+            assert_eq!(status, 200, "{response}");
         }
         attestations
     }
@@ -171,8 +173,8 @@ impl Driver {
 
     /// The block that is the head.
     pub(crate) async fn head(&self) -> Root {
-        let (_, answer) = self.get("eth/v1/beacon/blocks/head/root").await;
-        answer["data"]["root"].as_str().expect("a root").parse().expect("hex")
+        let (_, response) = self.get("eth/v1/beacon/blocks/head/root").await;
+        response["data"]["root"].as_str().expect("a root").parse().expect("hex")
     }
 
     /// A block made by the chain for the slot's proposer, signed by it.
@@ -194,11 +196,11 @@ impl Driver {
             .http
             .get(self.url(&path))
             .header("accept", "application/octet-stream;q=1,application/json;q=0.9");
-        let answer = request.send().await.expect("the chain answers");
-        assert_eq!(answer.status().as_u16(), 200, "{}", answer.text().await.unwrap_or_default());
-        assert_eq!(answer.headers()["eth-consensus-version"], fork.name());
-        assert_eq!(answer.headers()[form.0], form.1);
-        let ssz = answer.bytes().await.expect("a body");
+        let response = request.send().await.expect("the chain answers");
+        assert_eq!(response.status().as_u16(), 200, "{}", response.text().await.unwrap_or_default());
+        assert_eq!(response.headers()["eth-consensus-version"], fork.name());
+        assert_eq!(response.headers()[form.0], form.1);
+        let ssz = response.bytes().await.expect("a body");
         Proposal::from_ssz(self.spec.preset, fork, false, &ssz).expect("a block")
     }
 
@@ -209,30 +211,30 @@ impl Driver {
         proposal.sign(signature)
     }
 
-    pub(crate) async fn publish_block(&self, signed: &SignedProposal) -> Answer {
+    pub(crate) async fn publish_block(&self, signed: &SignedProposal) -> Reply {
         let request = self.http.post(self.url("eth/v2/beacon/blocks?broadcast_validation=gossip"));
         let request = request
             .header("eth-consensus-version", signed.fork().name())
             .header("content-type", "application/octet-stream")
             .body(signed.to_ssz());
-        answer(request).await
+        read_response(request).await
     }
 
     /// A complete slot: a block, then all attestations.
     pub(crate) async fn slot(&self, slot: u64) {
         self.at(slot, 10);
         if slot > 0 {
-            let (status, answer) = self.publish_block(&self.block(slot, 0).await).await;
-            assert_eq!(status, 200, "{answer}");
+            let (status, response) = self.publish_block(&self.block(slot, 0).await).await;
+            assert_eq!(status, 200, "{response}");
         }
         self.at(slot, 340);
         self.attest(slot).await;
     }
 }
 
-async fn answer(request: reqwest::RequestBuilder) -> Answer {
-    let answer = request.send().await.expect("the chain answers");
-    let status = answer.status().as_u16();
-    let body = answer.bytes().await.expect("a body");
+async fn read_response(request: reqwest::RequestBuilder) -> Reply {
+    let response = request.send().await.expect("the chain answers");
+    let status = response.status().as_u16();
+    let body = response.bytes().await.expect("a body");
     (status, serde_json::from_slice(&body).unwrap_or(Value::Null))
 }

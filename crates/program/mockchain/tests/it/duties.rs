@@ -27,9 +27,9 @@ async fn every_validator_has_one_attester_duty_in_an_epoch_and_slots_have_propos
         assert_eq!(duties.len(), 16);
         assert!(duties.iter().all(|duty| duty.slot.0 / 8 == epoch));
         for version in ["v1", "v2"] {
-            let (_, answer) = driver.get(&format!("eth/{version}/validator/duties/proposer/{epoch}")).await;
+            let (_, response) = driver.get(&format!("eth/{version}/validator/duties/proposer/{epoch}")).await;
             let proposers: Vec<ProposerDuty> =
-                serde_json::from_value(answer["data"].clone()).expect("duties");
+                serde_json::from_value(response["data"].clone()).expect("duties");
             let slots: Vec<u64> = proposers.iter().map(|duty| duty.slot.0).collect();
             assert_eq!(slots, (8 * epoch..8 * epoch + 8).collect::<Vec<_>>());
         }
@@ -43,19 +43,19 @@ async fn validators_are_found_by_key_and_by_index_and_unknown_ones_left_out() {
     let driver = Driver::minimal().await;
     let key = const_hex::encode_prefixed(mockchain::interop_key(3).public_key().to_bytes());
     let stranger = const_hex::encode_prefixed(mockchain::interop_key(99).public_key().to_bytes());
-    let indices = |answer: &Value| -> Vec<String> {
-        let data = answer["data"].as_array().expect("a list");
+    let indices = |response: &Value| -> Vec<String> {
+        let data = response["data"].as_array().expect("a list");
         data.iter().map(|each| each["index"].as_str().expect("quoted").to_owned()).collect()
     };
     let path = "eth/v1/beacon/states/head/validators";
-    let (_, answer) = driver.post(path, &json!({ "ids": [key, stranger, "5"] })).await;
-    assert_eq!(indices(&answer), ["3", "5"]);
-    let (_, answer) = driver.get(&format!("{path}?id={key},7&id=2&status=active")).await;
-    assert_eq!(indices(&answer), ["3", "7", "2"]);
-    let (_, answer) = driver.get(&format!("{path}?status=exited")).await;
-    assert_eq!(indices(&answer), Vec::<String>::new());
-    let (_, answer) = driver.get(path).await;
-    assert_eq!(indices(&answer).len(), 16);
+    let (_, response) = driver.post(path, &json!({ "ids": [key, stranger, "5"] })).await;
+    assert_eq!(indices(&response), ["3", "5"]);
+    let (_, response) = driver.get(&format!("{path}?id={key},7&id=2&status=active")).await;
+    assert_eq!(indices(&response), ["3", "7", "2"]);
+    let (_, response) = driver.get(&format!("{path}?status=exited")).await;
+    assert_eq!(indices(&response), Vec::<String>::new());
+    let (_, response) = driver.get(path).await;
+    assert_eq!(indices(&response).len(), 16);
     let (status, one) = driver.get(&format!("{path}/{key}")).await;
     assert_eq!((status, one["data"]["index"].as_str()), (200, Some("3")));
     assert_eq!(driver.get(&format!("{path}/{stranger}")).await.0, 404);
@@ -69,15 +69,15 @@ async fn dependent_roots_are_those_of_the_blocks_before_the_epochs() {
         driver.slot(slot).await;
     }
     let root = async |slot: u64| {
-        let (_, answer) = driver.get(&format!("eth/v1/beacon/blocks/{slot}/root")).await;
-        answer["data"]["root"].clone()
+        let (_, response) = driver.get(&format!("eth/v1/beacon/blocks/{slot}/root")).await;
+        response["data"]["root"].clone()
     };
     let dependent = async |path: String, body: Option<Value>| {
-        let (_, answer) = match body {
+        let (_, response) = match body {
             Some(body) => driver.post(&path, &body).await,
             None => driver.get(&path).await,
         };
-        answer["dependent_root"].clone()
+        response["dependent_root"].clone()
     };
     let attester = async |epoch: u64| {
         dependent(format!("eth/v1/validator/duties/attester/{epoch}"), Some(json!([]))).await
@@ -95,10 +95,10 @@ async fn a_validator_with_a_message_in_an_epoch_is_live() {
     let live = async |epoch: u64| {
         let everybody: Vec<String> = (0..16).map(|index| index.to_string()).collect();
         let path = format!("eth/v1/validator/liveness/{epoch}");
-        let (status, answer) = driver.post(&path, &json!(everybody)).await;
-        assert_eq!(status, 200, "{answer}");
-        let answers = answer["data"].as_array().expect("a list").clone();
-        let live = answers.into_iter().filter(|each| each["is_live"] == json!(true));
+        let (status, response) = driver.post(&path, &json!(everybody)).await;
+        assert_eq!(status, 200, "{response}");
+        let responses = response["data"].as_array().expect("a list").clone();
+        let live = responses.into_iter().filter(|each| each["is_live"] == json!(true));
         let live: Vec<u64> =
             live.map(|each| each["index"].as_str().expect("quoted").parse().expect("a number")).collect();
         live
@@ -130,8 +130,8 @@ async fn subscriptions_are_taken_and_selections_are_not_a_beacon_node_s() {
         assert_eq!(driver.post(&path, &json!([{}])).await.0, 400, "{path}");
     }
     for path in ["beacon_committee_selections", "sync_committee_selections"] {
-        let (status, answer) = driver.post(&format!("eth/v1/validator/{path}"), &json!([])).await;
-        assert_eq!((status, &answer["code"]), (501, &json!(501)), "{path}");
+        let (status, response) = driver.post(&format!("eth/v1/validator/{path}"), &json!([])).await;
+        assert_eq!((status, &response["code"]), (501, &json!(501)), "{path}");
     }
 }
 
@@ -151,10 +151,10 @@ async fn malformed_requests_are_refused_with_the_reason() {
         ("eth/v1/beacon/pool/voluntary_exits", json!([])),
         ("eth/v2/beacon/blinded_blocks", json!({})),
     ] {
-        let (status, answer) = driver.post(path, &body).await;
+        let (status, response) = driver.post(path, &body).await;
         assert_eq!(status, 400, "{path}");
-        assert_eq!(answer["code"], 400, "{path}");
-        assert!(!answer["message"].as_str().unwrap_or_default().is_empty(), "{path}");
+        assert_eq!(response["code"], 400, "{path}");
+        assert!(!response["message"].as_str().unwrap_or_default().is_empty(), "{path}");
     }
     assert_eq!(driver.get("eth/v1/no/such/endpoint").await.0, 404);
     assert_eq!(driver.get("eth/v1/beacon/headers/0x12").await.0, 400);

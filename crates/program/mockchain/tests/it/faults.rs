@@ -52,7 +52,7 @@ async fn header_status(driver: &Driver, root: &Value) -> u16 {
 }
 
 /// Sends a request, and returns when the beacon node has it and another has answered a later one.
-async fn unanswered(driver: &Driver, endpoint: &Endpoint, request: impl Future) {
+async fn leave_pending(driver: &Driver, endpoint: &Endpoint, request: impl Future) {
     let arrived = async {
         while endpoint.take_requests().is_empty() {
             tokio::task::yield_now().await;
@@ -87,7 +87,7 @@ async fn a_slow_beacon_node_answers_when_its_time_has_passed() {
     let (driver, endpoint) = after_two_slots().await;
     endpoint.add(Fault::Slow(600));
     let mut request = pin!(driver.get(SYNCING));
-    unanswered(&driver, &endpoint, request.as_mut()).await;
+    leave_pending(&driver, &endpoint, request.as_mut()).await;
     driver.at(2, 440);
     assert_eq!(request.await.0, 200);
 }
@@ -98,7 +98,7 @@ async fn a_hung_beacon_node_answers_and_announces_nothing_until_it_is_healed() {
     let events = listen(&driver).await;
     endpoint.add(Fault::Hung);
     go_on(&mut driver, [3]).await;
-    unanswered(&driver, &endpoint, driver.get(SYNCING)).await;
+    leave_pending(&driver, &endpoint, driver.get(SYNCING)).await;
     endpoint.heal();
     driver.slot(4).await;
     assert_eq!(heads(events, 1).await[0]["slot"], "4");
@@ -166,11 +166,11 @@ async fn a_beacon_node_on_another_fork_has_blocks_that_the_chain_does_not_know()
     go_on(&mut driver, 3..=4).await;
     let (announced, own) = (heads(events, 2).await, driver.head().await);
     assert_eq!((&announced[1]["slot"], &announced[1]["block"]), (&json!("4"), &json!(own)));
-    let (_, answer) = driver.get(&format!("eth/v1/beacon/headers/{own}")).await;
+    let (_, response) = driver.get(&format!("eth/v1/beacon/headers/{own}")).await;
     let header: BeaconBlockHeader =
-        serde_json::from_value(answer["data"]["header"]["message"].clone()).expect("a header");
+        serde_json::from_value(response["data"]["header"]["message"].clone()).expect("a header");
     assert_eq!((header.root(), json!(header.parent_root)), (own, announced[0]["block"].clone()));
-    assert_eq!(answer["data"]["canonical"], true);
+    assert_eq!(response["data"]["canonical"], true);
     assert_eq!(driver.get("eth/v2/beacon/blocks/4").await.1["data"]["message"]["slot"], "4");
     assert_eq!(driver.get(SYNCING).await.1["data"]["sync_distance"], "0");
     assert_eq!(header_status(&driver, &json!(right_head(&driver, 2))).await, 200);
@@ -263,11 +263,11 @@ async fn an_endless_answer_or_event_goes_on_beyond_a_mebibyte_without_a_line_bre
     let (driver, endpoint) = after_two_slots().await;
     endpoint.add(Fault::Endless);
     for path in [SYNCING, "eth/v1/events?topics=head"] {
-        let mut answer = driver.http.get(driver.url(path)).send().await.expect("a beginning");
-        assert_eq!((answer.status().as_u16(), answer.content_length()), (200, None));
+        let mut response = driver.http.get(driver.url(path)).send().await.expect("a beginning");
+        assert_eq!((response.status().as_u16(), response.content_length()), (200, None));
         let mut bytes = Vec::new();
         while bytes.len() <= 1 << 20 {
-            bytes.extend(answer.chunk().await.expect("bytes").expect("no end"));
+            bytes.extend(response.chunk().await.expect("bytes").expect("no end"));
         }
         assert!(!bytes.contains(&b'\n'));
     }
@@ -284,10 +284,10 @@ async fn a_block_has_the_value_that_its_beacon_node_claims() {
         [(Fault::Value(7), "7000000000", "1000000000"), (Fault::Overstating, highest, highest)]
     {
         endpoint.add(fault);
-        let answer = driver.http.get(&url).send().await.expect("a block");
-        assert_eq!(answer.headers()["eth-execution-payload-value"], payload);
-        assert_eq!(answer.headers()["eth-consensus-block-value"], consensus);
-        let body: Value = answer.json().await.expect("JSON");
+        let response = driver.http.get(&url).send().await.expect("a block");
+        assert_eq!(response.headers()["eth-execution-payload-value"], payload);
+        assert_eq!(response.headers()["eth-consensus-block-value"], consensus);
+        let body: Value = response.json().await.expect("JSON");
         assert_eq!([&body["execution_payload_value"], &body["consensus_block_value"]], [payload, consensus]);
     }
     driver.slot(3).await;
@@ -367,10 +367,12 @@ async fn a_lapse_spoils_only_the_first_request_of_a_route() {
         let first =
             async { driver.http.get(driver.url(PROPOSERS)).send().await?.error_for_status()?.text().await };
         match fault {
-            TransientFault::Lost | TransientFault::Late => unanswered(&driver, &endpoint, first).await,
+            TransientFault::Lost | TransientFault::Late => leave_pending(&driver, &endpoint, first).await,
             TransientFault::Refused => assert!(first.await.is_err_and(|error| error.is_status())),
             TransientFault::CutOff => assert!(first.await.is_err_and(|error| !error.is_status())),
-            TransientFault::Empty => assert!(first.await.is_ok_and(|answer| answer.contains(r#""data":[]"#))),
+            TransientFault::Empty => {
+                assert!(first.await.is_ok_and(|response| response.contains(r#""data":[]"#)))
+            }
         }
         assert_eq!(driver.get(PROPOSERS).await, healthy, "{fault:?}");
     }

@@ -34,8 +34,8 @@ async fn ssz_is_taken_as_json_is() {
     assert_eq!(ssz.len(), 3 * 180);
     assert_eq!(driver.post_ssz("eth/v1/validator/register_validator", ssz.clone()).await.0, 200);
     assert_eq!(driver.chain.messages().registrations(Epoch(0)).count(), 3);
-    let (status, answer) = driver.post_ssz("eth/v1/validator/register_validator", ssz[1..].to_vec()).await;
-    assert_eq!(status, 400, "{answer}");
+    let (status, response) = driver.post_ssz("eth/v1/validator/register_validator", ssz[1..].to_vec()).await;
+    assert_eq!(status, 400, "{response}");
 }
 
 #[tokio::test]

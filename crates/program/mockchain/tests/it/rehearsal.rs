@@ -7,7 +7,7 @@ use eth::{
 use mockchain::{ChainConfig, Duty, interop_key};
 use serde_json::json;
 
-use crate::driver::{Answer, Driver, GENESIS_TIME};
+use crate::driver::{Driver, GENESIS_TIME, Reply};
 
 /// The first validator that comes by a deposit.
 const OURS: u64 = 8;
@@ -27,7 +27,7 @@ fn deposit(driver: &Driver, key: u64, amount: u64) -> DepositData {
     message.sign(driver.sign(key, message.root(), DomainType::Deposit, Epoch(0)))
 }
 
-async fn pay(driver: &Driver, deposits: &[DepositData]) -> Answer {
+async fn pay(driver: &Driver, deposits: &[DepositData]) -> Reply {
     driver.post("rehearsal/deposits", &json!(deposits)).await
 }
 
@@ -127,15 +127,15 @@ async fn only_a_keys_first_deposit_needs_a_signature_and_one_bad_deposit_refuses
         (deposit(&driver, OURS + 1, 999_999_999), "between 1 and 2048 ETH"),
         (deposit(&driver, OURS + 1, u64::MAX), "between 1 and 2048 ETH"),
     ] {
-        let (status, answer) = pay(&driver, &[good, bad]).await;
-        assert!(status == 400 && answer["message"].to_string().contains(why), "{answer}");
+        let (status, response) = pay(&driver, &[good, bad]).await;
+        assert!(status == 400 && response["message"].to_string().contains(why), "{response}");
     }
     assert!(driver.chain.verdict().validators.is_empty());
     assert_eq!(pay(&driver, &[good, unsigned(OURS), unsigned(0)]).await.1["data"]["top_ups"], 2);
     assert_eq!(pay(&Driver::minimal().await, &[good]).await.0, 404, "no other chain takes deposits");
 }
 
-async fn request(driver: &Driver, from: Address, contract: &str, data: &[&[u8]]) -> Answer {
+async fn request(driver: &Driver, from: Address, contract: &str, data: &[&[u8]]) -> Reply {
     let data = const_hex::encode_prefixed(data.concat());
     let transaction =
         json!({ "chain_id": 1337, "from": from, "to": contract, "value_wei": "1", "data": data });
@@ -151,8 +151,8 @@ async fn the_owner_consolidates_and_withdraws_only_as_the_rules_allow() {
     let withdrawal_credentials = vec![withdrawal_credentials(OWNER, false); 2];
     let driver = Driver::of(ChainConfig { withdrawal_credentials, ..config }).await;
     let refused = async |from, contract, data: &[&[u8]], why: &str| {
-        let (status, answer) = request(&driver, from, contract, data).await;
-        assert!(status == 400 && answer["message"].to_string().contains(why), "{answer}");
+        let (status, response) = request(&driver, from, contract, data).await;
+        assert!(status == 400 && response["message"].to_string().contains(why), "{response}");
     };
     let state =
         async |path: &str| driver.get(&format!("eth/v1/beacon/states/head/{path}")).await.1["data"].take();
@@ -221,8 +221,8 @@ async fn the_execution_client_and_the_relays_refuse_what_they_do_not_know() {
         ("eth_mining", json!([]), "/error/code", json!(-32_601)),
     ] {
         let call = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        let (_, answer) = driver.post("rehearsal/execution", &call).await;
-        assert_eq!(answer.pointer(pointer), Some(&expected), "{call}: {answer}");
+        let (_, response) = driver.post("rehearsal/execution", &call).await;
+        assert_eq!(response.pointer(pointer), Some(&expected), "{call}: {response}");
     }
     assert_eq!(driver.get("relays/relay-a.example/eth/v1/builder/status").await.0, 200);
     assert_eq!(driver.get("relays/other.example/eth/v1/builder/status").await.0, 404);

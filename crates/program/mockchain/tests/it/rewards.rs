@@ -78,13 +78,13 @@ async fn an_attestation_is_paid_for_what_it_had_right_and_in_time() {
         driver.post(&format!("eth/v1/beacon/rewards/attestations/{epoch}"), &json!([validator])).await
     };
     for (slot, expected) in [(1, [2394, 4446, 2394]), (2, [-2394, -4446, 0]), (4, [2394, 4446, 0])] {
-        let (_, answer) = send(0, slot).await;
-        let [one] = &answer["data"]["total_rewards"].as_array().expect("a list")[..] else {
-            panic!("{answer}")
+        let (_, response) = send(0, slot).await;
+        let [one] = &response["data"]["total_rewards"].as_array().expect("a list")[..] else {
+            panic!("{response}")
         };
         assert_eq!(["source", "target", "head"].map(|part| number(&one[part])), expected, "slot {slot}");
         let ideal = json!({ "effective_balance": "32000000000", "source": "2394", "target": "4446", "head": "2394", "inactivity": "0" });
-        assert_eq!(answer["data"]["ideal_rewards"][31], ideal);
+        assert_eq!(response["data"]["ideal_rewards"][31], ideal);
     }
     assert_eq!(send(1, 1).await.0, 404, "blocks may still include its attestations");
     assert_eq!(driver.post("eth/v1/beacon/rewards/attestations/0", &json!(["16"])).await.0, 400);

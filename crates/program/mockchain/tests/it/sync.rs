@@ -22,10 +22,10 @@ async fn duties_name_the_seats_of_this_period_and_the_next() {
     let driver = Driver::minimal().await;
     let everybody: Vec<String> = (0..16).map(|index| index.to_string()).collect();
     for (epoch, slot) in [(0, 0), (7, 0), (8, 64), (15, 64)] {
-        let (status, answer) =
+        let (status, response) =
             driver.post(&format!("eth/v1/validator/duties/sync/{epoch}"), &json!(everybody)).await;
-        assert_eq!(status, 200, "{answer}");
-        let duties: Vec<SyncDuty> = serde_json::from_value(answer["data"].clone()).expect("duties");
+        assert_eq!(status, 200, "{response}");
+        let duties: Vec<SyncDuty> = serde_json::from_value(response["data"].clone()).expect("duties");
         let positions = driver.chain.sync_committee(Slot(slot));
         assert_eq!(duties.iter().map(|duty| duty.validator_sync_committee_indices.len()).sum::<usize>(), 32);
         for duty in duties {
@@ -33,12 +33,12 @@ async fn duties_name_the_seats_of_this_period_and_the_next() {
             assert!(mine.into_iter().all(|position| positions[position.0 as usize] == duty.validator_index));
         }
         let path = format!("eth/v1/beacon/states/head/sync_committees?epoch={epoch}");
-        let (_, answer) = driver.get(&path).await;
-        assert_eq!(answer["data"]["validators"], json!(positions));
-        assert_eq!(answer["data"]["validator_aggregates"][3], json!(positions[24..]));
+        let (_, response) = driver.get(&path).await;
+        assert_eq!(response["data"]["validators"], json!(positions));
+        assert_eq!(response["data"]["validator_aggregates"][3], json!(positions[24..]));
     }
-    let (status, answer) = driver.post("eth/v1/validator/duties/sync/16", &json!(everybody)).await;
-    assert_eq!(status, 400, "{answer}");
+    let (status, response) = driver.post("eth/v1/validator/duties/sync/16", &json!(everybody)).await;
+    assert_eq!(status, 400, "{response}");
 }
 
 #[tokio::test]
@@ -60,8 +60,8 @@ async fn messages_are_taken_once_and_duplicates_counted() {
 async fn ssz_is_taken_as_json_is() {
     let driver = begun().await;
     let message = driver.sync_message(member(&driver), 2, driver.head().await);
-    let (status, answer) = driver.post_ssz("eth/v1/beacon/pool/sync_committees", message.to_ssz()).await;
-    assert_eq!(status, 200, "{answer}");
+    let (status, response) = driver.post_ssz("eth/v1/beacon/pool/sync_committees", message.to_ssz()).await;
+    assert_eq!(status, 200, "{response}");
     assert!(driver.chain.messages().sync_message(Slot(2), message.validator_index).is_some());
 }
 

@@ -16,7 +16,7 @@ impl ChainClient {
         let client = self.retrying_client().noting_source();
         let mut check = BlockCheck::new(duty, block, &self.config.spec);
         loop {
-            match check.answer(fetch_header(&client, check.query()).await) {
+            match check.on_header(fetch_header(&client, check.query()).await) {
                 ControlFlow::Continue(next) => check = next,
                 ControlFlow::Break((status, position)) => {
                     return Input::BlockChecked {

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::ChainClient;
-use super::open_epochs::{Answer, DutyRequests, KnownDuties};
+use super::open_epochs::{DutiesResponse, DutyRequests, KnownDuties};
 
 /// Unknown duties of an epoch cause a warning from this many slots before that epoch.
 const SOON_SLOTS: u64 = 2;
@@ -68,7 +68,7 @@ impl ChainClient {
     fn end_requests(
         &self,
         requests: &DutyRequests,
-        results: Vec<(DutyKind, Option<Answer>)>,
+        results: Vec<(DutyKind, Option<DutiesResponse>)>,
     ) -> Option<KnownDuties> {
         let known = self.state.open_epochs.lock().end(requests, results, self.current_slot());
         self.show_lacking_duties();
@@ -132,32 +132,35 @@ impl ChainClient {
         requests: &DutyRequests,
         kind: DutyKind,
         validators: &[ValidatorIndex],
-    ) -> (DutyKind, Option<Answer>) {
+    ) -> (DutyKind, Option<DutiesResponse>) {
         let spec = &self.config.spec;
         let epoch = requests.epoch;
         let end_ns = spec.slot_start_ns(spec.first_slot(Epoch(epoch.0.saturating_add(1))));
         let client = self.config.client.until(self.config.clock.instant(duty::Time(end_ns)).into());
         let send = async || match kind {
-            DutyKind::Proposer => client.proposer_duties(epoch).await.map(Answer::Proposers),
-            DutyKind::SyncMessage => client.sync_duties(epoch, validators).await.map(Answer::SyncMembers),
-            DutyKind::PayloadAttestation => {
-                client.ptc_duties(epoch, validators).await.map(|known| Answer::PayloadCommittee(known.data))
+            DutyKind::Proposer => client.proposer_duties(epoch).await.map(DutiesResponse::Proposers),
+            DutyKind::SyncMessage => {
+                client.sync_duties(epoch, validators).await.map(DutiesResponse::SyncMembers)
             }
-            _ => client.attester_duties(epoch, validators).await.map(Answer::Attesters),
+            DutyKind::PayloadAttestation => client
+                .ptc_duties(epoch, validators)
+                .await
+                .map(|known| DutiesResponse::PayloadCommittee(known.data)),
+            _ => client.attester_duties(epoch, validators).await.map(DutiesResponse::Attesters),
         };
-        let mut answer = send().await;
-        if let Ok(first) = &answer
+        let mut response = send().await;
+        if let Ok(first) = &response
             && self.note_whether_newly_empty(kind, first)
         {
             // A wrongly empty list would cost the duties of a whole epoch. So the first empty answer, after a start or after answers
             // with duties, has to be confirmed.
-            answer = send().await;
-            if let Ok(second) = &answer {
+            response = send().await;
+            if let Ok(second) = &response {
                 self.note_whether_newly_empty(kind, second);
             }
         }
-        match &mut answer {
-            Ok(Answer::SyncMembers(members)) => {
+        match &mut response {
+            Ok(DutiesResponse::SyncMembers(members)) => {
                 *members = self.subscribe_sync_members(epoch, std::mem::take(members));
             }
             Ok(_) => {}
@@ -168,13 +171,13 @@ impl ChainClient {
                 tracing::debug!(topic = "sched", %epoch, %kind, %error, "Duties request failed");
             }
         }
-        (kind, answer.ok())
+        (kind, response.ok())
     }
 
     /// Notes whether an answer has any duty. True if it has none, unless the previous answer of its kind had none either.
-    fn note_whether_newly_empty(&self, kind: DutyKind, answer: &Answer) -> bool {
+    fn note_whether_newly_empty(&self, kind: DutyKind, response: &DutiesResponse) -> bool {
         let mut without_duties = self.state.kinds_without_duties.lock();
-        if answer.is_empty() {
+        if response.is_empty() {
             return without_duties.insert(kind);
         }
         without_duties.remove(&kind);
@@ -220,20 +223,20 @@ impl ChainClient {
         let unknown = known.unknown.into_iter().collect();
         let mut duties =
             EpochDuties { epoch, validators: indices.clone(), unknown, ..EpochDuties::default() };
-        for answer in known.answers {
-            match answer {
-                Answer::Attesters(attesters) => {
+        for response in known.responses {
+            match response {
+                DutiesResponse::Attesters(attesters) => {
                     duties.attester_dependent_root = attesters.dependent_root;
                     duties.attesters = attesters.data.into_iter().filter_map(attesting).collect();
                 }
-                Answer::Proposers(proposers) => {
+                DutiesResponse::Proposers(proposers) => {
                     duties.proposer_dependent_root = proposers.dependent_root;
                     duties.proposers = proposers.data.into_iter().filter_map(proposing).collect();
                 }
-                Answer::SyncMembers(members) => {
+                DutiesResponse::SyncMembers(members) => {
                     duties.sync_members = members.into_iter().filter_map(in_committee).collect();
                 }
-                Answer::PayloadCommittee(members) => {
+                DutiesResponse::PayloadCommittee(members) => {
                     duties.payload_committee = members.into_iter().filter_map(voting).collect();
                 }
             }

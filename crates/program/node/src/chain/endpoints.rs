@@ -98,8 +98,8 @@ impl Findings {
 
     /// The state of the first of these endpoints that answers. `None` while that may be one whose first poll has not ended.
     fn best(&self, positions: &[usize]) -> Option<BeaconNode> {
-        let answering = positions.iter().find_map(|at| Some((*at, self.statuses.get(at)?.as_ref()?)));
-        let Some((position, status)) = answering else {
+        let responding = positions.iter().find_map(|at| Some((*at, self.statuses.get(at)?.as_ref()?)));
+        let Some((position, status)) = responding else {
             let are_all_polled = positions.iter().all(|at| self.statuses.contains_key(at));
             return if are_all_polled { Some(BeaconNode::Down) } else { None };
         };
@@ -115,14 +115,14 @@ impl Findings {
 impl ChainClient {
     /// Polls the endpoint. Returns when the engine has stopped.
     pub(super) async fn poll(&self, position: usize, inputs: &mpsc::Sender<Input>) {
-        let answered = Notify::new();
+        let responded = Notify::new();
         tokio::select! {
-            () = self.poll_status(position, inputs, &answered) => {}
-            () = self.poll_peers_and_clients(position, inputs, &answered) => {}
+            () = self.poll_status(position, inputs, &responded) => {}
+            () = self.poll_peers_and_clients(position, inputs, &responded) => {}
         }
     }
 
-    async fn poll_status(&self, position: usize, inputs: &mpsc::Sender<Input>, answered: &Notify) {
+    async fn poll_status(&self, position: usize, inputs: &mpsc::Sender<Input>, responded: &Notify) {
         let slot = Duration::from_millis(self.config.spec.slot_duration_ms);
         let mut ticks = tokio::time::interval(slot.min(BETWEEN_POLLS));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -151,13 +151,18 @@ impl ChainClient {
                 return;
             }
             if status.is_some() {
-                answered.notify_one();
+                responded.notify_one();
             }
         }
     }
 
     /// Requests what seldom changes, whenever it is due and the endpoint has just answered.
-    async fn poll_peers_and_clients(&self, position: usize, inputs: &mpsc::Sender<Input>, answered: &Notify) {
+    async fn poll_peers_and_clients(
+        &self,
+        position: usize,
+        inputs: &mpsc::Sender<Input>,
+        responded: &Notify,
+    ) {
         let client = &self.config.client;
         let spec = &self.config.spec;
         let epoch = Duration::from_millis(spec.slot_duration_ms.saturating_mul(spec.slots_per_epoch));
@@ -170,7 +175,7 @@ impl ChainClient {
         let mut connections = 1;
         let mut is_logged = false;
         loop {
-            answered.notified().await;
+            responded.notified().await;
             // The first connection may come before or after the first request for the names, and is no news.
             let opened = self.state.subscriptions.borrow().connections(position).max(1);
             let is_reconnected = opened != connections;

@@ -189,9 +189,9 @@ impl ChainClient {
             if after == 0 || (after < SLOTS && reorganisations_at_last_check == reorganisations) {
                 continue;
             }
-            let answer = self.config.client.block_at(slot).await;
-            is_in_doubt = matches!(answer, AtSlot::Unknown(_)) && !is_on_chain;
-            let found = match answer {
+            let response = self.config.client.block_at(slot).await;
+            is_in_doubt = matches!(response, AtSlot::Unknown(_)) && !is_on_chain;
+            let found = match response {
                 AtSlot::Block(found) if found.root == block => {
                     tracing::debug!(topic = "tracker", %slot, %block, "Block included on chain");
                     Inclusion { included: 1, included_in: Some(slot), left_out: 0 }

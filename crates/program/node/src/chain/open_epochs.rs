@@ -9,20 +9,20 @@ use eth::{AttesterDuty, Epoch, ProposerDuty, PtcDuty, Root, Slot, SyncDuty};
 
 /// A beacon node's answer about one kind of duties.
 #[derive(Clone)]
-pub(super) enum Answer {
+pub(super) enum DutiesResponse {
     Attesters(Dependent<Vec<AttesterDuty>>),
     Proposers(Dependent<Vec<ProposerDuty>>),
     SyncMembers(Vec<SyncDuty>),
     PayloadCommittee(Vec<PtcDuty>),
 }
 
-impl Answer {
+impl DutiesResponse {
     pub(super) fn is_empty(&self) -> bool {
         match self {
-            Answer::Attesters(attesters) => attesters.data.is_empty(),
-            Answer::Proposers(proposers) => proposers.data.is_empty(),
-            Answer::SyncMembers(members) => members.is_empty(),
-            Answer::PayloadCommittee(members) => members.is_empty(),
+            DutiesResponse::Attesters(attesters) => attesters.data.is_empty(),
+            DutiesResponse::Proposers(proposers) => proposers.data.is_empty(),
+            DutiesResponse::SyncMembers(members) => members.is_empty(),
+            DutiesResponse::PayloadCommittee(members) => members.is_empty(),
         }
     }
 }
@@ -31,7 +31,7 @@ enum Request {
     Running,
     Failed,
     /// The slot is that in which the answer came.
-    Answered(Slot, Answer),
+    Responded(Slot, DutiesResponse),
 }
 
 struct OpenEpoch {
@@ -62,7 +62,7 @@ pub(super) struct DutyRequests {
 
 /// All that the beacon nodes have told of an epoch so far.
 pub(super) struct KnownDuties {
-    pub(super) answers: Vec<Answer>,
+    pub(super) responses: Vec<DutiesResponse>,
     pub(super) unknown: Vec<DutyKind>,
 }
 
@@ -97,7 +97,7 @@ impl OpenEpochs {
         let is_due = |kind: &DutyKind| match open.requests.get(kind) {
             None | Some(Request::Failed) => true,
             Some(Request::Running) => false,
-            Some(Request::Answered(answered_in, _)) => *answered_in < slot,
+            Some(Request::Responded(responded_in, _)) => *responded_in < slot,
         };
         let kinds: Vec<DutyKind> = kinds.iter().copied().filter(is_due).collect();
         open.requests.extend(kinds.iter().map(|kind| (*kind, Request::Running)));
@@ -108,18 +108,18 @@ impl OpenEpochs {
     pub(super) fn end(
         &mut self,
         begun: &DutyRequests,
-        ends: Vec<(DutyKind, Option<Answer>)>,
+        ends: Vec<(DutyKind, Option<DutiesResponse>)>,
         slot: Slot,
     ) -> Option<KnownDuties> {
         let open = self.epochs.get_mut(&begun.epoch).filter(|open| open.attempt == begun.attempt)?;
-        for (kind, answer) in ends {
-            let request = answer.map_or(Request::Failed, |answer| Request::Answered(slot, answer));
+        for (kind, response) in ends {
+            let request = response.map_or(Request::Failed, |response| Request::Responded(slot, response));
             open.requests.insert(kind, request);
         }
-        let mut reported = KnownDuties { answers: Vec::new(), unknown: Vec::new() };
+        let mut reported = KnownDuties { responses: Vec::new(), unknown: Vec::new() };
         for (kind, request) in &open.requests {
             match request {
-                Request::Answered(_, answer) => reported.answers.push(answer.clone()),
+                Request::Responded(_, response) => reported.responses.push(response.clone()),
                 Request::Running | Request::Failed => reported.unknown.push(*kind),
             }
         }
@@ -144,8 +144,8 @@ mod tests {
     const EPOCH: Epoch = Epoch(3);
     const KINDS: [DutyKind; 3] = [Proposer, Attester, SyncMessage];
 
-    fn answered(kind: DutyKind) -> (DutyKind, Option<Answer>) {
-        (kind, Some(Answer::SyncMembers(Vec::new())))
+    fn responded(kind: DutyKind) -> (DutyKind, Option<DutiesResponse>) {
+        (kind, Some(DutiesResponse::SyncMembers(Vec::new())))
     }
 
     #[test]
@@ -154,20 +154,20 @@ mod tests {
         let first = open.begin(EPOCH, &KINDS, Slot(24), None);
         assert_eq!((first.kinds.as_slice(), first.is_repeated), (&KINDS[..], false));
         let reported =
-            open.end(&first, vec![(Proposer, None), answered(SyncMessage)], Slot(24)).expect("current");
-        assert_eq!((reported.answers.len(), reported.unknown.len()), (1, 2));
+            open.end(&first, vec![(Proposer, None), responded(SyncMessage)], Slot(24)).expect("current");
+        assert_eq!((reported.responses.len(), reported.unknown.len()), (1, 2));
 
         let second = open.begin(EPOCH, &KINDS, Slot(24), None);
         assert_eq!((second.kinds.as_slice(), second.is_repeated), (&[Proposer][..], true));
-        open.end(&second, vec![answered(Proposer)], Slot(24));
+        open.end(&second, vec![responded(Proposer)], Slot(24));
 
         let third = open.begin(EPOCH, &KINDS, Slot(25), None);
         assert_eq!(third.kinds, [Proposer, SyncMessage]);
-        open.end(&third, vec![answered(Proposer), answered(SyncMessage)], Slot(25));
+        open.end(&third, vec![responded(Proposer), responded(SyncMessage)], Slot(25));
         assert_eq!(open.lacking_since(EPOCH), Some(Slot(24)));
-        let reported = open.end(&first, vec![answered(Attester)], Slot(25)).expect("current");
+        let reported = open.end(&first, vec![responded(Attester)], Slot(25)).expect("current");
         assert_eq!(
-            (reported.answers.len(), reported.unknown, open.lacking_since(EPOCH)),
+            (reported.responses.len(), reported.unknown, open.lacking_since(EPOCH)),
             (3, Vec::new(), None)
         );
     }
@@ -178,7 +178,7 @@ mod tests {
         let before = open.begin(EPOCH, &KINDS, Slot(24), Some(Root([1; 32])));
         let after = open.begin(EPOCH, &KINDS, Slot(24), Some(Root([2; 32])));
         assert_eq!(after.kinds, KINDS);
-        assert!(open.end(&before, vec![answered(Attester)], Slot(24)).is_none());
-        assert!(open.end(&after, vec![answered(Attester)], Slot(24)).is_some());
+        assert!(open.end(&before, vec![responded(Attester)], Slot(24)).is_none());
+        assert!(open.end(&after, vec![responded(Attester)], Slot(24)).is_some());
     }
 }

@@ -170,12 +170,12 @@ impl Pace {
             tokio::time::sleep(Duration::from_nanos(left_ns.try_into().unwrap_or(0))).await;
             probe.await
         };
-        let (answer, served_ns) = first_service(request, probe, || self.now_ns()).await;
+        let (response, served_ns) = first_service(request, probe, || self.now_ns()).await;
         if matches!(effort, Effort::State(_)) {
             self.expected_ns = (self.now_ns() - began_ns).max(self.expected_ns / 8 * 7);
         }
-        self.note_answer(served_ns);
-        Ok(answer)
+        self.note_response(served_ns);
+        Ok(response)
     }
 
     async fn wait_for_turn(&mut self, effort: Effort) -> Result<(), Withheld> {
@@ -210,7 +210,7 @@ impl Pace {
     }
 
     /// Begins a pause if an answer at this time is late.
-    fn note_answer(&mut self, now_ns: i64) {
+    fn note_response(&mut self, now_ns: i64) {
         let config = &self.chain.config;
         let slot_ns = config.spec.slot_duration_ns();
         let now = config.spec.epoch_of(config.spec.slot_at_ns(now_ns));
@@ -250,7 +250,7 @@ async fn first_service<T>(
     tokio::pin!(request);
     tokio::select! {
         biased;
-        answer = &mut request => (answer, now_ns()),
+        response = &mut request => (response, now_ns()),
         true = probe => {
             let served_ns = now_ns();
             (request.await, served_ns)
@@ -298,7 +298,7 @@ mod tests {
         ] {
             let start_ns = spec.slot_start_ns(Slot(8 * epoch + 1));
             pace.until_ns = start_ns - margin_ns(&spec);
-            pace.note_answer(start_ns + late_ms * 1_000_000);
+            pace.note_response(start_ns + late_ms * 1_000_000);
             assert_eq!(pace.allows(Epoch(epoch), Epoch(epoch)).err(), until.map(Epoch).map(Withheld::Paused));
         }
     }

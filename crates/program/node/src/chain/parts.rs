@@ -23,9 +23,9 @@ where
     let mut fetched = BTreeMap::new();
     let mut failed = Vec::new();
     let mut last_error = None;
-    let answers = join_all(parts.clone().into_iter().map(&send)).await;
-    for (part, answer) in parts.into_iter().zip(answers) {
-        match answer {
+    let responses = join_all(parts.clone().into_iter().map(&send)).await;
+    for (part, response) in parts.into_iter().zip(responses) {
+        match response {
             Ok(value) => {
                 fetched.insert(part, value);
             }
@@ -42,8 +42,8 @@ where
     }
     let second_tries: Vec<_> =
         failed.iter().map(|part| tokio::time::timeout(SECOND_TRY, send(*part))).collect();
-    for (part, answer) in failed.into_iter().zip(join_all(second_tries).await) {
-        if let Ok(Ok(value)) = answer {
+    for (part, response) in failed.into_iter().zip(join_all(second_tries).await) {
+        if let Ok(Ok(value)) = response {
             fetched.insert(part, value);
         }
     }

@@ -112,7 +112,7 @@ impl ChainClient {
         loop {
             let error = match self.submit(duty.slot, assignments, what, until).await {
                 outcome @ (Ok(()) | Err(beacon::Error::Rejected { .. })) => {
-                    retried.note_answer();
+                    retried.note_response();
                     return outcome;
                 }
                 Err(error) => error,

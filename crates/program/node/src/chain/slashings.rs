@@ -113,10 +113,10 @@ impl ChainClient {
                 continue;
             }
             let next = tokio::time::Instant::now() + slot / QUERIES_A_SLOT;
-            if let Ok(Ok(answer)) =
+            if let Ok(Ok(response)) =
                 tokio::time::timeout(slot, self.config.client.validators_in_background(&keys)).await
             {
-                self.take_validators(&answer).await;
+                self.take_validators(&response).await;
             }
             tokio::time::sleep_until(next).await;
         }

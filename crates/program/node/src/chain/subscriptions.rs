@@ -144,8 +144,13 @@ impl Sent {
     }
 
     /// Takes the endpoint's answer.
-    fn answered(&mut self, batch: Batch, subscriptions: Vec<Subscription>, answer: &Result<(), Problem>) {
-        match answer {
+    fn on_response(
+        &mut self,
+        batch: Batch,
+        subscriptions: Vec<Subscription>,
+        response: &Result<(), Problem>,
+    ) {
+        match response {
             Err(problem) if !batch.is_expected(problem) => {
                 if matches!(problem, Problem::Unreachable(_) | Problem::Broke(_)) {
                     // It may be restarting.
@@ -257,9 +262,9 @@ impl ChainClient {
             let due = sent.due(&wanted.borrow_and_update(), spec);
             let has_tried = !due.is_empty();
             for (batch, subscriptions) in due {
-                let answer = self.config.client.subscribe_at(position, &subscriptions).await;
-                sent.answered(batch, subscriptions, &answer);
-                if let Err(problem) = answer
+                let response = self.config.client.subscribe_at(position, &subscriptions).await;
+                sent.on_response(batch, subscriptions, &response);
+                if let Err(problem) = response
                     && !batch.is_expected(&problem)
                     && self.config.client.should_warn(position, "subscriptions", true)
                 {

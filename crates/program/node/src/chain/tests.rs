@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 mod blinded;
 mod exits;
-mod first_answers;
+mod first_responses;
 mod gloas;
 mod gloas_blocks;
 mod liveness;
@@ -50,7 +50,7 @@ pub(crate) fn local_spec(fork: Fork) -> Spec {
 /// The beacon node gives these answers for the attestation pool in this order, and repeats the last one.
 async fn chain(pool: Vec<(u16, Value)>) -> ChainClient {
     let requested = AtomicUsize::new(0);
-    chain_answering(move |path| match path {
+    chain_responding(move |path| match path {
         "/eth/v2/beacon/pool/attestations" => {
             let turn = requested.fetch_add(1, Ordering::SeqCst).min(pool.len() - 1);
             pool[turn].clone()
@@ -65,16 +65,16 @@ fn starting() -> (u16, Value) {
 }
 
 /// The beacon node gives this answer for each path except the genesis.
-async fn chain_answering(answer: impl Fn(&str) -> (u16, Value) + Send + Sync + 'static) -> ChainClient {
-    let answer = Arc::new(answer);
-    let answer = move |request: Request| {
+async fn chain_responding(response: impl Fn(&str) -> (u16, Value) + Send + Sync + 'static) -> ChainClient {
+    let response = Arc::new(response);
+    let response = move |request: Request| {
         let (status, body) = match request.uri().path() {
             "/eth/v1/beacon/genesis" => (200, json!({ "data": genesis() })),
-            path => answer(path),
+            path => response(path),
         };
         async move { (StatusCode::from_u16(status).expect("a status"), axum::Json(body)).into_response() }
     };
-    chain_at(Router::new().fallback(answer)).await
+    chain_at(Router::new().fallback(response)).await
 }
 
 async fn chain_at(beacon_node: Router) -> ChainClient {
@@ -258,7 +258,7 @@ async fn a_refused_kind_of_duties_affects_no_other_kind_and_then_the_readiness()
                        "committees_at_slot": "1", "validator_committee_index": "0", "slot": "5" });
     let refuses = Arc::new(AtomicBool::new(true));
     let refusing = refuses.clone();
-    let chain = chain_answering(move |path| match path {
+    let chain = chain_responding(move |path| match path {
         "/eth/v1/beacon/states/head/validators" => (200, json!({ "data": validators })),
         path if path.contains("duties/attester") => {
             (200, json!({ "dependent_root": Root([7; 32]), "data": [duty] }))
@@ -351,7 +351,7 @@ async fn attesting(head: Slot, is_optimistic: bool) -> ChainClient {
         "data": { "root": HEAD, "header": { "message": { "slot": head, "parent_root": Root([6; 32]) } } },
     });
     let header_path = format!("/eth/v1/beacon/headers/{HEAD}");
-    chain_answering(move |path| match path {
+    chain_responding(move |path| match path {
         "/eth/v1/validator/attestation_data" => (200, json!({ "data": data })),
         _ if path == header_path => (200, header.clone()),
         _ => starting(),
@@ -394,7 +394,7 @@ async fn the_engine_learns_where_a_block_stands_in_the_own_chain() {
     let parents =
         [(6, 5), (8, 6), (9, 8), (12, 9), (109, 8), (110, 109), (208, 6), (209, 208), (210, 6), (211, 211)];
     let root = |number: u8| Root([number; 32]);
-    let chain = chain_answering(move |path| {
+    let chain = chain_responding(move |path| {
         let name = path.rsplit('/').next().unwrap_or_default();
         let is_named = |number: u8| {
             [root(number).to_string(), number.to_string()].iter().any(|known| known == name)
@@ -436,7 +436,7 @@ async fn nothing_is_signed_for_a_slashed_validator() {
         });
         json!({ "index": index.to_string(), "balance": "1", "status": status, "validator": record })
     };
-    let chain = chain_answering(move |path| match path {
+    let chain = chain_responding(move |path| match path {
         "/eth/v1/beacon/states/head/validators" => {
             (200, json!({ "data": [validator(0, "active_ongoing"), validator(1, "active_slashed")] }))
         }
@@ -454,7 +454,7 @@ async fn nothing_is_signed_for_a_slashed_validator() {
 async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
     let status = Arc::new(std::sync::Mutex::new("active_slashed"));
     let reported = Arc::clone(&status);
-    let chain = chain_answering(move |path| match path {
+    let chain = chain_responding(move |path| match path {
         "/eth/v1/beacon/states/head/validators" => {
             let status = *reported.lock().expect("nothing panics");
             let record =
@@ -485,7 +485,7 @@ async fn attesters_that_vanish_are_believed_only_after_a_second_answer() {
                        "committees_at_slot": "1", "validator_committee_index": "0", "slot": "5" });
     let counts = Arc::new(Mutex::new([1, 0, 1, 0, 0, 0].into_iter()));
     let left = Arc::clone(&counts);
-    let chain = chain_answering(move |path| {
+    let chain = chain_responding(move |path| {
         let count = if path.contains("duties/attester") { counts.lock().next().unwrap_or(1) } else { 0 };
         if !path.contains("duties/") {
             return starting();

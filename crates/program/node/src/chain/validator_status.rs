@@ -45,13 +45,13 @@ impl ChainClient {
         let mut log = Log::default();
         let mut is_known = false;
         let mut pace = Pace::new(self.clone()).with_max_backoff(MAX_READ_INTERVAL);
-        let mut answers = self.state.validator_query.answers();
-        answers.mark_changed();
+        let mut responses = self.state.validator_query.responses();
+        responses.mark_changed();
         loop {
-            let has_ended = tokio::time::timeout(slot, answers.changed()).await.is_ok();
-            let is_answered = has_ended && *answers.borrow();
+            let has_ended = tokio::time::timeout(slot, responses.changed()).await.is_ok();
+            let has_response = has_ended && *responses.borrow();
             facts.now = unix_now();
-            if is_answered {
+            if has_response {
                 facts.validators.append(&mut self.state.validator_query.listed());
                 self.read_queues(&lock, &mut facts, &mut due, &mut pace).await;
                 is_known = true;

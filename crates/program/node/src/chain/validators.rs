@@ -24,7 +24,7 @@ const WAIT_FOR_MORE: Duration = Duration::from_millis(500);
 pub(super) struct ValidatorQuery {
     is_running: AtomicBool,
     /// Whether the latest query that has ended was answered.
-    is_answered: watch::Sender<bool>,
+    has_response: watch::Sender<bool>,
     /// The latest entry of each validator that any answer has listed, by index. The metrics and the dashboard share the list.
     listed: Mutex<Arc<Vec<Validator>>>,
     /// The validators that an answer has listed as not slashed.
@@ -33,8 +33,8 @@ pub(super) struct ValidatorQuery {
 
 impl ValidatorQuery {
     /// Changes whenever a query has ended, and tells whether it was answered.
-    pub(super) fn answers(&self) -> watch::Receiver<bool> {
-        self.is_answered.subscribe()
+    pub(super) fn responses(&self) -> watch::Receiver<bool> {
+        self.has_response.subscribe()
     }
 
     pub(super) fn listed(&self) -> BTreeMap<GroupKey, Validator> {
@@ -69,11 +69,11 @@ impl ValidatorQuery {
 
     /// All known validators after this answer, by index. No validator leaves the chain, so one that the answer omits stays as it
     /// was: the beacon node may be behind.
-    fn merge(&self, answer: &[Validator]) -> Arc<Vec<Validator>> {
+    fn merge(&self, response: &[Validator]) -> Arc<Vec<Validator>> {
         let mut listed = self.listed.lock();
-        let answered: BTreeSet<_> = answer.iter().map(|validator| &validator.pubkey).collect();
-        let omitted = listed.iter().filter(|validator| !answered.contains(&validator.pubkey));
-        let mut all: Vec<Validator> = answer.iter().chain(omitted).cloned().collect();
+        let responded: BTreeSet<_> = response.iter().map(|validator| &validator.pubkey).collect();
+        let omitted = listed.iter().filter(|validator| !responded.contains(&validator.pubkey));
+        let mut all: Vec<Validator> = response.iter().chain(omitted).cloned().collect();
         all.sort_unstable_by_key(|validator| (validator.index, validator.pubkey));
         *listed = Arc::new(all);
         Arc::clone(&listed)
@@ -85,7 +85,7 @@ impl ChainClient {
     /// answers within a slot; the query goes on, so that a later call finds its answer.
     pub(super) async fn indices(&self) -> Option<BTreeMap<ValidatorIndex, GroupKey>> {
         let query = &self.state.validator_query;
-        let mut answers = query.is_answered.subscribe();
+        let mut responses = query.has_response.subscribe();
         if !query.is_running.swap(true, Ordering::SeqCst) {
             tokio::spawn(self.clone().refresh_validators());
         }
@@ -95,9 +95,10 @@ impl ChainClient {
             count if count < self.config.fee_recipients.len() => WAIT_FOR_MORE,
             _ => return Some(known),
         };
-        let is_answered = tokio::time::timeout(wait, answers.changed()).await.is_ok() && *answers.borrow();
+        let has_response =
+            tokio::time::timeout(wait, responses.changed()).await.is_ok() && *responses.borrow();
         let known = self.known_indices();
-        if known.is_empty() && !is_answered {
+        if known.is_empty() && !has_response {
             return None;
         }
         Some(known)
@@ -129,26 +130,26 @@ impl ChainClient {
     async fn refresh_validators(self) {
         let keys: Vec<_> = self.config.fee_recipients.keys().map(|key| key.0).collect();
         let query = &self.state.validator_query;
-        let mut answer = self.config.client.validators_in_background(&keys).await;
-        let follows_an_answer = *query.is_answered.borrow();
-        if !follows_an_answer && answer.as_ref().is_ok_and(Vec::is_empty) {
+        let mut response = self.config.client.validators_in_background(&keys).await;
+        let follows_a_response = *query.has_response.borrow();
+        if !follows_a_response && response.as_ref().is_ok_and(Vec::is_empty) {
             // After a start, an empty list would leave the node without duties until the next refresh. So it needs a second answer.
-            answer = self.config.client.validators_in_background(&keys).await;
+            response = self.config.client.validators_in_background(&keys).await;
         }
-        match &answer {
+        match &response {
             Ok(validators) => self.take_validators(validators).await,
             Err(error) => {
                 tracing::warn!(topic = "sched", %error, "Failed to fetch validator indices and statuses");
             }
         }
         query.is_running.store(false, Ordering::SeqCst);
-        query.is_answered.send_replace(answer.is_ok());
+        query.has_response.send_replace(response.is_ok());
         self.send_fee_recipients().await;
     }
 
     /// Takes validators of the lock, each at most once.
-    pub(super) async fn take_validators(&self, answer: &[Validator]) {
-        let validators = &self.state.validator_query.merge(answer);
+    pub(super) async fn take_validators(&self, response: &[Validator]) {
+        let validators = &self.state.validator_query.merge(response);
         let active = validators.iter().filter(|validator| validator.status.is_active()).count();
         self.config.metrics.active(active);
         self.state.is_idle.store(active == 0, Ordering::SeqCst);
@@ -163,7 +164,7 @@ impl ChainClient {
         self.state.subscriptions.send_modify(|wanted| wanted.set_statuses(validators, epoch));
         // If two keys have had one index, the latest answer decides.
         let indices =
-            validators.iter().chain(answer).map(|validator| (validator.index, GroupKey(validator.pubkey)));
+            validators.iter().chain(response).map(|validator| (validator.index, GroupKey(validator.pubkey)));
         *self.state.indices.lock() = indices.collect();
     }
 

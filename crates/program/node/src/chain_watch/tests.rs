@@ -69,7 +69,7 @@ impl Mock {
         let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");
         let (spec, finalized) = (Arc::new(Mutex::new(spec)), Arc::new(Mutex::new(Epoch(500))));
         let mock = Mock { url, spec, finalized, requested: watch::Sender::new(0) };
-        let router = Router::new().fallback(answer).with_state(mock.clone());
+        let router = Router::new().fallback(respond).with_state(mock.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         mock
     }
@@ -81,11 +81,13 @@ impl Mock {
     /// Waits until the node has had more answers than a restart needs, or has asked for one.
     async fn until_polled(&self, shutdown: &CancellationToken) {
         let (before, mut requested) = (*self.requested.borrow(), self.requested.subscribe());
-        shutdown.run_until_cancelled(requested.wait_for(|requested| *requested > before + 3 * ANSWERS)).await;
+        shutdown
+            .run_until_cancelled(requested.wait_for(|requested| *requested > before + 3 * CONFIRMATIONS))
+            .await;
     }
 }
 
-async fn answer(State(mock): State<Mock>, uri: Uri) -> Result<Json<Value>, StatusCode> {
+async fn respond(State(mock): State<Mock>, uri: Uri) -> Result<Json<Value>, StatusCode> {
     let spec = mock.spec.lock().expect("nothing panics").clone().ok_or(StatusCode::BAD_GATEWAY)?;
     let data = match uri.path().rsplit('/').next() {
         Some("genesis") => {
@@ -139,7 +141,7 @@ impl Scene {
             let Request::StoreChain(json) = request else { panic!("the watch only stores chains") };
             file.write(&chain_file::parse(json.as_bytes(), NETWORK).expect("a chain"))
                 .expect("the disk works");
-            Box::pin(async { Ok(crate::keeper::request::Answer::Done) })
+            Box::pin(async { Ok(crate::keeper::request::Response::Done) })
         })
     }
 
@@ -343,7 +345,7 @@ async fn the_first_start_waits_for_the_first_main_beacon_node() {
     let scene = Scene::new(Some(truth()), Some(previous_network), 2).await;
     let late = async |state: State<Mock>, uri: Uri| {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        answer(state, uri).await
+        respond(state, uri).await
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");

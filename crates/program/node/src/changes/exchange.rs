@@ -7,7 +7,7 @@ use std::time::Duration;
 use net::joining::{self, QueryLimits};
 use qbft::PeerIndex;
 use reconfiguration::builders::{BuilderReport, PeerReports};
-use reconfiguration::limits::{ANSWER_BYTES, ANSWER_STATEMENTS, QUERY_BYTES};
+use reconfiguration::limits::{MAX_RESPONSE_BYTES, QUERY_BYTES, RESPONSE_MESSAGES};
 use reconfiguration::{Query, Rejection, SignedMessage, SuggestionPool};
 use store::changes::StoredPool;
 use store::clock::unix_now;
@@ -32,7 +32,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) enum Event {
     Query(joining::Query),
-    Answered(PeerIndex, Option<Vec<SignedMessage>>),
+    Responded(PeerIndex, Option<Vec<SignedMessage>>),
 }
 
 pub(super) struct Exchange {
@@ -58,7 +58,7 @@ struct Peer {
 
 impl Exchange {
     pub(super) async fn start(context: &Context) -> Result<Exchange, net::Error> {
-        let limits = QueryLimits { query_bytes: QUERY_BYTES, answer_bytes: ANSWER_BYTES };
+        let limits = QueryLimits { query_bytes: QUERY_BYTES, response_bytes: MAX_RESPONSE_BYTES };
         let (host, queries) =
             joining::Host::start_with(context.subprotocol_host(SUBPROTOCOL), limits).await?;
         let host = Arc::new(host);
@@ -83,7 +83,7 @@ impl Exchange {
         tokio::select! {
             Some(query) = self.queries.recv() => Event::Query(query),
             // A panicked request task is ignored.
-            Some(Ok(answer)) = self.in_flight.join_next() => answer,
+            Some(Ok(response)) = self.in_flight.join_next() => response,
             // The host has shut down and no answer is ready, so there is no event to return.
             else => std::future::pending().await,
         }
@@ -96,7 +96,7 @@ impl Exchange {
                 self.respond_to_query(query, &stored.pool);
                 Ok(())
             }
-            Event::Answered(from, answer) => self.store_answer(from, answer, stored),
+            Event::Responded(from, response) => self.store_response(from, response, stored),
         }
     }
 
@@ -108,26 +108,26 @@ impl Exchange {
             self.peers.entry(request.from).and_modify(|peer| peer.interval = MIN_INTERVAL);
         }
         self.builder_reports.note(request.from, query.builders.clone());
-        let missing_messages = query.answer(pool);
+        let missing_messages = query.response(pool);
         let response = serde_json::to_vec(&missing_messages).expect("statements always make JSON");
-        request.answer(response);
+        request.respond(response);
     }
 
     /// Adds the statements of a peer's answer to the board, and stores those that are new. `answer` is `None` if the peer gave none.
-    fn store_answer(
+    fn store_response(
         &mut self,
         from: PeerIndex,
-        answer: Option<Vec<SignedMessage>>,
+        response: Option<Vec<SignedMessage>>,
         stored: &mut StoredPool,
     ) -> Result<(), store::Error> {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.is_in_flight = false;
-            if answer.is_none() {
+            if response.is_none() {
                 // The peer did not answer. It might still be starting up, so retry soon.
                 peer.interval = peer.interval.min(RETRY_DELAY);
             }
         }
-        for message in answer.into_iter().flatten().take(ANSWER_STATEMENTS) {
+        for message in response.into_iter().flatten().take(RESPONSE_MESSAGES) {
             match stored.pool.take(message.clone(), unix_now()) {
                 Ok(true) => stored.store(&message)?,
                 Ok(false) => {}
@@ -182,15 +182,15 @@ impl Exchange {
         let request = serde_json::to_vec(query).expect("a list always makes JSON");
         self.in_flight.spawn(async move {
             let response = host.query(peer, &request).await.ok();
-            Event::Answered(peer, response.and_then(|json| parse_messages(&json)))
+            Event::Responded(peer, response.and_then(|json| parse_messages(&json)))
         });
     }
 }
 
 /// Parses the statements of an answer. Skips any statement that cannot be parsed, because it may come from a later release.
-fn parse_messages(answer: &[u8]) -> Option<Vec<SignedMessage>> {
-    let items: Vec<&serde_json::value::RawValue> = serde_json::from_slice(answer).ok()?;
+fn parse_messages(response: &[u8]) -> Option<Vec<SignedMessage>> {
+    let items: Vec<&serde_json::value::RawValue> = serde_json::from_slice(response).ok()?;
     let parsed =
-        items.into_iter().take(ANSWER_STATEMENTS).filter_map(|item| serde_json::from_str(item.get()).ok());
+        items.into_iter().take(RESPONSE_MESSAGES).filter_map(|item| serde_json::from_str(item.get()).ok());
     Some(parsed.collect())
 }

@@ -124,14 +124,14 @@ impl RecoveryProtocol {
     async fn serve(&self, mut queries: mpsc::Receiver<Query>, nodes: BTreeMap<PeerIndex, NodePublicKey>) {
         while let Some(query) = queries.recv().await {
             let Some(sender) = nodes.get(&query.from) else { continue };
-            if let Some(answer) = block_in_place(|| self.answer(sender, &query.bytes)) {
-                query.answer(answer);
+            if let Some(response) = block_in_place(|| self.handle(sender, &query.bytes)) {
+                query.respond(response);
             }
         }
     }
 
     /// Handles a request of the recovery protocol. Returns the response, or `None` if the request is malformed or refused.
-    fn answer(&self, from: &NodePublicKey, request: &[u8]) -> Option<Vec<u8>> {
+    fn handle(&self, from: &NodePublicKey, request: &[u8]) -> Option<Vec<u8>> {
         match serde_json::from_slice(request).ok()? {
             // The peer asks whether `locks` were replaced. Reply with this node's proofs of replacement. In return, ask the peer about the
             // locks for which this node has no proof.

@@ -73,11 +73,11 @@ async fn number_at(
     address: Address,
     block: Hash32,
 ) -> Result<Result<i128, String>, Error> {
-    let mut answer = node.call(method, json!([address, { "blockHash": block }])).await?;
-    if answer.is_err() {
-        answer = node.call(method, json!([address, block])).await?;
+    let mut response = node.call(method, json!([address, { "blockHash": block }])).await?;
+    if response.is_err() {
+        response = node.call(method, json!([address, block])).await?;
     }
-    Ok(match answer {
+    Ok(match response {
         Ok(text) => quantity(&text).ok_or_else(|| format!("the response to {method} is not a number")),
         Err(rejection) => Err(rejection.message),
     })
@@ -99,13 +99,13 @@ pub(super) mod tests {
 
     const BLOCK: Hash32 = Hash32([1; 32]);
 
-    /// An execution node that responds to each call with what `answer` returns.
+    /// An execution node that responds to each call with what `response` returns.
     pub(in crate::earnings) async fn serving(
-        answer: impl Fn(&Value) -> Value + Clone + Send + Sync + 'static,
+        response: impl Fn(&Value) -> Value + Clone + Send + Sync + 'static,
     ) -> Rpc {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a URL");
-        let respond = move |Json(call): Json<Value>| std::future::ready(Json(answer(&call)));
+        let respond = move |Json(call): Json<Value>| std::future::ready(Json(response(&call)));
         tokio::spawn(axum::serve(listener, Router::new().route("/", post(respond))).into_future());
         Rpc(url)
     }

@@ -109,8 +109,8 @@ impl FeeCheck {
 
     /// `None` if the beacon node does not tell enough yet.
     pub(super) async fn check(&self, slot: Slot, block: Root) -> Option<Fee> {
-        let answer = self.chain.config.client.payment_if_shown(block).await;
-        let payment = answer
+        let response = self.chain.config.client.payment_if_shown(block).await;
+        let payment = response
             .inspect_err(
                 |error| tracing::debug!(topic = "tracker", %slot, %error, "Failed to determine the block's fee recipient"),
             )
@@ -389,15 +389,15 @@ mod tests {
             "fee_recipient": THIEF, "parent_hash": Hash32([0; 32]), "block_hash": payload_hash, "transactions": [paying],
             "withdrawals": [],
         });
-        let answer = |message: Value| get(Json(json!({ "data": { "message": message } })));
+        let response = |message: Value| get(Json(json!({ "data": { "message": message } })));
         Router::new()
             .route(
                 &format!("/eth/v2/beacon/blocks/{block}"),
-                answer(json!({ "proposer_index": "10", "body": body })),
+                response(json!({ "proposer_index": "10", "body": body })),
             )
             .route(
                 &format!("/eth/v1/beacon/execution_payload_envelopes/{block}"),
-                answer(json!({ "payload": payload })),
+                response(json!({ "payload": payload })),
             )
     }
 

@@ -68,8 +68,8 @@ impl RewardsQuery<'_> {
         // Some beacon nodes never tell the proposers of a past epoch. That leaves a gap, but must not keep the rewards from being asked.
         let mut of_proposers = Vec::new();
         if payments.lacks_proposers(self.spec) {
-            let answer = self.request(Effort::State(epoch), source.proposers(epoch)).await;
-            let mut proposers = reported(answer, &mut of_proposers).unwrap_or_default();
+            let response = self.request(Effort::State(epoch), source.proposers(epoch)).await;
+            let mut proposers = reported(response, &mut of_proposers).unwrap_or_default();
             proposers.retain(|slot, _| self.spec.epoch_of(*slot) == epoch);
             payments.proposers = if proposers.is_empty() { None } else { Some(proposers) };
         }
@@ -190,6 +190,6 @@ impl RewardsQuery<'_> {
     }
 }
 
-fn reported<T>(answer: Result<T, Unreported>, rejections: &mut Vec<Unreported>) -> Option<T> {
-    answer.map_err(|error| rejections.push(error)).ok()
+fn reported<T>(response: Result<T, Unreported>, rejections: &mut Vec<Unreported>) -> Option<T> {
+    response.map_err(|error| rejections.push(error)).ok()
 }

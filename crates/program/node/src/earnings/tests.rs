@@ -32,7 +32,7 @@ struct BeaconNode {
 }
 
 impl BeaconNode {
-    fn answer(&mut self, path: &str) -> Option<Value> {
+    fn respond(&mut self, path: &str) -> Option<Value> {
         self.requested.push(path.to_owned());
         let (route, id) = path.trim_start_matches("/eth/v1/").rsplit_once('/')?;
         Some(match (route, id) {
@@ -170,8 +170,8 @@ fn attestation(key: &str, value: &str, [head, target, source]: [&str; 3]) -> Val
 fn routes(beacon_node: &Arc<Mutex<BeaconNode>>) -> Router {
     let beacon_node = Arc::clone(beacon_node);
     Router::new().fallback(move |request: Request| {
-        let answer = beacon_node.lock().answer(request.uri().path());
-        async move { answer.map(|data| Json(json!({ "data": data }))).ok_or(StatusCode::NOT_FOUND) }
+        let response = beacon_node.lock().respond(request.uri().path());
+        async move { response.map(|data| Json(json!({ "data": data }))).ok_or(StatusCode::NOT_FOUND) }
     })
 }
 

@@ -50,19 +50,20 @@ impl EndpointClaim {
         let position = self.position;
         let client = chain.config.client.at(position);
         let preparations = chain.preparations();
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         if !preparations.is_empty() {
             if chain.is_gloas() {
                 client.prepare_beacon_proposer_since_gloas(&preparations).await;
             } else {
-                answers = client.prepare_beacon_proposer(&preparations).await;
+                responses = client.prepare_beacon_proposer(&preparations).await;
             }
         }
         let preferences = chain.preferences_of_next_slots();
         if !preferences.is_empty() {
-            answers.extend(client.submit_proposer_preferences(Fork::Gloas, &preferences).await);
+            responses.extend(client.submit_proposer_preferences(Fork::Gloas, &preferences).await);
         }
-        let failure = answers.into_iter().find_map(|(endpoint, answer)| Some((endpoint, answer.err()?)));
+        let failure =
+            responses.into_iter().find_map(|(endpoint, response)| Some((endpoint, response.err()?)));
         let mut lacking = chain.state.lacking_fee_recipients.lock();
         if failure.is_some() {
             lacking.insert(position);
@@ -195,11 +196,11 @@ impl ChainClient {
         if registrations.is_empty() {
             return self.config.status.note_degradation(Degradation::Registrations, None);
         }
-        let answer = self.config.client.register_validators(&registrations).await;
+        let response = self.config.client.register_validators(&registrations).await;
         self.config
             .status
-            .note_degradation(Degradation::Registrations, answer.as_ref().err().map(ToString::to_string));
-        match answer {
+            .note_degradation(Degradation::Registrations, response.as_ref().err().map(ToString::to_string));
+        match response {
             Ok(()) => self.config.metrics.registered(true),
             Err(error) => {
                 self.config.metrics.registered(false);

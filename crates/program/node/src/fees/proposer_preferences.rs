@@ -45,14 +45,14 @@ impl ChainClient {
                 "Unexpected gas limit in the cluster's proposer preferences"
             );
         }
-        let answers = self.config.client.submit_proposer_preferences(fork, &first).await;
-        if answers.iter().any(|(_, result)| result.is_ok()) {
+        let responses = self.config.client.submit_proposer_preferences(fork, &first).await;
+        if responses.iter().any(|(_, result)| result.is_ok()) {
             return Ok(());
         }
         let failure = |(endpoint, result): (String, Result<(), _>)| {
             result.err().map(|problem| EndpointFailure { endpoint, problem })
         };
-        let failures = answers.into_iter().filter_map(failure).collect();
+        let failures = responses.into_iter().filter_map(failure).collect();
         Err(beacon::Error::Failed { request: "submit_proposer_preferences", failures })
     }
 

@@ -40,16 +40,17 @@ pub(super) async fn test_keys(chain: &ChainClient) -> Vec<Gap> {
 /// The URLs of the builders that have passed the status probe since the node started.
 pub(super) type Reachable = parking_lot::Mutex<std::collections::BTreeSet<String>>;
 
-pub(super) async fn test_answers(chain: &ChainClient, reachable: &Reachable) -> Vec<Gap> {
+pub(super) async fn test_responses(chain: &ChainClient, reachable: &Reachable) -> Vec<Gap> {
     let requested = chain.config.builders.direct();
     reachable.lock().retain(|url| requested.iter().any(|builder| builder.url == *url));
 
-    let tests: Vec<_> = requested.into_iter().map(|builder| test_answer(chain, builder, reachable)).collect();
+    let tests: Vec<_> =
+        requested.into_iter().map(|builder| test_response(chain, builder, reachable)).collect();
     join_all(tests).await.into_iter().flatten().collect()
 }
 
 /// The beacon node may reach a builder that this node cannot, so a failure proves nothing.
-async fn test_answer(chain: &ChainClient, builder: Builder, reachable: &Reachable) -> Option<Gap> {
+async fn test_response(chain: &ChainClient, builder: Builder, reachable: &Reachable) -> Option<Gap> {
     let name = builder.name();
     let address = builder.url.parse().ok().filter(|address| !is_made_up(address));
     let Some(address) = address else {

@@ -18,13 +18,13 @@ struct Scene {
     chain: ChainClient,
     url: Url,
     /// The answer to all requests except those for the chain's configuration.
-    answer: Arc<Mutex<(StatusCode, String)>>,
+    response: Arc<Mutex<(StatusCode, String)>>,
 }
 
 impl Scene {
     async fn scheduling(fork: Fork) -> Scene {
-        let answer = Arc::new(Mutex::new((StatusCode::OK, String::new())));
-        let shared = Arc::clone(&answer);
+        let response = Arc::new(Mutex::new((StatusCode::OK, String::new())));
+        let shared = Arc::clone(&response);
         let respond = move |uri: Uri| {
             std::future::ready(match uri.path() {
                 "/eth/v1/beacon/genesis" => (StatusCode::OK, json!({ "data": genesis() }).to_string()),
@@ -39,11 +39,11 @@ impl Scene {
         let builder =
             Builder { url: url.to_string(), data: b"relay".to_vec(), keys: vec![KEY], trusted_gwei: 1 };
         chain.config.builders.list.send_modify(|list| list.builders = vec![builder]);
-        Scene { chain, url, answer }
+        Scene { chain, url, response }
     }
 
-    fn answer(&self, status: u16, body: &str) {
-        *self.answer.lock() = (StatusCode::from_u16(status).expect("a status"), body.to_owned());
+    fn respond(&self, status: u16, body: &str) {
+        *self.response.lock() = (StatusCode::from_u16(status).expect("a status"), body.to_owned());
     }
 
     async fn beacon_node(&self) -> Option<Gap> {
@@ -69,7 +69,7 @@ async fn a_beacon_node_needs_the_fork_and_its_routes() {
         (500, "nonsense", Some(Grade::Unknown)),
         (200, "nonsense", Some(Grade::Unknown)),
     ] {
-        scene.answer(status, body);
+        scene.respond(status, body);
         assert_eq!(grade(scene.beacon_node().await), expected, "{status} {body}");
     }
 }
@@ -84,7 +84,7 @@ async fn accepted_preferences_prove_a_beacon_node_that_rejects_the_probe_until_t
     for (status, expected) in
         [(400, None), (500, None), (404, Some(Grade::Unmet)), (400, Some(Grade::Unknown))]
     {
-        scene.answer(status, "");
+        scene.respond(status, "");
         assert_eq!(grade(scene.beacon_node().await), expected, "{status}");
     }
 }
@@ -111,15 +111,15 @@ async fn a_beacon_node_that_rejects_an_empty_list_but_not_an_unknown_route_is_re
 async fn a_route_that_a_duty_has_missed_is_tested_until_it_is_there() {
     let scene = Scene::scheduling(Fork::Gloas).await;
     let config = &scene.chain.config;
-    scene.answer(405, "");
+    scene.respond(405, "");
     let builders = BuilderConfig::default();
     let block =
         config.client.produce_block_v4(config.spec.preset, Slot(1), SignatureBytes::ZERO, None, &builders);
     block.await.expect_err("the route is missing");
     assert!(scene.beacon_node().await.expect("a gap").text().contains("/eth/v4/validator/blocks"));
-    scene.answer(400, "");
+    scene.respond(400, "");
     assert!(scene.beacon_node().await.expect("a refusal proves nothing").is_inconclusive());
-    scene.answer(200, "");
+    scene.respond(200, "");
     assert_eq!(scene.beacon_node().await, None);
 }
 
@@ -129,7 +129,7 @@ async fn a_builder_needs_a_registered_key_and_has_to_answer() {
     let listing = |status, key| {
         json!({ "data": [{ "index": "0", "status": status, "builder": { "pubkey": key } }] }).to_string()
     };
-    for (status, body, of_keys, of_answers) in [
+    for (status, body, of_keys, of_responses) in [
         (200, listing("active", KEY), None, None),
         (200, listing("exited", KEY), Some(Grade::Unmet), None),
         (200, listing("active", PublicKeyBytes([6; 48])), Some(Grade::Unmet), None),
@@ -138,11 +138,11 @@ async fn a_builder_needs_a_registered_key_and_has_to_answer() {
         (400, String::new(), None, Some(Grade::Unknown)),
         (404, String::new(), None, Some(Grade::Unknown)),
     ] {
-        scene.answer(status, &body);
+        scene.respond(status, &body);
         assert_eq!(grade(builders::test_keys(&scene.chain).await), of_keys, "{status} {body}");
         assert_eq!(
-            grade(builders::test_answers(&scene.chain, &Default::default()).await),
-            of_answers,
+            grade(builders::test_responses(&scene.chain, &Default::default()).await),
+            of_responses,
             "{status} {body}"
         );
     }
@@ -161,7 +161,7 @@ async fn trust_needs_an_execution_client_that_tells_balances() {
         (r#"{"result":"nonsense"}"#, Some(Grade::Unknown)),
         ("nonsense", Some(Grade::Unknown)),
     ] {
-        scene.answer(200, body);
+        scene.respond(200, body);
         assert_eq!(grade(test_execution_client(Some(&scene.url), &list, &spec).await), expected, "{body}");
     }
 }

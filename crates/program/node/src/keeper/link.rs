@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use super::request::{Answer, Request};
+use super::request::{Request, Response};
 use crate::error::Failure;
 
 /// The size limit of a message. For comparison, the watermarks of 100,000 validators take 20 MB.
@@ -29,16 +29,18 @@ const MAX_CONCURRENT_REQUESTS: usize = 256;
 /// The maximum number of messages that wait to be written to the socket.
 const MAX_QUEUED_MESSAGES: usize = 256;
 
-type Reply = Result<Answer, Failure>;
+type Reply = Result<Response, Failure>;
 
 /// A node's connection to its keeper. Clones share the connection.
 #[derive(Clone)]
 pub(crate) struct Link(Arc<dyn Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync>);
 
 impl Link {
-    /// Creates a link that passes each request to the function `answer`.
-    pub(crate) fn new(answer: impl Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync + 'static) -> Link {
-        Link(Arc::new(answer))
+    /// Creates a link that passes each request to the function `response`.
+    pub(crate) fn new(
+        response: impl Fn(Request) -> BoxFuture<'static, Reply> + Send + Sync + 'static,
+    ) -> Link {
+        Link(Arc::new(response))
     }
 
     /// Creates a link that sends requests over a socket. The keeper calls [`Link::serve`] on the socket's other end.
@@ -113,11 +115,12 @@ impl Link {
     /// Returns a handle that reaches the keeper's ledger and key shares through this link.
     pub(crate) fn custody(&self, spec: Arc<Spec>) -> CustodyHandle {
         let link = self.clone();
-        let custody_answer = |reply| match reply {
-            Ok(Answer::Custody(answer)) => answer,
+        let custody_response = |reply| match reply {
+            Ok(Response::Custody(response)) => response,
             _ => None,
         };
-        let call_keeper = move |request| link.request(Request::Custody(request)).map(custody_answer).boxed();
+        let call_keeper =
+            move |request| link.request(Request::Custody(request)).map(custody_response).boxed();
         CustodyHandle::new(call_keeper, spec)
     }
 }

@@ -71,10 +71,10 @@ pub(crate) enum Request {
 pub(crate) struct PreloadedFiles(pub(crate) Option<(Arc<Lock>, NodeKey)>);
 
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     Done,
     /// The answer to [`Request::Custody`], or `None` if the ledger is closed.
-    Custody(Option<custody::request::Answer>),
+    Custody(Option<custody::request::Response>),
     StartupChecks(StartupChecks),
     ProposerConfig(Outcome),
     ExposedSecrets(Vec<String>),

@@ -72,13 +72,13 @@ impl Runtime {
             self.parts.status.update(|state| state.client_seen_at = self.parts.clock.now());
         }
         let id = self.new_request();
-        let (input, answer) = match request {
-            EngineRequest::Query(query, answer) => (Input::Query { request: id, query }, answer),
-            EngineRequest::Submission(submission, answer) => {
-                (Input::Submit { request: id, submission }, answer)
+        let (input, response) = match request {
+            EngineRequest::Query(query, response) => (Input::Query { request: id, query }, response),
+            EngineRequest::Submission(submission, response) => {
+                (Input::Submit { request: id, submission }, response)
             }
         };
-        self.waiting.insert(id, answer);
+        self.waiting.insert(id, response);
         self.step(input);
     }
 

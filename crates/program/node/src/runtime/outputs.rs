@@ -79,10 +79,10 @@ impl Runtime {
             }
             Output::SendMessage { to, message } => self.send_message(to, &message),
             Output::SendPartials { to, set } => self.send_partials(to, &set),
-            Output::Answer { request, answer } => {
+            Output::Respond { request, response } => {
                 if let Some(waiting) = self.waiting.remove(&request) {
                     // The client may have closed its connection.
-                    let _ = waiting.send(answer);
+                    let _ = waiting.send(response);
                 }
             }
             Output::Consult { duty, value, request } => self.check_ledger(duty, value, request),

@@ -130,7 +130,7 @@ mod tests {
     use axum::Router;
     use cluster::GroupKey;
     use custody::{Signer, SignerError, SigningOrder};
-    use duty::{Answer, ProposerSlot, Submission};
+    use duty::{ClientResponse, ProposerSlot, Submission};
     use eth::{Fork, Root, SignatureBytes, ValidatorIndex};
     use futures::future::BoxFuture;
     use store::clock::Clock;
@@ -188,12 +188,12 @@ mod tests {
             ..EpochDuties::default()
         };
         let mut signed = async || {
-            let Some(EngineRequest::Submission(Submission::ProposerPreferences(items), answer)) =
+            let Some(EngineRequest::Submission(Submission::ProposerPreferences(items), response)) =
                 requests.recv().await
             else {
                 panic!("no preferences")
             };
-            answer.send(Answer::Received(vec![Ok(()); items.len()])).expect("the client waits");
+            response.send(ClientResponse::Received(vec![Ok(()); items.len()])).expect("the client waits");
             items
                 .iter()
                 .map(|one| (one.message.proposal_slot, one.message.dependent_root))

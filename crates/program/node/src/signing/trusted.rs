@@ -17,7 +17,7 @@ use tokio::task::block_in_place;
 
 use crate::error::Failure;
 use crate::keeper::link::Link;
-use crate::keeper::request::{Answer, Decryption, Request};
+use crate::keeper::request::{Decryption, Request, Response};
 
 /// Enters the signatures of the node's custody in the [`KeyTable`] as valid. That holds only key shares whose public keys are this node's in
 /// the lock.
@@ -95,7 +95,7 @@ impl OwnShares {
     }
 
     async fn update(&self, known: Option<Decryption>) -> Result<Decryption, Failure> {
-        let Answer::Shares(latest, held) = self.keeper.request(Request::Shares(known)).await? else {
+        let Response::Shares(latest, held) = self.keeper.request(Request::Shares(known)).await? else {
             return Err(Failure::new("the key process did not list its key shares"));
         };
         *self.held.lock() = held;

@@ -28,7 +28,7 @@ use crate::error::Failure;
 use crate::fees::{FeeChanges, FeeState, PeerQueues};
 use crate::keeper::link::Link;
 use crate::keeper::openness::UnconfinedReason;
-use crate::keeper::request::{Answer, Request};
+use crate::keeper::request::{Request, Response};
 use crate::peer_reports::PeerReports;
 use crate::restart::{RestartReason, RestartRequest};
 use crate::runtime::{Components, Runtime};
@@ -97,7 +97,7 @@ impl Node {
             has_new_shares,
             is_unused: unused_since.is_some(),
         };
-        let Answer::StartupChecks(startup_checks) = keeper.request(opening).await? else {
+        let Response::StartupChecks(startup_checks) = keeper.request(opening).await? else {
             return Err(Failure::new("the key process did not open the slashing DB").into());
         };
         let ledger = keeper.custody(Arc::clone(&spec));

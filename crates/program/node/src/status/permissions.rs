@@ -7,7 +7,7 @@ use diagnosis::findings::of_exposed_secrets;
 
 use super::Status;
 use crate::keeper::link::Link;
-use crate::keeper::request::{Answer, Request};
+use crate::keeper::request::{Request, Response};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -19,7 +19,7 @@ pub(crate) async fn follow(status: Arc<Status>, keeper: Link) {
     let mut is_exposed = false;
 
     loop {
-        if let Ok(Answer::ExposedSecrets(paths)) = keeper.request(Request::ExposedSecrets).await {
+        if let Ok(Response::ExposedSecrets(paths)) = keeper.request(Request::ExposedSecrets).await {
             if !is_exposed && let Some(finding) = of_exposed_secrets(&paths) {
                 tracing::warn!(topic = "app", help = %finding.help, "Insecure file permissions");
             }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::chain::ChainClient;
 use crate::keeper::link::Link;
 use crate::keeper::proposer_config::{NodeFacts, scheduled_gas_limit};
-use crate::keeper::request::{Answer, Request};
+use crate::keeper::request::{Request, Response};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -27,7 +27,7 @@ pub(crate) async fn follow(chain: ChainClient, keeper: Link, relies_on_client: b
         let scheduled_gas_limit = scheduled_gas_limit(spec, &chain.config.preferences.schedule());
         let request = Request::UpdateProposerConfig(NodeFacts { has_client, scheduled_gas_limit });
 
-        if let Ok(Answer::ProposerConfig(outcome)) = keeper.request(request).await {
+        if let Ok(Response::ProposerConfig(outcome)) = keeper.request(request).await {
             // Without Gloas, the node overrides all of the client's proposer settings.
             if outcome.is_rewritten && diagnosis::gloas::first_epoch(spec).is_some() {
                 rewritten_at = Some(Instant::now());

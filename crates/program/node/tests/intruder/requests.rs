@@ -116,9 +116,9 @@ impl Requests {
         };
         let purpose = DomainType::ALL[self.below(DomainType::ALL.len() as u64) as usize];
         let wanted = [reported, meant, ReducedMessage::Other(purpose, Epoch(near), Root([1; 32]))];
-        let answer = self.custody(&Request::Sign(wanted.map(|bare| (bare, self.keys.clone())).into()));
+        let response = self.custody(&Request::Sign(wanted.map(|bare| (bare, self.keys.clone())).into()));
         for (at, bare) in wanted.iter().enumerate() {
-            let each = &answer["Ok"]["Custody"]["Signed"][at]["each"];
+            let each = &response["Ok"]["Custody"]["Signed"][at]["each"];
             for (_, key) in
                 self.keys.iter().enumerate().filter(|(position, _)| each[position]["Ok"].is_string())
             {
@@ -179,8 +179,8 @@ impl Requests {
     }
 
     fn refused(&mut self, request: Value) {
-        let answer = self.request(request.clone());
-        assert!(answer["Err"].is_object(), "BREACH: {request} gets {answer}");
+        let response = self.request(request.clone());
+        assert!(response["Err"].is_object(), "BREACH: {request} gets {response}");
     }
 
     fn custody(&mut self, request: &Request) -> Value {

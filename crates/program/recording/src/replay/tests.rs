@@ -147,17 +147,17 @@ fn what_was_recorded_happens_again() {
     let place = tempfile::tempdir().expect("a directory");
     let file = record(place.path(), &inputs());
     let mut shown = Vec::new();
-    let mut answers = 0;
+    let mut responses = 0;
     replay(&file, |step| {
         shown.push((step.at.0, step.input.clone()));
-        answers += step.outputs.iter().filter(|output| matches!(output, Output::Answer { .. })).count();
+        responses += step.outputs.iter().filter(|output| matches!(output, Output::Respond { .. })).count();
         assert_eq!(step.lost, 0);
     })
     .expect("a good recording");
     assert_eq!(shown.len(), 5);
     assert_eq!(shown[1], (1_000, "peer 2 connected".to_owned()));
     assert!(shown[2].1.starts_with("validator client request (3): AttestationData"), "{shown:?}");
-    assert_eq!(answers, 1, "the question ends in time, as it did");
+    assert_eq!(responses, 1, "the question ends in time, as it did");
 }
 
 #[test]

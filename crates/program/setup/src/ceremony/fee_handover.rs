@@ -55,23 +55,26 @@ impl FeeHandover {
     pub(super) async fn of_peers(&self, plan: &Plan, host: &Host) -> Vec<SignedValidatorRegistration> {
         let Some((lock, _)) = &self.running else { return Vec::new() };
         let send = |peer| async move {
-            let answer = host.registrations_of(peer, lock.validators.len()).await;
-            (cluster::OperatorName::at(peer.0).peer_name(host.peer_name(peer)).to_string(), answer)
+            let response = host.registrations_of(peer, lock.validators.len()).await;
+            (cluster::OperatorName::at(peer.0).peer_name(host.peer_name(peer)).to_string(), response)
         };
-        self.answered(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(send)).await)
+        self.on_response(join_all(plan.participants().filter(|peer| *peer != plan.me()).map(send)).await)
     }
 
     /// Joins the answers of the named peers, and notes who gave none.
-    fn answered(
+    fn on_response(
         &self,
-        answers: Vec<(String, Option<Vec<SignedValidatorRegistration>>)>,
+        responses: Vec<(String, Option<Vec<SignedValidatorRegistration>>)>,
     ) -> Vec<SignedValidatorRegistration> {
-        let silent: Vec<_> =
-            answers.iter().filter(|(_, answer)| answer.is_none()).map(|(name, _)| name.as_str()).collect();
+        let silent: Vec<_> = responses
+            .iter()
+            .filter(|(_, response)| response.is_none())
+            .map(|(name, _)| name.as_str())
+            .collect();
         if !silent.is_empty() {
             self.doubt(format!("no response about fee recipient changes from {}", silent.join(", ")));
         }
-        answers.into_iter().filter_map(|(_, answer)| answer).flatten().collect()
+        responses.into_iter().filter_map(|(_, response)| response).flatten().collect()
     }
 
     /// Notes why the new directory may lack a change.
@@ -168,11 +171,11 @@ mod tests {
         let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
         let handover = FeeHandover::begin(Some(&lock), Some(&files_in(&place))).expect("there is no file");
         let known = registration(0, 7, store::clock::unix_now(), lock.definition.fork_version);
-        handover.answered(vec![("b".to_owned(), Some(Vec::new()))]);
+        handover.on_response(vec![("b".to_owned(), Some(Vec::new()))]);
         assert!(handover.warnings().is_empty());
-        let answers = [("a", None), ("b", Some(vec![known])), ("c", None)];
+        let responses = [("a", None), ("b", Some(vec![known])), ("c", None)];
         assert_eq!(
-            handover.answered(answers.map(|(name, answer)| (name.to_owned(), answer)).into()),
+            handover.on_response(responses.map(|(name, response)| (name.to_owned(), response)).into()),
             [known]
         );
         let warning = handover.warnings().concat();

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use beacon::client::{Client, ClientConfig};
 use diagnosis::gloas::{first_epoch, missed_announcement};
-use diagnosis::probes::beacon_nodes::{Answers, BeaconNodes, Endpoint, Health};
+use diagnosis::probes::beacon_nodes::{BeaconNodes, Endpoint, Health, Responses};
 use diagnosis::probes::chain_views::{ChainViews, View};
 use eth::{CommitteeIndex, Fork, Spec, Version};
 use futures::future::{join, join_all};
@@ -70,7 +70,7 @@ fn name_as_the_node_does(endpoints: &mut [Endpoint], all: ClientConfig) {
 /// If the first beacon node is outdated, the other parties still have to be tested for Gloas.
 fn best_spec(endpoints: &[Endpoint]) -> Option<Spec> {
     let specs: Vec<&Spec> =
-        endpoints.iter().flat_map(|endpoint| &endpoint.answers).map(|answers| &answers.spec).collect();
+        endpoints.iter().flat_map(|endpoint| &endpoint.responses).map(|responses| &responses.spec).collect();
     let updated =
         specs.iter().find(|spec| first_epoch(spec).is_some() && missed_announcement(spec).is_none());
     updated.or(specs.first()).copied().cloned()
@@ -82,12 +82,12 @@ async fn query(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, 
         &mut Registry::default(),
     ) {
         Ok(client) => client,
-        Err(error) => return (Endpoint { name: web::shown(url), answers: Err(error.to_string()) }, None),
+        Err(error) => return (Endpoint { name: web::shown(url), responses: Err(error.to_string()) }, None),
     };
     let name = client.endpoints().concat();
     let spec = match client.spec().await {
         Ok(spec) => spec,
-        Err(error) => return (Endpoint { name, answers: Err(error.to_string()) }, None),
+        Err(error) => return (Endpoint { name, responses: Err(error.to_string()) }, None),
     };
 
     let health = health(&client, &spec).await;
@@ -97,7 +97,7 @@ async fn query(url: &Url, settings: ClientConfig, is_spare: bool) -> (Endpoint, 
 
     let lists_proposers = proposers.map(drop).map_err(|error| error.to_string());
     (
-        Endpoint { name, answers: Ok(Answers { spec, health, lists_proposers, takes_large_requests }) },
+        Endpoint { name, responses: Ok(Responses { spec, health, lists_proposers, takes_large_requests }) },
         Some(client),
     )
 }

@@ -29,14 +29,14 @@ pub(super) async fn probe(config: &Config, clients: &[Client], spec: Option<&Spe
         }
         None => BuilderKeys::Unknown,
     };
-    let answers = join_all(requested.iter().map(|builder| query(builder, &keys))).await;
+    let responses = join_all(requested.iter().map(|builder| query(builder, &keys))).await;
 
     Builders {
         is_on: config.builder_api,
         has_listed_builders: !list.builders.is_empty(),
         is_settled: list.is_agreed() || !config.own_builders.is_empty(),
         unused: unused.map(Builder::name).collect(),
-        probed: answers.into_iter().flatten().collect(),
+        probed: responses.into_iter().flatten().collect(),
         is_before_keys: keys == BuilderKeys::TooEarly,
     }
 }
@@ -44,13 +44,13 @@ pub(super) async fn probe(config: &Config, clients: &[Client], spec: Option<&Spe
 async fn query(builder: &Builder, keys: &BuilderKeys) -> Option<ProbedBuilder> {
     let address: Url = builder.url.parse().ok()?;
     let began = Instant::now();
-    let answer = query_builder(&address).await.map(|()| began.elapsed());
+    let response = query_builder(&address).await.map(|()| began.elapsed());
 
     Some(ProbedBuilder {
         builder: builder.clone(),
         address: web::shown(&address),
         is_named_by_host: address.host_str().is_some_and(|host| host.as_bytes() == builder.data),
-        answer,
+        response,
         gloas_gap: keys.gap(builder),
     })
 }

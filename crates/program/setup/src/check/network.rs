@@ -73,7 +73,7 @@ async fn dial(peer: &net::PeerConfig) -> Reach {
         let sockets = sockets.collect::<Vec<_>>();
         let began = Instant::now();
         if let Ok(Ok(_)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(&sockets[..])).await {
-            return Reach::Answers(address.clone(), began.elapsed());
+            return Reach::Reachable(address.clone(), began.elapsed());
         }
     }
     if has_resolved { Reach::Silent(addresses) } else { Reach::Unresolved(addresses) }

@@ -47,9 +47,9 @@ impl BeaconNodes {
         };
         let clients = endpoints.urls.iter().map(client).collect::<Result<Vec<_>, _>>()?;
         let send = clients.iter().map(|client| async { tokio::join!(client.genesis(), client.syncing()) });
-        let (answers, public_ip) = tokio::join!(join_all(send), public_ip(endpoints.urls.first()));
+        let (responses, public_ip) = tokio::join!(join_all(send), public_ip(endpoints.urls.first()));
         let mut reported = BeaconNodes { public_ip, ..BeaconNodes::default() };
-        for (name, (genesis, syncing)) in endpoints.urls.iter().map(web::shown).zip(answers) {
+        for (name, (genesis, syncing)) in endpoints.urls.iter().map(web::shown).zip(responses) {
             if let Ok(syncing) = syncing
                 && syncing.is_syncing
             {
@@ -92,7 +92,7 @@ pub async fn public_ip(beacon_node: Option<&Url>) -> Option<Ipv4Addr> {
     }
     let mut url = beacon_node?.clone();
     url.path_segments_mut().ok()?.pop_if_empty().extend(["eth", "v1", "node", "identity"]);
-    let answer = timeout(TIMEOUT, web::get(&url, MAX_BYTES)).await.ok()?.ok()?;
-    let identity: Value = serde_json::from_slice(&answer).ok()?;
+    let response = timeout(TIMEOUT, web::get(&url, MAX_BYTES)).await.ok()?.ok()?;
+    let identity: Value = serde_json::from_slice(&response).ok()?;
     identity["data"]["enr"].as_str()?.parse::<Enr>().ok()?.ip.filter(|ip| net::is_public_ip((*ip).into()))
 }

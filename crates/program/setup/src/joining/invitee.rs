@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Enr, NodeKey, OperatorName, utc_time};
 use error_help::Explanation;
-use net::joining::{Host, Unanswered};
+use net::joining::{Host, QueryError};
 use net::{HostConfig, PeerAddress, peers};
 use qbft::PeerIndex;
 use serde::{Deserialize, Serialize};
@@ -208,7 +208,7 @@ impl Invitee {
                 deciding: None,
                 missing: None,
                 last_response: Instant::now(),
-                was_answered: false,
+                has_response: false,
                 shown: None,
             };
             let ended = joining.run(operator, stop).await;
@@ -295,7 +295,7 @@ struct Joining<'a> {
     missing: Option<Vec<OperatorName>>,
     /// When the first operator's node last answered.
     last_response: Instant,
-    was_answered: bool,
+    has_response: bool,
     /// The message about that node's silence that was last shown.
     shown: Option<String>,
 }
@@ -390,9 +390,9 @@ impl Joining<'_> {
                     }
                     return Err(End::Declined);
                 }
-                answer = requesting => {
-                    match answer {
-                        Ok(answer) => self.take(&answer, operator)?,
+                response = requesting => {
+                    match response {
+                        Ok(response) => self.take(&response, operator)?,
                         Err(why) => self.show_silence(why, operator)?,
                     }
                     self.require_time_left()?;
@@ -449,18 +449,18 @@ impl Joining<'_> {
         self.forget(&format!("the invitation expired at {expired}: ask the first operator for a new one"))
     }
 
-    fn take(&mut self, answer: &Bytes, operator: &mut dyn Operator) -> Result<(), End> {
-        let answer: Response = serde_json::from_slice(answer).map_err(|_| {
+    fn take(&mut self, response: &Bytes, operator: &mut dyn Operator) -> Result<(), End> {
+        let response: Response = serde_json::from_slice(response).map_err(|_| {
             failed("the first operator's node is running a different Phalanx release: all operators must run the same one")
         })?;
         self.last_response = Instant::now();
-        self.was_answered = true;
+        self.has_response = true;
         self.shown = None;
-        if let Some(why) = answer.stopped {
+        if let Some(why) = response.stopped {
             return Err(self.invitee.end(&cluster::text::shown(&why)).into());
         }
         // A request without a record is refused, and gets the terms all the same.
-        if let Some(text) = &answer.params
+        if let Some(text) = &response.params
             && !self.has_seen_params
         {
             let params = self.read_params(text)?;
@@ -469,28 +469,28 @@ impl Joining<'_> {
             self.has_seen_params = true;
             return Ok(());
         }
-        if let Some(why) = answer.refused {
+        if let Some(why) = response.refused {
             return Err(self.forget(&cluster::text::shown(&why)).into());
         }
-        if let Some(text) = &answer.params {
+        if let Some(text) = &response.params {
             self.invitee.saved.params = Some(self.read_params(text)?);
             self.invitee.save()?;
         }
         let Some(params) = &self.invitee.saved.params else { return Ok(()) };
-        if answer.members.len() != usize::from(params.nodes) {
+        if response.members.len() != usize::from(params.nodes) {
             return Err(differs("reports a different number of nodes than its cluster configuration"));
         }
-        let free = answer.members.iter().enumerate().filter(|(_, member)| member.is_none());
+        let free = response.members.iter().enumerate().filter(|(_, member)| member.is_none());
         let missing: Vec<OperatorName> = free.map(|(position, _)| OperatorName::at(position)).collect();
         if missing.is_empty() {
-            let members = answer.members.into_iter().flatten().collect();
+            let members = response.members.into_iter().flatten().collect();
             return self.take_members(members, operator);
         }
         if self.missing.as_ref() != Some(&missing) {
             operator.show(Progress::Missing(missing.clone()));
             self.missing = Some(missing);
         }
-        if let Some(left) = answer.expires_in {
+        if let Some(left) = response.expires_in {
             self.until = unix_now() + u64::from(left);
         }
         if !std::mem::replace(&mut self.has_shown_until, true) {
@@ -539,7 +539,7 @@ impl Joining<'_> {
     }
 
     /// Shows the operator why there is no response, if the silence lasts.
-    fn show_silence(&mut self, why: Unanswered, operator: &mut dyn Operator) -> Result<(), Error> {
+    fn show_silence(&mut self, why: QueryError, operator: &mut dyn Operator) -> Result<(), Error> {
         if self.last_response.elapsed() < SILENCE {
             return Ok(());
         }
@@ -551,12 +551,12 @@ impl Joining<'_> {
             invitation.addresses.iter().cloned().chain(invitation.relays.iter().map(ToString::to_string));
         let places = places.collect::<Vec<_>>().join(", ");
         let text = match why {
-            Unanswered::Refused if !self.was_answered => format!(
+            QueryError::Refused if !self.has_response => format!(
                 "the first operator's node ({places}) rejected the invitation. If you have a newer one, pass it as an argument. \
                  Otherwise someone else has used yours: tell the first operator"
             ),
             // A node that has answered can be reached.
-            _ if self.was_answered => format!(
+            _ if self.has_response => format!(
                 "the first operator's node is not responding ({places}). Is it running? Retrying until {}",
                 utc_time(self.until)
             ),
@@ -567,7 +567,7 @@ impl Joining<'_> {
             ),
         };
         if self.shown.as_ref() != Some(&text) {
-            operator.show(Progress::NoAnswer(text.clone()));
+            operator.show(Progress::NoResponse(text.clone()));
             self.shown = Some(text);
         }
         Ok(())

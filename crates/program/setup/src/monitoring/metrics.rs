@@ -78,7 +78,7 @@ fn pings(page: &str) -> BTreeMap<String, Pings> {
     let round_trip = |peer: &str| Duration::try_from_secs_f64(sums.get(peer)? / counts.get(peer)?).ok();
     let mut pings = BTreeMap::new();
     for (peer, success) in values_by_peer(page, "p2p_ping_success") {
-        pings.insert(peer.to_owned(), Pings { is_answering: success > 0.0, round_trip: round_trip(peer) });
+        pings.insert(peer.to_owned(), Pings { is_responding: success > 0.0, round_trip: round_trip(peer) });
     }
     pings
 }
@@ -104,8 +104,8 @@ phalanx_peer_old_protocol{cluster_peer="ann",peer="bob"} 0
 phalanx_peer_old_protocol{cluster_peer="ann",peer="eve"} 1
 phalanx_peer_needs_full_blocks{peer="bob",cluster_peer="ann"} 1
 "#;
-        let bob = Pings { is_answering: true, round_trip: Some(Duration::from_millis(250)) };
-        let eve = Pings { is_answering: false, round_trip: None };
+        let bob = Pings { is_responding: true, round_trip: Some(Duration::from_millis(250)) };
+        let eve = Pings { is_responding: false, round_trip: None };
         let expected = NodeMetrics {
             readiness: Some(Readiness::BeaconNodeDown as i64),
             is_reached_from_outside: true,

@@ -113,8 +113,8 @@ impl Facts {
         self.withdrawing(index).map(|(gwei, epoch)| (gwei, self.rules.time(epoch)))
     }
 
-    fn noted<T>(&mut self, answer: Result<T, beacon::Error>) -> Option<T> {
-        answer.map_err(|error| self.problems.push(error.to_string())).ok()
+    fn noted<T>(&mut self, response: Result<T, beacon::Error>) -> Option<T> {
+        response.map_err(|error| self.problems.push(error.to_string())).ok()
     }
 
     /// Whether the beacon node's head is verified and recent. If not, the reason is among the problems.

@@ -57,8 +57,8 @@ impl Request {
         };
         let mut allowed = Vec::new();
         let mut pending = Vec::new();
-        for answer in join_all(endpoints.urls.iter().map(send)).await {
-            match answer {
+        for response in join_all(endpoints.urls.iter().map(send)).await {
+            match response {
                 Ok(Ok(facts)) => allowed.push(self.check(lock, &facts)?),
                 Ok(Err(stale)) => pending.push(stale),
                 Err(error) => pending.push(error.to_string()),

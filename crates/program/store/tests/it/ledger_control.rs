@@ -164,9 +164,9 @@ async fn invalid_requests_do_no_harm() {
         // The node may close the connection before it has read everything.
         let _ = stream.write_all(line).await;
         let _ = stream.shutdown().await;
-        let mut answer = String::new();
-        if stream.read_to_string(&mut answer).await.is_ok() {
-            assert!(answer.starts_with("{\"refused\":"), "{answer}");
+        let mut response = String::new();
+        if stream.read_to_string(&mut response).await.is_ok() {
+            assert!(response.starts_with("{\"refused\":"), "{response}");
         }
     }
     drop(UnixStream::connect(setup.socket()).await.expect("it is open"));

@@ -25,7 +25,7 @@ const RETRIES_AFTER_REJECTION: u32 = 5;
 /// The longest pause that a receiver can demand. The limit of ntfy.sh is for a day.
 const LONGEST_DEMANDED_S: f64 = 86_400.0;
 /// The most that is read of an answer.
-const ANSWER_BYTES: usize = 16 << 10;
+const MAX_RESPONSE_BYTES: usize = 16 << 10;
 
 /// Why a message was not delivered.
 #[derive(Debug, PartialEq, Eq)]
@@ -120,14 +120,14 @@ impl Outbox {
 pub(super) async fn send(to: &Receiver, message: &Message, sender: &str) -> Result<(), Failure> {
     let passing = |why| Failure { why, retry_after: Some(Duration::ZERO), is_rejection: false };
     let Request { url, content_type, body } = to.request(message, sender);
-    let answer = web::post_with(&url, |request| request.header(CONTENT_TYPE, content_type).body(body));
-    let answer = answer.await.map_err(|why| passing(without_subdomain(why, &url)))?;
-    let status = answer.status();
+    let response = web::post_with(&url, |request| request.header(CONTENT_TYPE, content_type).body(body));
+    let response = response.await.map_err(|why| passing(without_subdomain(why, &url)))?;
+    let status = response.status();
     if status.is_success() {
         return Ok(());
     }
-    let header = answer.headers().get(RETRY_AFTER).and_then(|seconds| seconds.to_str().ok()?.parse().ok());
-    let body = https::read_body(answer, ANSWER_BYTES).await.unwrap_or_default();
+    let header = response.headers().get(RETRY_AFTER).and_then(|seconds| seconds.to_str().ok()?.parse().ok());
+    let body = https::read_body(response, MAX_RESPONSE_BYTES).await.unwrap_or_default();
     Err(failure(to.service, status, header, &serde_json::from_slice(&body).unwrap_or_default()))
 }
 
@@ -288,14 +288,14 @@ mod tests {
     async fn a_failed_message_comes_again_together_with_what_was_added_meanwhile() {
         let (bodies, mut received) = mpsc::channel(8);
         let attempts = Arc::new(AtomicU64::new(0));
-        let answer = async move |body: String| {
+        let response = async move |body: String| {
             bodies.send(body).await.expect("the test listens");
             match attempts.fetch_add(1, Ordering::Relaxed) {
-                0 => (StatusCode::TOO_MANY_REQUESTS, "x".repeat(4 * ANSWER_BYTES)),
+                0 => (StatusCode::TOO_MANY_REQUESTS, "x".repeat(4 * MAX_RESPONSE_BYTES)),
                 _ => (StatusCode::OK, String::new()),
             }
         };
-        let host = serve(Router::new().fallback(answer)).await;
+        let host = serve(Router::new().fallback(response)).await;
         let (outbox, to) = (Arc::new(Outbox::default()), format!("ntfy+http://{host}/topic"));
         tokio::spawn(Arc::clone(&outbox).deliver(
             to.parse().expect("an address"),

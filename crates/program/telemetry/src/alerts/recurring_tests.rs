@@ -25,7 +25,7 @@ async fn service(attempts: &Attempts) -> (String, Arc<parking_lot::Mutex<Vec<Str
     let accepted = Arc::new(parking_lot::Mutex::new(Vec::new()));
     let bodies = Arc::clone(&accepted);
     let attempts = attempts.clone();
-    let answer = async move |body: String| {
+    let response = async move |body: String| {
         if attempts.count() == Outcome::Failure {
             return StatusCode::INTERNAL_SERVER_ERROR;
         }
@@ -34,7 +34,7 @@ async fn service(attempts: &Attempts) -> (String, Arc<parking_lot::Mutex<Vec<Str
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let host = listener.local_addr().expect("it is bound").to_string();
-    tokio::spawn(axum::serve(listener, Router::new().fallback(answer)).into_future());
+    tokio::spawn(axum::serve(listener, Router::new().fallback(response)).into_future());
     (host, accepted)
 }
 

@@ -6,7 +6,7 @@ use prometheus_client::encoding::text::encode;
 use super::*;
 
 fn healthy() -> Readings {
-    let peer = PeerReading { answers_pings: true, ..PeerReading::default() };
+    let peer = PeerReading { responds_to_pings: true, ..PeerReading::default() };
     Readings { peers: vec![peer; 2], quorum: 3, wants_builders: true, rounds: 1, ..Readings::default() }
 }
 
@@ -28,7 +28,7 @@ fn each_check_fails_for_its_cause() {
     type Cause = fn(&mut Readings);
     let causes: [(Cause, &str); CHECKS.len()] = [
         (|now| now.is_syncing = true, "beacon_node_syncing"),
-        (|now| now.peers[1].answers_pings = false, "insufficient_connected_peers"),
+        (|now| now.peers[1].responds_to_pings = false, "insufficient_connected_peers"),
         (|now| now.has_pending_validators = true, "pending_validators"),
         (|now| now.registration_errors = 1, "high_registration_failures_rate"),
         (|now| now.requests = [("attestation_data", (12.0, 10))].into(), "high_beacon_node_latency"),

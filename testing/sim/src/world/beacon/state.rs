@@ -63,7 +63,7 @@ pub struct Beacon {
     /// The branch that its execution client has not verified.
     pub unverified: Option<u8>,
     /// Whether it gives attestation data and blocks on that branch, against the Beacon API.
-    pub answers_while_optimistic: bool,
+    pub responds_while_optimistic: bool,
     /// Whether it reports the first validator as slashed.
     pub reports_slashing: bool,
     /// Whether it has aggregates and contributions.
@@ -173,7 +173,7 @@ impl Beacon {
 
     /// Whether it gives attestation data and blocks. Otherwise it answers 503, as the Beacon API says.
     pub(in crate::world) fn serves_duties(&self) -> bool {
-        !self.is_syncing && (!self.is_optimistic() || self.answers_while_optimistic)
+        !self.is_syncing && (!self.is_optimistic() || self.responds_while_optimistic)
     }
 }
 
@@ -204,7 +204,7 @@ impl Default for Beacon {
             fee_recipient: FEE_RECIPIENT,
             knows_parents: true,
             unverified: None,
-            answers_while_optimistic: false,
+            responds_while_optimistic: false,
             reports_slashing: false,
             aggregates: true,
             votes: 30,

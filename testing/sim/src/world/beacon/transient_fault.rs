@@ -67,7 +67,7 @@ requests! {
         | Output::Send { .. }
         | Output::SendMessage { .. }
         | Output::SendPartials { .. }
-        | Output::Answer { .. }
+        | Output::Respond { .. }
         | Output::Consult { .. }
         | Output::Permit { .. }
         | Output::Verify { .. }
@@ -82,7 +82,7 @@ requests! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransientFault {
     /// The request is lost, and its repetition is answered.
-    NoAnswer,
+    NoResponse,
     /// The answer is late.
     Late,
     /// The beacon node answers with an error.
@@ -98,8 +98,8 @@ pub enum TransientFault {
 impl TransientFault {
     pub(in crate::world) fn delay_ms(self, request: BeaconRequest) -> i64 {
         match self {
-            TransientFault::NoAnswer if request == BeaconRequest::Block => 2 * OVERDUE_MS,
-            TransientFault::NoAnswer => OVERDUE_MS,
+            TransientFault::NoResponse if request == BeaconRequest::Block => 2 * OVERDUE_MS,
+            TransientFault::NoResponse => OVERDUE_MS,
             TransientFault::Late => LATE_MS,
             TransientFault::CutOff => LATE_MS / 3,
             TransientFault::Refused | TransientFault::Empty | TransientFault::OneSlotOld => 0,

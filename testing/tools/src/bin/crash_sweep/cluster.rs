@@ -255,10 +255,11 @@ impl Cluster {
         let http = http.expect("a client without certificates of its own");
         let url = self.nodes.monitor(VICTIM).join("readyz").expect("a path joins");
         while begun.elapsed() < START_TIMEOUT {
-            if let Ok(answer) = http.get(url.clone()).send().await {
-                let is_well = answer.status().is_success();
+            if let Ok(response) = http.get(url.clone()).send().await {
+                let is_well = response.status().is_success();
                 // The only beacon node of a test chain has no peers, which is no reason to wait.
-                if is_well || answer.text().await.is_ok_and(|why| why == Readiness::BeaconNodeAlone.text()) {
+                if is_well || response.text().await.is_ok_and(|why| why == Readiness::BeaconNodeAlone.text())
+                {
                     return Ok(begun.elapsed());
                 }
             }

@@ -34,7 +34,8 @@ struct Exchange {
     #[serde(default)]
     body: Value,
     #[serde(default)]
-    answer: Value,
+    #[serde(rename = "answer")]
+    response: Value,
 }
 
 #[derive(Deserialize)]
@@ -134,7 +135,7 @@ impl Exchange {
 
     /// The items that a refusal names. A refusal without any is of the whole batch.
     fn failures(&self) -> Option<BTreeSet<u64>> {
-        let failures = self.answer.get("failures")?.as_array().filter(|failures| !failures.is_empty())?;
+        let failures = self.response.get("failures")?.as_array().filter(|failures| !failures.is_empty())?;
         let index = |failure: &Value| match failure.get("index")? {
             Value::String(text) => text.parse().ok(),
             number => number.as_u64(),
@@ -162,13 +163,13 @@ mod tests {
 
     #[test]
     fn refused_items_are_left_out() {
-        let exchange = |status: u16, answer: Value| {
+        let exchange = |status: u16, response: Value| {
             json!({
                 "method": "POST", "path": "/eth/v2/validator/aggregate_and_proofs?x=y", "status": status,
-                "body": [aggregate("3"), aggregate("4")], "answer": answer,
+                "body": [aggregate("3"), aggregate("4")], "answer": response,
             })
         };
-        let aggregates = |status, answer| read(&[exchange(status, answer)]).aggregates;
+        let aggregates = |status, response| read(&[exchange(status, response)]).aggregates;
         assert_eq!(aggregates(200, json!(null)), BTreeSet::from([(9, 1, 3), (9, 1, 4)]));
         let failures = json!({ "failures": [{ "index": 0, "message": "known" }] });
         assert_eq!(aggregates(400, failures), BTreeSet::from([(9, 1, 4)]));

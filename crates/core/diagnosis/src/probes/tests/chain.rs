@@ -15,7 +15,7 @@ fn a_beacon_node_is_graded_by_its_health_and_a_broken_one_is_not_asked_for_propo
         (Health { peers: Some(0), ..health() }, WRONG, "it has no peers"),
         (Health { latency: ms(251), ..health() }, POOR, "responding slowly"),
     ] {
-        let found = after(|probes| probes.answers().health = Ok(health));
+        let found = after(|probes| probes.responses().health = Ok(health));
         found.assert("beacon node a", level, part);
         assert_eq!(found.level("proposals at a").is_some(), level != WRONG);
     }
@@ -26,7 +26,8 @@ fn an_unknown_fork_is_a_warning_until_it_begins() {
     for (now, level) in [(EPOCH_10 - 1, POOR), (EPOCH_10, WRONG)] {
         let found = after(|probes| {
             probes.now = now;
-            probes.answers().spec.newer_fork = Some(NewerFork { epoch: Epoch(10), name: "later".to_owned() });
+            probes.responses().spec.newer_fork =
+                Some(NewerFork { epoch: Epoch(10), name: "later".to_owned() });
         });
         found.assert("forks", level, "later");
     }
@@ -55,12 +56,12 @@ fn a_builder_that_fails_is_a_warning() {
     let of = |builder: ProbedBuilder| after(|probes| probes.builders.probed = vec![builder]);
 
     of(probed_builder()).assert("builder b", GOOD, "latency 999 ms; only bids paid from its stake count, because the cluster does not trust its promises");
-    of(ProbedBuilder { answer: Ok(ms(1_000)), ..probed_builder() }).assert(
+    of(ProbedBuilder { response: Ok(ms(1_000)), ..probed_builder() }).assert(
         "builder b",
         POOR,
         "too slow for a bid",
     );
-    of(ProbedBuilder { answer: Err("refused".to_owned()), ..probed_builder() }).assert(
+    of(ProbedBuilder { response: Err("refused".to_owned()), ..probed_builder() }).assert(
         "builder b",
         POOR,
         "refused",

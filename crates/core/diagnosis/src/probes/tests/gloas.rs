@@ -23,10 +23,10 @@ fn each_party_counts_for_the_readiness() {
     after(|probes| probes.beacon_nodes.spec = None).assert(READINESS, POOR, "no beacon node reported");
 
     let untested: [fn(&mut Probes); 6] = [
-        |probes| probes.beacon_nodes.endpoints[0].answers = Err("down".to_owned()),
+        |probes| probes.beacon_nodes.endpoints[0].responses = Err("down".to_owned()),
         |probes| {
             probes.builders.probed =
-                vec![ProbedBuilder { answer: Err("down".to_owned()), ..probed_builder() }]
+                vec![ProbedBuilder { response: Err("down".to_owned()), ..probed_builder() }]
         },
         |probes| probes.member().signers.all = vec![Signer::Remote(Err("down".to_owned()))],
         |probes| probes.member().signers.all.clear(),

@@ -48,7 +48,7 @@ fn a_single_beacon_node_is_pointed_out() {
     let found = after(|_| ());
     found.assert("spares", GOOD, "only one beacon node");
 
-    let second = Endpoint { name: "b".to_owned(), answers: Err("down".to_owned()) };
+    let second = Endpoint { name: "b".to_owned(), responses: Err("down".to_owned()) };
     after(|probes| probes.beacon_nodes.endpoints.push(second)).assert("spares", GOOD, "This node has 2");
 }
 
@@ -78,17 +78,17 @@ fn signers_are_graded_by_the_validators_that_they_cover_together() {
 
 #[test]
 fn only_peers_prove_that_the_port_is_open() {
-    let with_pings = |answers: &[bool]| {
-        let ping = |(peer, is_answering): (usize, &bool)| {
-            (peer.to_string(), Pings { is_answering: *is_answering, round_trip: None })
+    let with_pings = |responses: &[bool]| {
+        let ping = |(peer, is_responding): (usize, &bool)| {
+            (peer.to_string(), Pings { is_responding: *is_responding, round_trip: None })
         };
-        after(|probes| probes.node().metrics.pings = answers.iter().enumerate().map(ping).collect())
+        after(|probes| probes.node().metrics.pings = responses.iter().enumerate().map(ping).collect())
     };
 
     with_pings(&[true, true]).assert("port", GOOD, "all peers are connected");
     with_pings(&[true, false]).assert("port", POOR, "whether the missing peers are running");
-    for answers in [&[][..], &[false]] {
-        with_pings(answers).assert("port", POOR, "from outside. Open the port");
+    for responses in [&[][..], &[false]] {
+        with_pings(responses).assert("port", POOR, "from outside. Open the port");
     }
     after(|probes| probes.node().metrics.is_reached_from_outside = true).assert(
         "port",
@@ -110,11 +110,11 @@ fn a_peer_counts_only_if_the_running_node_is_connected_to_it() {
         })
     };
 
-    let answers = || Reach::Answers("host".to_owned(), ms(80));
-    of(answers(), false).assert("bob", GOOD, "host is reachable, ping 80 ms");
-    of(answers(), false).assert("blocks", GOOD, "a round trip of 80 ms");
-    of(answers(), true).assert("bob", POOR, "not connected");
-    of(answers(), true).assert("blocks", POOR, "cannot estimate");
+    let responses = || Reach::Reachable("host".to_owned(), ms(80));
+    of(responses(), false).assert("bob", GOOD, "host is reachable, ping 80 ms");
+    of(responses(), false).assert("blocks", GOOD, "a round trip of 80 ms");
+    of(responses(), true).assert("bob", POOR, "not connected");
+    of(responses(), true).assert("blocks", POOR, "cannot estimate");
     assert_eq!(
         [399, 400, 401].map(|trip| of(Reach::Connected(ms(trip)), true).level("bob")),
         [GOOD, GOOD, POOR]
@@ -124,8 +124,8 @@ fn a_peer_counts_only_if_the_running_node_is_connected_to_it() {
 #[test]
 fn a_round_trip_counts_only_while_the_peer_answers() {
     let mut node = RunningNode::default();
-    for (is_answering, expected) in [(true, Some(ms(7))), (false, None)] {
-        node.metrics.pings.insert("bob".to_owned(), Pings { is_answering, round_trip: Some(ms(7)) });
+    for (is_responding, expected) in [(true, Some(ms(7))), (false, None)] {
+        node.metrics.pings.insert("bob".to_owned(), Pings { is_responding, round_trip: Some(ms(7)) });
         assert_eq!(node.round_trip("bob"), expected);
     }
 }

@@ -35,7 +35,7 @@ impl Trust {
         let two_epochs_later = after(previous_end, 2 * epoch_ns);
         let all_from = first_epoch_starting_at_or_after(two_epochs_later, window);
         Some(StartCheck {
-            answered: self.count_useful_replies(window),
+            response_count: self.count_useful_replies(window),
             needed: self.size.faults + 1,
             is_time_confirmed: clocks.has_been_confirmed(),
             blocks_from: Slot(highest_lost.last_slot().0.saturating_add(1)).max(first_slot),

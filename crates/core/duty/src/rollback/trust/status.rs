@@ -24,7 +24,7 @@ pub enum TrustReason {
 pub struct StartCheck {
     /// How many peers have reported this node's signatures. A peer counts only if its link to this node began at least one epoch before the
     /// rollback check.
-    pub answered: usize,
+    pub response_count: usize,
     /// How many peers must have answered for the ledger to be trusted.
     pub needed: usize,
     /// Whether peers' clocks and the beacon node's head have confirmed the time.

@@ -128,13 +128,13 @@ fn clocks_that_agree_may_still_differ_by_a_third_of_a_slot() {
 
 #[test]
 fn the_word_of_those_who_may_all_lie_is_not_enough() {
-    for (answer, cannot, is_enough) in
+    for (response, cannot, is_enough) in
         [(2, 0, false), (3, 0, true), (2, 4, false), (3, 3, true), (0, 6, false)]
     {
         let mut node = Starting::among(6, 2);
-        (1..=answer).for_each(|peer| node.receive(peer, LONG_AGO, None));
-        (answer + 1..=answer + cannot).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
-        assert_eq!(node.settle(GRACE).is_some(), is_enough, "{answer} answer, {cannot} cannot");
+        (1..=response).for_each(|peer| node.receive(peer, LONG_AGO, None));
+        (response + 1..=response + cannot).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
+        assert_eq!(node.settle(GRACE).is_some(), is_enough, "{response} answer, {cannot} cannot");
     }
 }
 
@@ -362,7 +362,7 @@ fn the_operator_is_told_from_when_on_the_node_signs() {
     let reported = |others, faults, slot: i64| {
         let trust = Trust::new(ClusterSize { others, faults }, Time(slot * SLOT_NS), None);
         let check = trust.progress(&Clocks::default(), &window()).expect("it does not trust its ledger");
-        assert_eq!((check.answered, check.is_time_confirmed), (0, false));
+        assert_eq!((check.response_count, check.is_time_confirmed), (0, false));
         (check.needed, check.blocks_from.0, check.votes_from.0, check.all_from.0)
     };
     assert_eq!(reported(3, 1, 83), (2, 85, 11, 13), "the limits end in the middle of epoch 12");
@@ -374,11 +374,11 @@ fn the_operator_is_told_from_when_on_the_node_signs() {
     let mut node = Starting::in_time(3, 1);
     node.receive(1, LONG_AGO, None);
     node.settle(0);
-    assert_eq!(node.trust.progress(&node.time, &window()).map(|check| check.answered), Some(1));
+    assert_eq!(node.trust.progress(&node.time, &window()).map(|check| check.response_count), Some(1));
     node.receive(2, Time(START.0 - EPOCH_NS + 1), None);
     let check = node.trust.progress(&node.time, &window()).expect("one may lie");
     assert_eq!(
-        (check.answered, check.is_time_confirmed),
+        (check.response_count, check.is_time_confirmed),
         (1, true),
         "the other has not been there for an epoch"
     );

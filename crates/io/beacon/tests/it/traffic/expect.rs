@@ -14,16 +14,16 @@ use crate::samples::COMBINED;
 use crate::script::{DEPENDENT, HEAD, Script};
 
 /// An answer, read whole.
-pub(super) struct Answer {
+pub(super) struct ReadResponse {
     status: u16,
     headers: HeaderMap,
     body: Bytes,
 }
 
-impl Answer {
-    pub(super) async fn read(response: reqwest::Response) -> Answer {
+impl ReadResponse {
+    pub(super) async fn read(response: reqwest::Response) -> ReadResponse {
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
-        Answer { status, headers, body: response.bytes().await.expect("a whole body") }
+        ReadResponse { status, headers, body: response.bytes().await.expect("a whole body") }
     }
 
     fn header(&self, name: &str) -> &str {
@@ -46,39 +46,39 @@ impl Answer {
 }
 
 /// Checks an answer; panics when the client would not accept it.
-pub(super) fn answer(request: &Request, answer: &Answer, script: &Script) {
-    let body = String::from_utf8_lossy(&answer.body);
-    assert_eq!(answer.status, 200, "{body}");
-    if answer.is_ssz() {
+pub(super) fn check_response(request: &Request, response: &ReadResponse, script: &Script) {
+    let body = String::from_utf8_lossy(&response.body);
+    assert_eq!(response.status, 200, "{body}");
+    if response.is_ssz() {
         assert!(request.header("accept").contains("application/octet-stream"), "it asked for JSON");
     }
     match request.kind {
-        "spec" => assert_eq!(answer.json()["data"]["CONFIG_NAME"], "minimal"),
+        "spec" => assert_eq!(response.json()["data"]["CONFIG_NAME"], "minimal"),
         "genesis" => names(
-            &answer.json()["data"],
+            &response.json()["data"],
             &["genesis_time", "genesis_validators_root", "genesis_fork_version"],
         ),
-        "syncing" => syncing(&answer.json()["data"]),
-        "version" => assert!(answer.json()["data"]["version"].is_string()),
+        "syncing" => syncing(&response.json()["data"]),
+        "version" => assert!(response.json()["data"]["version"].is_string()),
         "head root" => {
-            assert_eq!(answer.json()["data"]["root"], json!(HEAD));
-            assert_eq!(answer.json()["execution_optimistic"], false);
+            assert_eq!(response.json()["data"]["root"], json!(HEAD));
+            assert_eq!(response.json()["execution_optimistic"], false);
         }
-        "validators" => validators(request, answer, script),
+        "validators" => validators(request, response, script),
         "validator" => {
             let requested = request.path.rsplit('/').next().expect("a last segment").to_owned();
-            assert_eq!(answer.json()["data"]["validator"]["pubkey"], requested);
-            names(&answer.json()["data"], &["index", "status", "balance"]);
+            assert_eq!(response.json()["data"]["validator"]["pubkey"], requested);
+            names(&response.json()["data"], &["index", "status", "balance"]);
         }
-        "attester duties" | "sync duties" | "proposer duties" => duties(request, answer, script),
-        "selections" => selections(request, answer, &["validator_index", "slot"]),
+        "attester duties" | "sync duties" | "proposer duties" => duties(request, response, script),
+        "selections" => selections(request, response, &["validator_index", "slot"]),
         "sync selections" => {
-            selections(request, answer, &["validator_index", "slot", "subcommittee_index"]);
+            selections(request, response, &["validator_index", "slot", "subcommittee_index"]);
         }
-        "attestation data" => attestation_data(request, answer),
-        "aggregate" => aggregate(request, answer),
-        "contribution" => contribution(request, answer),
-        "block" => block(request, answer),
+        "attestation data" => attestation_data(request, response),
+        "aggregate" => aggregate(request, response),
+        "contribution" => contribution(request, response),
+        "block" => block(request, response),
         // Submissions are answered with the status alone.
         _ => assert_eq!(body, ""),
     }
@@ -114,11 +114,12 @@ fn syncing(data: &Value) {
 }
 
 /// One entry for each key, with the very key that was asked for.
-fn validators(request: &Request, answer: &Answer, script: &Script) {
+fn validators(request: &Request, response: &ReadResponse, script: &Script) {
     let requested = &request.json()["ids"];
-    let found: Vec<Value> = answer.list().iter().map(|entry| entry["validator"]["pubkey"].clone()).collect();
+    let found: Vec<Value> =
+        response.list().iter().map(|entry| entry["validator"]["pubkey"].clone()).collect();
     assert_eq!(requested, &json!(found));
-    for (entry, key) in answer.list().iter().zip(found) {
+    for (entry, key) in response.list().iter().zip(found) {
         names(entry, &["index", "status", "balance"]);
         let known = script.validators.iter().find(|one| json!(one.share) == key).expect("one of the script");
         assert_eq!(entry["index"], json!(known.index));
@@ -126,8 +127,8 @@ fn validators(request: &Request, answer: &Answer, script: &Script) {
 }
 
 /// With the root they depend on, and the keys the client knows.
-fn duties(request: &Request, answer: &Answer, script: &Script) {
-    let whole = answer.json();
+fn duties(request: &Request, response: &ReadResponse, script: &Script) {
+    let whole = response.json();
     assert_eq!(whole["execution_optimistic"], false);
     if request.kind != "sync duties" {
         assert_eq!(whole["dependent_root"], json!(DEPENDENT));
@@ -143,57 +144,57 @@ fn duties(request: &Request, answer: &Answer, script: &Script) {
         "proposer duties" => &["slot"],
         _ => &[],
     };
-    for duty in answer.list() {
+    for duty in response.list() {
         names(&duty, place);
         let known = script.validators.iter().find(|one| json!(one.index) == duty["validator_index"]);
         assert_eq!(duty["pubkey"], json!(known.expect("one of the script").share));
     }
     if request.kind == "proposer duties" {
-        assert_eq!(answer.list().len(), script.validators.len().min(8));
+        assert_eq!(response.list().len(), script.validators.len().min(8));
     } else {
-        let of: Vec<Value> = answer.list().iter().map(|duty| duty["validator_index"].clone()).collect();
+        let of: Vec<Value> = response.list().iter().map(|duty| duty["validator_index"].clone()).collect();
         assert_eq!(request.json(), json!(of), "one for each that was asked for");
     }
 }
 
 /// Every entry comes back, with the validator's own proof.
-fn selections(request: &Request, answer: &Answer, entry: &[&str]) {
+fn selections(request: &Request, response: &ReadResponse, entry: &[&str]) {
     let of = |list: &Value| -> Vec<Vec<Value>> {
         let items = list.as_array().expect("a list").iter();
         items.map(|item| entry.iter().map(|name| item[name].clone()).collect()).collect()
     };
-    assert_eq!(of(&json!(answer.list())), of(&request.json()));
-    assert!(answer.list().iter().all(|item| item["selection_proof"] == json!(COMBINED)));
+    assert_eq!(of(&json!(response.list())), of(&request.json()));
+    assert!(response.list().iter().all(|item| item["selection_proof"] == json!(COMBINED)));
 }
 
-fn attestation_data(request: &Request, answer: &Answer) {
-    let data = if answer.is_ssz() {
-        AttestationData::from_ssz(&answer.body).expect("attestation data")
+fn attestation_data(request: &Request, response: &ReadResponse) {
+    let data = if response.is_ssz() {
+        AttestationData::from_ssz(&response.body).expect("attestation data")
     } else {
-        serde_json::from_value(answer.json()["data"].clone()).expect("attestation data")
+        serde_json::from_value(response.json()["data"].clone()).expect("attestation data")
     };
     assert_eq!(data.slot.to_string(), request.parameter("slot"));
     assert_eq!(data.index.to_string(), request.parameter("committee_index"));
 }
 
 /// The fork is in a header, and in JSON also in the envelope.
-fn aggregate(request: &Request, answer: &Answer) {
-    assert_eq!(answer.header("eth-consensus-version"), "fulu");
-    let aggregate = if answer.is_ssz() {
-        Attestation::from_ssz(Preset::Minimal, &answer.body)
+fn aggregate(request: &Request, response: &ReadResponse) {
+    assert_eq!(response.header("eth-consensus-version"), "fulu");
+    let aggregate = if response.is_ssz() {
+        Attestation::from_ssz(Preset::Minimal, &response.body)
     } else {
-        assert_eq!(answer.json()["version"], "fulu");
-        Attestation::from_json(Preset::Minimal, answer.json()["data"].to_string().as_bytes())
+        assert_eq!(response.json()["version"], "fulu");
+        Attestation::from_json(Preset::Minimal, response.json()["data"].to_string().as_bytes())
     };
     let aggregate = aggregate.expect("an aggregate of Electra");
     assert_eq!(aggregate.data().slot.to_string(), request.parameter("slot"));
 }
 
-fn contribution(request: &Request, answer: &Answer) {
-    let contribution = if answer.is_ssz() {
-        SyncCommitteeContribution::from_ssz(Preset::Minimal, &answer.body)
+fn contribution(request: &Request, response: &ReadResponse) {
+    let contribution = if response.is_ssz() {
+        SyncCommitteeContribution::from_ssz(Preset::Minimal, &response.body)
     } else {
-        let data = answer.json()["data"].to_string();
+        let data = response.json()["data"].to_string();
         SyncCommitteeContribution::from_json(Preset::Minimal, data.as_bytes())
     };
     let contribution = contribution.expect("a contribution");
@@ -203,14 +204,14 @@ fn contribution(request: &Request, answer: &Answer) {
 }
 
 /// SSZ has no envelope, so headers have its fields.
-fn block(request: &Request, answer: &Answer) {
-    assert_eq!(answer.header("eth-consensus-version"), "fulu");
-    assert_eq!(answer.header("eth-execution-payload-blinded"), "false");
+fn block(request: &Request, response: &ReadResponse) {
+    assert_eq!(response.header("eth-consensus-version"), "fulu");
+    assert_eq!(response.header("eth-execution-payload-blinded"), "false");
     for name in ["eth-execution-payload-value", "eth-consensus-block-value"] {
-        assert!(answer.header(name).parse::<u128>().is_ok(), "{name}: {}", answer.header(name));
+        assert!(response.header(name).parse::<u128>().is_ok(), "{name}: {}", response.header(name));
     }
-    assert!(answer.is_ssz(), "recorded clients prefer SSZ");
-    let block = Proposal::from_ssz(Preset::Minimal, Fork::Fulu, false, &answer.body).expect("a block");
+    assert!(response.is_ssz(), "recorded clients prefer SSZ");
+    let block = Proposal::from_ssz(Preset::Minimal, Fork::Fulu, false, &response.body).expect("a block");
     assert_eq!(Some(block.slot().to_string().as_str()), request.path.rsplit('/').next());
 }
 

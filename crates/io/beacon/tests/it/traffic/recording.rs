@@ -18,7 +18,7 @@ pub(super) struct Recorded {
     #[serde(rename = "reqBody")]
     pub(super) body: Option<Kept>,
     #[serde(rename = "resBody")]
-    pub(super) answer: Option<Value>,
+    pub(super) response: Option<Value>,
 }
 
 /// A body as far as it was kept.

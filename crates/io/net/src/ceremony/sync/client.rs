@@ -8,7 +8,7 @@ use qbft::PeerIndex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use wire::ceremony::{SyncAnswer, SyncReport};
+use wire::ceremony::{SyncReport, SyncResponse};
 use wire::charon::timestamp;
 
 use super::{ERROR, LocalStatus, NICKNAME, NO_CEREMONY, PROTOCOL, printable, read, write};
@@ -65,7 +65,7 @@ impl SyncClient {
                 moved = moved => if moved.is_err() { return } else { Duration::ZERO },
                 delay = self.report_on(connection) => delay,
             };
-            self.peers.change(peer, |peer| peer.answers = None);
+            self.peers.change(peer, |peer| peer.responses = None);
             tokio::time::sleep(delay).await;
         }
     }
@@ -104,15 +104,15 @@ impl SyncClient {
             let is_final = status.is_leaving && status.abort_reason.is_none() && is_current;
             let exchange = async {
                 write(&mut stream, &self.next_report(is_final)).await?;
-                read::<SyncAnswer>(&mut stream).await
+                read::<SyncResponse>(&mut stream).await
             };
-            let answer = timeout(TIMEOUT, exchange).await.map_err(|_| SendError::Timeout)?;
-            let answer = answer.map_err(stream_error)?;
-            if !answer.error.is_empty() {
-                return Ok(printable(&answer.error, ERROR));
+            let response = timeout(TIMEOUT, exchange).await.map_err(|_| SendError::Timeout)?;
+            let response = response.map_err(stream_error)?;
+            if !response.error.is_empty() {
+                return Ok(printable(&response.error, ERROR));
             }
             self.peers.change(self.peer, |peer| {
-                peer.answers = Some(session);
+                peer.responses = Some(session);
                 peer.knows_we_left |= is_final;
             });
             if is_final {

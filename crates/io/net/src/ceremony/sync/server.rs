@@ -10,7 +10,7 @@ use libp2p::Stream;
 use libp2p::identity::PublicKey;
 use qbft::PeerIndex;
 use tokio::sync::watch;
-use wire::ceremony::{CharonVersion, SyncAnswer, SyncReport};
+use wire::ceremony::{CharonVersion, SyncReport, SyncResponse};
 
 use super::{ERROR, LocalStatus, NICKNAME, printable, read, write};
 use crate::ceremony::peer_table::{PeerState, PeerTable};
@@ -31,7 +31,7 @@ pub(crate) const BURST: u32 = 40;
 
 /// What the last answer told the peer. The peer has read it when it sends the next report or closes the stream.
 #[derive(Clone, Copy)]
-enum LastAnswer {
+enum LastResponse {
     Nothing,
     Abort,
     Goodbye,
@@ -41,7 +41,7 @@ impl SyncServer {
     /// Answers one stream of reports until it ends or the peer opens a new one.
     pub(crate) async fn serve(&self, from: PeerIndex, stream: &mut Stream) {
         let session = self.peers.new_session();
-        if let Err(error) = self.answer_all(from, session, stream).await {
+        if let Err(error) = self.respond_to_all(from, session, stream).await {
             tracing::debug!(peer = %from, %error, "Incoming sync stream ended");
         }
         self.peers.change(from, |peer| {
@@ -49,16 +49,16 @@ impl SyncServer {
         });
     }
 
-    async fn answer_all(&self, from: PeerIndex, session: u64, stream: &mut Stream) -> io::Result<()> {
-        let mut last_answer = LastAnswer::Nothing;
+    async fn respond_to_all(&self, from: PeerIndex, session: u64, stream: &mut Stream) -> io::Result<()> {
+        let mut last_response = LastResponse::Nothing;
         // Every report has the same signature, so it is verified once.
         let mut verified = None;
         loop {
             let report = read::<SyncReport>(stream).await;
-            self.peers.change(from, |peer| match last_answer {
-                LastAnswer::Nothing => {}
-                LastAnswer::Abort => peer.knows_our_abort = true,
-                LastAnswer::Goodbye => peer.has_left = true,
+            self.peers.change(from, |peer| match last_response {
+                LastResponse::Nothing => {}
+                LastResponse::Abort => peer.knows_our_abort = true,
+                LastResponse::Goodbye => peer.has_left = true,
             });
             let report = report?;
             self.rates.wait(from, 0).await;
@@ -67,14 +67,14 @@ impl SyncServer {
             if !self.note(from, session, &report, rejection.as_deref()) {
                 return Ok(());
             }
-            last_answer = match (&abort_reason, &rejection) {
-                (Some(_), _) => LastAnswer::Abort,
-                (None, None) if report.shutdown => LastAnswer::Goodbye,
-                _ => LastAnswer::Nothing,
+            last_response = match (&abort_reason, &rejection) {
+                (Some(_), _) => LastResponse::Abort,
+                (None, None) if report.shutdown => LastResponse::Goodbye,
+                _ => LastResponse::Nothing,
             };
             let error = printable(&abort_reason.or(rejection).unwrap_or_default(), ERROR);
             let sync_timestamp = Some(report.timestamp.unwrap_or_default());
-            write(stream, &SyncAnswer { sync_timestamp, error }).await?;
+            write(stream, &SyncResponse { sync_timestamp, error }).await?;
         }
     }
 

@@ -63,7 +63,7 @@ fn a_router_with_any_known_habit_has_opened_the_port_when_the_set_up_goes_on() {
             scope.spawn(move || {
                 let home = Home::with_upnp(habits);
                 let mapping = home.start();
-                assert_eq!(mapping.first_answer(|| true), OPEN, "a router that {habit}");
+                assert_eq!(mapping.first_response(|| true), OPEN, "a router that {habit}");
                 assert_eq!(home.ports(), ["TCP 3610", "UDP 3610"], "a router that {habit}");
             });
         }

@@ -87,8 +87,8 @@ async fn steps_are_reported_one_after_another() {
         let version = message.windows(7).position(|part| part == b"\x22\x05v1.11").expect("a version");
         // A step of 0 is omitted. It is reported until the host has reached a later one.
         steps.push(if message[version + 7] == 0x28 { message[version + 8] } else { 0 });
-        let answer = [2, 0, 0, 0, 0, 0, 0, 0, 0x0a, 0];
-        stream.write_all(&answer).await.expect("the connection is open");
+        let response = [2, 0, 0, 0, 0, 0, 0, 0, 0x0a, 0];
+        stream.write_all(&response).await.expect("the connection is open");
         stream.flush().await.expect("the connection is open");
     }
     steps.dedup();

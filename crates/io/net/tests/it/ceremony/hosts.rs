@@ -102,9 +102,9 @@ async fn an_endorsement_returns_to_the_operator_that_asked_for_it() {
         let request_id = request.request_id.expect("the peer waits for the answer");
         assert_eq!(input, Input::Endorse { from: by, announcement, request_id });
         requested.host.send(&Output::Endorse { request_id, signature: [4; 65] });
-        let answer = frame(&mut requester, Channel::Endorsement).await;
+        let response = frame(&mut requester, Channel::Endorsement).await;
         let endorsement = Input::Endorsement { by: of, topic: Topic::NodeSignature, signature: vec![4; 65] };
-        assert_eq!(requester.host.codec().input(&answer), Ok(endorsement));
+        assert_eq!(requester.host.codec().input(&response), Ok(endorsement));
         std::mem::swap(&mut requester, &mut requested);
     }
 }

@@ -49,8 +49,8 @@ impl FalseRelay {
         let reservation = [&[0x08][..], expire, &address].concat();
         let length = u8::try_from(reservation.len()).expect("it is short");
         // Type STATUS, the reservation, status OK.
-        let answer = [&[0x08, 2, 0x1a, length][..], &reservation, &[0x28, 100]].concat();
-        stream.write_all(&frame(&answer)).await.expect("the connection is open");
+        let response = [&[0x08, 2, 0x1a, length][..], &reservation, &[0x28, 100]].concat();
+        stream.write_all(&frame(&response)).await.expect("the connection is open");
         stream.close().await.expect("the connection is open");
     }
 

@@ -87,7 +87,7 @@ fn request(broker: &OwnedFd, path: &str) -> OwnedFd {
     ours
 }
 
-fn is_answered(socket: &OwnedFd) -> bool {
+fn has_response(socket: &OwnedFd) -> bool {
     matches!(message::receive(socket, &mut [0; 4]), Ok((Some([_, _, _, _]), _)))
 }
 
@@ -105,9 +105,9 @@ fn neither_a_slow_file_nor_a_lost_answer_holds_up_another_request() {
         scope.spawn(|| serve(&served, right, |_| {}));
         let slow = request(&broker, "/slow");
         drop(request(&broker, "/lost"));
-        assert!(is_answered(&request(&broker, "/quick")));
+        assert!(has_response(&request(&broker, "/quick")));
         slow_file.wait();
-        assert!(is_answered(&slow));
+        assert!(has_response(&slow));
         drop(broker);
     });
 }

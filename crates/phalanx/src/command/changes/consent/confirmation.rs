@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use anyhow::bail;
 use error_help::Explanation;
 
-use super::{FlagAnswers, SAFE_DIGITS};
+use super::{ConsentFlags, SAFE_DIGITS};
 use crate::terminal;
 
 /// Prints the text that the operator needs for a decision. If `will_prompt` is set and stdout is redirected, also shows the text on the
@@ -38,7 +38,7 @@ pub(in crate::command) fn warn_if_short(digits: &str) {
 pub(super) fn prompt_for_confirmation(
     word: &str,
     expected_number: Option<&str>,
-    given: FlagAnswers<'_>,
+    given: ConsentFlags<'_>,
     needs_our_approval: bool,
 ) -> anyhow::Result<()> {
     match (expected_number, given.number) {

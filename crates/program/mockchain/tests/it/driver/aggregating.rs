@@ -6,20 +6,20 @@ use eth::{
 };
 use serde_json::json;
 
-use super::{Answer, Driver};
+use super::{Driver, Reply};
 
 impl Driver {
-    pub(crate) async fn gather_votes(&self, slot: u64, data_root: Root, committee: u64) -> Answer {
+    pub(crate) async fn gather_votes(&self, slot: u64, data_root: Root, committee: u64) -> Reply {
         let query = format!("attestation_data_root={data_root}&slot={slot}&committee_index={committee}");
         self.get(&format!("eth/v2/validator/aggregate_attestation?{query}")).await
     }
 
     /// The chain's aggregate of a committee.
     pub(crate) async fn aggregate(&self, data: AttestationData, committee: u64) -> Attestation {
-        let (status, answer) = self.gather_votes(data.slot.0, data.root(), committee).await;
-        assert_eq!(status, 200, "{answer}");
-        assert_eq!(answer["version"], "fulu");
-        Attestation::from_json(self.spec.preset, answer["data"].to_string().as_bytes())
+        let (status, response) = self.gather_votes(data.slot.0, data.root(), committee).await;
+        assert_eq!(status, 200, "{response}");
+        assert_eq!(response["version"], "fulu");
+        Attestation::from_json(self.spec.preset, response["data"].to_string().as_bytes())
             .expect("an attestation")
     }
 
@@ -47,7 +47,7 @@ impl Driver {
         message.sign(signature)
     }
 
-    pub(crate) async fn publish_aggregates(&self, aggregates: &[SignedAggregateAndProof]) -> Answer {
+    pub(crate) async fn publish_aggregates(&self, aggregates: &[SignedAggregateAndProof]) -> Reply {
         self.post("eth/v2/validator/aggregate_and_proofs", &json!(aggregates)).await
     }
 

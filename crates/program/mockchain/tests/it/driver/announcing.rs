@@ -6,7 +6,7 @@ use eth::{
 };
 use serde_json::json;
 
-use super::{Answer, Driver, GENESIS_TIME};
+use super::{Driver, GENESIS_TIME, Reply};
 
 impl Driver {
     pub(crate) fn registration(&self, validator: u64, fee_recipient: Address) -> SignedValidatorRegistration {
@@ -28,14 +28,14 @@ impl Driver {
         SignedValidatorRegistration { message, signature }
     }
 
-    pub(crate) async fn register(&self, registrations: &[SignedValidatorRegistration]) -> Answer {
+    pub(crate) async fn register(&self, registrations: &[SignedValidatorRegistration]) -> Reply {
         self.post("eth/v1/validator/register_validator", &json!(registrations)).await
     }
 
     pub(crate) async fn prepare(&self, validator: ValidatorIndex, fee_recipient: Address) {
         let preparation = json!([{ "validator_index": validator, "fee_recipient": fee_recipient }]);
-        let (status, answer) = self.post("eth/v1/validator/prepare_beacon_proposer", &preparation).await;
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = self.post("eth/v1/validator/prepare_beacon_proposer", &preparation).await;
+        assert_eq!(status, 200, "{response}");
     }
 
     pub(crate) fn exit(&self, validator: u64, epoch: u64) -> SignedVoluntaryExit {
@@ -44,13 +44,13 @@ impl Driver {
         SignedVoluntaryExit { message, signature }
     }
 
-    pub(crate) async fn leave(&self, exit: &SignedVoluntaryExit) -> Answer {
+    pub(crate) async fn leave(&self, exit: &SignedVoluntaryExit) -> Reply {
         self.post("eth/v1/beacon/pool/voluntary_exits", &json!(exit)).await
     }
 
     /// The status of a validator on the chain.
     pub(crate) async fn status(&self, validator: u64) -> String {
-        let (_, answer) = self.get(&format!("eth/v1/beacon/states/head/validators/{validator}")).await;
-        answer["data"]["status"].as_str().expect("a status").to_owned()
+        let (_, response) = self.get(&format!("eth/v1/beacon/states/head/validators/{validator}")).await;
+        response["data"]["status"].as_str().expect("a status").to_owned()
     }
 }

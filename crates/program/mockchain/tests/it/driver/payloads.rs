@@ -6,7 +6,7 @@ use eth::{
 };
 use serde_json::json;
 
-use super::{Answer, Driver, answer};
+use super::{Driver, Reply, read_response};
 
 /// The fee recipient of all proposers.
 pub(crate) const WANTED: Address = Address([0xBB; 20]);
@@ -21,12 +21,12 @@ impl Driver {
         payload.sign(signature)
     }
 
-    pub(crate) async fn publish_payload(&self, signed: &SignedOwnPayload) -> Answer {
+    pub(crate) async fn publish_payload(&self, signed: &SignedOwnPayload) -> Reply {
         self.publish_envelope("true", signed.to_ssz()).await
     }
 
     /// Publishes SSZ with or without blobs.
-    pub(crate) async fn publish_envelope(&self, blobs_included: &str, ssz: Vec<u8>) -> Answer {
+    pub(crate) async fn publish_envelope(&self, blobs_included: &str, ssz: Vec<u8>) -> Reply {
         let request = self
             .http
             .post(self.url("eth/v1/beacon/execution_payload_envelopes"))
@@ -34,15 +34,15 @@ impl Driver {
             .header("eth-blob-data-included", blobs_included)
             .header("content-type", "application/octet-stream")
             .body(ssz);
-        answer(request).await
+        read_response(request).await
     }
 
     /// What the payload committee of a slot votes on.
     pub(crate) async fn payload_data(&self, slot: u64) -> PayloadAttestationData {
-        let (status, answer) =
+        let (status, response) =
             self.get(&format!("eth/v1/validator/payload_attestation_data?slot={slot}")).await;
-        assert_eq!((status, answer["version"].as_str()), (200, Some("gloas")), "{answer}");
-        serde_json::from_value(answer["data"].clone()).expect("payload attestation data")
+        assert_eq!((status, response["version"].as_str()), (200, Some("gloas")), "{response}");
+        serde_json::from_value(response["data"].clone()).expect("payload attestation data")
     }
 
     pub(crate) fn payload_vote(
@@ -55,7 +55,7 @@ impl Driver {
         PayloadAttestationMessage { validator_index: validator, data, signature }
     }
 
-    pub(crate) async fn vote_on_payload(&self, votes: &[PayloadAttestationMessage]) -> Answer {
+    pub(crate) async fn vote_on_payload(&self, votes: &[PayloadAttestationMessage]) -> Reply {
         self.post("eth/v1/beacon/pool/payload_attestations", &json!(votes)).await
     }
 
@@ -88,21 +88,21 @@ impl Driver {
         SignedProposerPreferences { message, signature }
     }
 
-    pub(crate) async fn prefer(&self, preferences: &[SignedProposerPreferences]) -> Answer {
+    pub(crate) async fn prefer(&self, preferences: &[SignedProposerPreferences]) -> Reply {
         let request = self.http.post(self.url("eth/v1/validator/proposer_preferences"));
-        answer(request.header("eth-consensus-version", "gloas").json(preferences)).await
+        read_response(request.header("eth-consensus-version", "gloas").json(preferences)).await
     }
 
     /// A complete slot of Gloas: a block, its payload unless a builder has it, all attestations, all votes on the payload.
     pub(crate) async fn slot_with_payload(&self, slot: u64) {
         self.at(slot, 10);
         let proposal = self.produce(slot, 0).await;
-        let (status, answer) = self.publish_block(&self.signed(proposal.clone())).await;
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = self.publish_block(&self.signed(proposal.clone())).await;
+        assert_eq!(status, 200, "{response}");
         self.at(slot, 100);
         if !proposal.blinded() {
-            let (status, answer) = self.publish_payload(&self.signed_payload(&proposal)).await;
-            assert_eq!(status, 200, "{answer}");
+            let (status, response) = self.publish_payload(&self.signed_payload(&proposal)).await;
+            assert_eq!(status, 200, "{response}");
         }
         self.attest(slot).await;
         self.at(slot, 600);
@@ -113,8 +113,8 @@ impl Driver {
         let data = self.payload_data(slot).await;
         let members = self.payload_committee(slot).into_iter();
         let votes: Vec<_> = members.map(|member| self.payload_vote(member, data)).collect();
-        let (status, answer) = self.vote_on_payload(&votes).await;
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = self.vote_on_payload(&votes).await;
+        assert_eq!(status, 200, "{response}");
         data
     }
 }

@@ -6,7 +6,7 @@ use eth::{
 };
 use serde_json::json;
 
-use super::{Answer, Driver};
+use super::{Driver, Reply};
 
 impl Driver {
     pub(crate) fn sync_message(
@@ -24,7 +24,7 @@ impl Driver {
         }
     }
 
-    pub(crate) async fn publish_sync(&self, messages: &[SyncCommitteeMessage]) -> Answer {
+    pub(crate) async fn publish_sync(&self, messages: &[SyncCommitteeMessage]) -> Reply {
         self.post("eth/v1/beacon/pool/sync_committees", &json!(messages)).await
     }
 
@@ -35,20 +35,20 @@ impl Driver {
         members.sort_unstable();
         members.dedup();
         let messages: Vec<_> = members.iter().map(|member| self.sync_message(*member, slot, head)).collect();
-        let (status, answer) = self.publish_sync(&messages).await;
-        assert_eq!(status, 200, "{answer}");
+        let (status, response) = self.publish_sync(&messages).await;
+        assert_eq!(status, 200, "{response}");
     }
 
-    pub(crate) async fn gather(&self, slot: u64, part: u64, head: Root) -> Answer {
+    pub(crate) async fn gather(&self, slot: u64, part: u64, head: Root) -> Reply {
         let query = format!("slot={slot}&subcommittee_index={part}&beacon_block_root={head}");
         self.get(&format!("eth/v1/validator/sync_committee_contribution?{query}")).await
     }
 
     /// The chain's contribution of a subcommittee.
     pub(crate) async fn contribution(&self, slot: u64, part: u64, head: Root) -> SyncCommitteeContribution {
-        let (status, answer) = self.gather(slot, part, head).await;
-        assert_eq!(status, 200, "{answer}");
-        let json = answer["data"].to_string();
+        let (status, response) = self.gather(slot, part, head).await;
+        assert_eq!(status, 200, "{response}");
+        let json = response["data"].to_string();
         SyncCommitteeContribution::from_json(self.spec.preset, json.as_bytes()).expect("a contribution")
     }
 
@@ -84,7 +84,7 @@ impl Driver {
         message.sign(signature)
     }
 
-    pub(crate) async fn publish_contributions(&self, contributions: &[SignedContributionAndProof]) -> Answer {
+    pub(crate) async fn publish_contributions(&self, contributions: &[SignedContributionAndProof]) -> Reply {
         self.post("eth/v1/validator/contribution_and_proofs", &json!(contributions)).await
     }
 
@@ -94,8 +94,8 @@ impl Driver {
         for part in 0..4 {
             let contribution = self.contribution(slot, part, head).await;
             let signed = self.contribute(self.subcommittee(slot, part)[0], contribution);
-            let (status, answer) = self.publish_contributions(&[signed]).await;
-            assert_eq!(status, 200, "{answer}");
+            let (status, response) = self.publish_contributions(&[signed]).await;
+            assert_eq!(status, 200, "{response}");
         }
     }
 

@@ -34,16 +34,16 @@ impl Endpoint {
 
     fn subscribed() -> Endpoint {
         let mut endpoint = Endpoint::new();
-        assert_eq!(endpoint.answers(Ok(())), [vec![1, 2], vec![3]]);
+        assert_eq!(endpoint.responses(Ok(())), [vec![1, 2], vec![3]]);
         endpoint
     }
 
     /// The validators of each request that is due, which the endpoint answers so.
-    fn answers(&mut self, answer: Result<(), Problem>) -> Vec<Vec<u64>> {
+    fn responses(&mut self, response: Result<(), Problem>) -> Vec<Vec<u64>> {
         let mut requests = Vec::new();
         for (batch, subscriptions) in self.sent.due(&self.wanted, &self.spec) {
             requests.push(subscriptions.iter().map(|each| each.validator().0).collect());
-            self.sent.answered(batch, subscriptions, &answer);
+            self.sent.on_response(batch, subscriptions, &response);
         }
         requests
     }
@@ -52,7 +52,7 @@ impl Endpoint {
     fn in_slot(&mut self, slot: u64) -> Vec<Vec<u64>> {
         self.sent.renew(&self.wanted, Slot(slot), &self.spec);
         self.wanted.drop_past(Slot(slot), &self.spec);
-        self.answers(Ok(()))
+        self.responses(Ok(()))
     }
 }
 
@@ -81,8 +81,8 @@ fn all_is_sent_again_once_after_an_endpoint_has_returned_from_failing() {
 fn what_was_not_accepted_is_sent_again_once_a_slot() {
     for failure in [rejection(400), rejection(503), Err(Problem::TimedOut(std::time::Duration::ZERO))] {
         let mut endpoint = Endpoint::new();
-        assert_eq!(endpoint.answers(failure), [vec![1, 2], vec![3]]);
-        assert_eq!(endpoint.answers(Ok(())), NONE, "not before the next slot");
+        assert_eq!(endpoint.responses(failure), [vec![1, 2], vec![3]]);
+        assert_eq!(endpoint.responses(Ok(())), NONE, "not before the next slot");
         assert_eq!(endpoint.in_slot(10), [vec![1, 2], vec![3]]);
         assert_eq!(endpoint.in_slot(11), NONE);
     }
@@ -92,23 +92,23 @@ fn what_was_not_accepted_is_sent_again_once_a_slot() {
 fn all_is_sent_again_at_once_when_an_event_stream_opens() {
     let mut endpoint = Endpoint::subscribed();
     endpoint.wanted.subscriptions.insert(attester(&duty(2, DUTY_SLOT), true));
-    assert_eq!(endpoint.answers(rejection(503)), [vec![2]]);
+    assert_eq!(endpoint.responses(rejection(503)), [vec![2]]);
     endpoint.wanted.connected(0);
-    assert_eq!(endpoint.answers(Ok(())), [vec![1, 2], vec![2], vec![3]]);
+    assert_eq!(endpoint.responses(Ok(())), [vec![1, 2], vec![2], vec![3]]);
 }
 
 #[test]
 fn the_event_stream_of_another_endpoint_has_nothing_sent_again() {
     let mut endpoint = Endpoint::subscribed();
     endpoint.wanted.connected(1);
-    assert_eq!(endpoint.answers(Ok(())), NONE);
+    assert_eq!(endpoint.responses(Ok(())), NONE);
 }
 
 #[test]
 fn an_endpoint_that_was_unreachable_is_sent_all_again() {
     let mut endpoint = Endpoint::subscribed();
     endpoint.wanted.subscriptions.insert(attester(&duty(2, DUTY_SLOT), true));
-    assert_eq!(endpoint.answers(Err(Problem::Unreachable(String::new()))), [vec![2]]);
+    assert_eq!(endpoint.responses(Err(Problem::Unreachable(String::new()))), [vec![2]]);
     assert_eq!(endpoint.in_slot(10), [vec![1, 2], vec![2], vec![3]]);
 }
 
@@ -126,7 +126,7 @@ fn a_proposer_is_subscribed_again_in_the_two_slots_before_its_block() {
 fn a_reorganisation_replaces_an_epochs_attesters_and_no_duty_of_another_epoch_is_kept() {
     let mut endpoint = Endpoint::new();
     endpoint.wanted.set_attesters(Epoch(1), &[duty(2, Slot(15)), duty(4, Slot(1 << 40))], &endpoint.spec);
-    assert_eq!(endpoint.answers(Ok(())), [vec![2], vec![3]]);
+    assert_eq!(endpoint.responses(Ok(())), [vec![2], vec![3]]);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn exited_members_are_sent_apart_and_their_refusal_is_final() {
     endpoint.wanted.set_sync_members(Epoch(8), [3, 4].map(member).into_iter());
     endpoint.wanted.exited.insert(ValidatorIndex(4));
     endpoint.wanted.connected(0);
-    assert_eq!(endpoint.answers(rejection(400)), [vec![1, 2], vec![3], vec![4]]);
+    assert_eq!(endpoint.responses(rejection(400)), [vec![1, 2], vec![3], vec![4]]);
     assert_eq!(endpoint.in_slot(10), [vec![1, 2], vec![3]]);
 }
 

@@ -78,7 +78,7 @@ async fn without_an_event_the_decided_block_is_found_by_its_header_alone() {
         let (requests, header) =
             (Arc::new(Mutex::new(Vec::new())), format!("/eth/v1/beacon/headers/{BLOCK}"));
         let (noted, known) = (Arc::clone(&requests), header.clone());
-        let chain = chain_answering(move |path| {
+        let chain = chain_responding(move |path| {
             noted.lock().push(path.to_owned());
             let message = json!({ "slot": "6", "parent_root": Root::ZERO });
             match is_published && path == known {

@@ -18,7 +18,7 @@ async fn started(
     code: u16,
 ) -> (ChainClient, watch::Receiver<usize>) {
     let (count, offers) = watch::channel(0);
-    let chain = chain_answering(move |path| match path {
+    let chain = chain_responding(move |path| match path {
         "/eth/v1/beacon/states/head/validators" => {
             let record =
                 json!({ "index": "0", "balance": "1", "status": status, "validator": { "pubkey": KEYS[0] } });

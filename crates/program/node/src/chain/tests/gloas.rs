@@ -17,9 +17,9 @@ type Requests = Arc<Mutex<Vec<String>>>;
 
 /// A chain of Gloas whose beacon node gives this answer to each request, by its query and number.
 async fn chain_of_gloas(
-    answer: impl Fn(&str, usize) -> axum::response::Response + Send + Sync + 'static,
+    reply: impl Fn(&str, usize) -> axum::response::Response + Send + Sync + 'static,
 ) -> (ChainClient, Requests) {
-    let (requests, answer) = (Requests::default(), Arc::new(answer));
+    let (requests, reply) = (Requests::default(), Arc::new(reply));
     let noted = Arc::clone(&requests);
     let respond = move |request: Request| {
         let line = format!("{} {}", request.method(), request.uri().path());
@@ -28,7 +28,7 @@ async fn chain_of_gloas(
             _ => {
                 let mut noted = noted.lock().expect("no panic");
                 noted.push(line);
-                answer(request.uri().query().unwrap_or_default(), noted.len())
+                reply(request.uri().query().unwrap_or_default(), noted.len())
             }
         };
         async move { response }

@@ -18,7 +18,7 @@ const PUBLIC: u64 = 9;
 /// What a beacon node does when it is told to ask the listed builder.
 #[derive(Clone, Copy, Debug)]
 enum Habit {
-    Answers,
+    Responds,
     Hangs,
     Fails,
     Refuses,
@@ -54,7 +54,7 @@ async fn produce(habit: Habit, config: BuilderConfig) -> axum::response::Respons
     assert_eq!(*entry.url, *listed().url.as_bytes());
     assert_eq!((entry.builder_pubkeys.to_vec(), entry.max_execution_payment), (listed().keys, TRUSTED_GWEI));
     match habit {
-        Habit::Answers => block_with_bid(1, 50, 0),
+        Habit::Responds => block_with_bid(1, 50, 0),
         Habit::Hangs => std::future::pending().await,
         Habit::Fails => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
         Habit::Refuses => StatusCode::BAD_REQUEST.into_response(),
@@ -65,7 +65,7 @@ async fn produce(habit: Habit, config: BuilderConfig) -> axum::response::Respons
 #[tokio::test]
 async fn a_builder_that_spoils_the_request_is_left_out_of_a_second_one() {
     for (habit, expected_gwei) in [
-        (Habit::Answers, 50),
+        (Habit::Responds, 50),
         (Habit::Hangs, 1),
         (Habit::Fails, 1),
         (Habit::Refuses, 1),
@@ -113,7 +113,7 @@ async fn a_builder_whose_request_too_few_have_signed_is_named_in_the_status() {
             "/eth/v1/beacon/genesis",
             axum::routing::get(async || axum::Json(json!({ "data": genesis() }))),
         )
-        .route("/eth/v4/validator/blocks/5", post(|axum::Json(config)| produce(Habit::Answers, config)));
+        .route("/eth/v4/validator/blocks/5", post(|axum::Json(config)| produce(Habit::Responds, config)));
     let chain = chain_of(Fork::Gloas, routes).await;
     chain.config.builders.list.send_replace(BuilderList { timestamp: 1, builders: vec![listed()] });
     let block = chain.produce_gloas_block(&chain.config.client, SLOT, SignatureBytes::ZERO, None, 100).await;

@@ -8,7 +8,7 @@ use super::*;
 async fn knowing(validators: usize) -> ChainClient {
     let record = |index: usize| json!({ "index": index.to_string(), "balance": "1", "status": "active_ongoing", "validator": { "pubkey": KEYS[index] } });
     let entry = |index: &str, is_live: bool| json!({ "index": index, "is_live": is_live });
-    chain_answering(move |path| {
+    chain_responding(move |path| {
         let data: Vec<Value> = match path {
             "/eth/v1/beacon/states/head/validators" => (0..validators).map(record).collect(),
             "/eth/v1/validator/liveness/2" => vec![entry("0", false), entry("1", true)],
@@ -34,8 +34,8 @@ fn polled(chain: &ChainClient, slot: u64, is_syncing: Option<bool>) {
 }
 
 async fn live(chain: &ChainClient, epoch: u64) -> Option<Vec<GroupKey>> {
-    let answer = chain.clone().liveness(Epoch(epoch)).await;
-    let Input::Liveness { epoch: of, live } = answer else { panic!("an answer") };
+    let response = chain.clone().liveness(Epoch(epoch)).await;
+    let Input::Liveness { epoch: of, live } = response else { panic!("an answer") };
     assert_eq!(of, Epoch(epoch));
     live.map(Vec::from_iter)
 }

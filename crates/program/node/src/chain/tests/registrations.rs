@@ -13,7 +13,7 @@ async fn only_pending_and_active_validators_are_registered() {
     ] {
         let (report, reported) = watch::channel(false);
         let record = |status| json!({ "index": "0", "balance": "1", "status": status, "validator": { "pubkey": KEYS[0] } });
-        let chain = chain_answering(move |path| {
+        let chain = chain_responding(move |path| {
             report.send_modify(|reported| *reported |= path.ends_with("/register_validator"));
             (200, json!({ "data": Vec::from_iter(status.map(record)) }))
         });

@@ -25,14 +25,14 @@ struct Endpoint {
 
 impl Endpoint {
     /// It gives these answers. Where there is none, it hangs.
-    async fn start(answer: impl Fn(&str) -> Option<Response> + Send + Sync + 'static) -> Endpoint {
-        let (requests, answer) = (Arc::new(Mutex::new(Vec::new())), Arc::new(answer));
+    async fn start(reply: impl Fn(&str) -> Option<Response> + Send + Sync + 'static) -> Endpoint {
+        let (requests, reply) = (Arc::new(Mutex::new(Vec::new())), Arc::new(reply));
         let noted = Arc::clone(&requests);
         let respond = move |request: Request| {
             noted.lock().push(request.uri().path().to_owned());
             let response = match request.uri().path() {
                 "/eth/v1/beacon/genesis" => data(json!(genesis())),
-                path => answer(path),
+                path => reply(path),
             };
             async move {
                 let Some(response) = response else { return std::future::pending().await };
@@ -129,8 +129,8 @@ fn is_head(position: usize, slot: u64) -> impl Fn(&Input) -> bool {
     move |input| matches!(input, Input::Head { source, head } if (*source, head.slot) == (id(position), Slot(slot)))
 }
 
-fn is_status(position: usize, answers: bool) -> impl Fn(&Input) -> bool {
-    move |input| matches!(input, Input::SyncStatus { source, status } if (*source, status.is_some()) == (id(position), answers))
+fn is_status(position: usize, responses: bool) -> impl Fn(&Input) -> bool {
+    move |input| matches!(input, Input::SyncStatus { source, status } if (*source, status.is_some()) == (id(position), responses))
 }
 
 fn is_clients(position: usize, expected: Clients) -> impl Fn(&Input) -> bool {

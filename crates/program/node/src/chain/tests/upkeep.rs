@@ -54,8 +54,8 @@ async fn attesters(chain: &ChainClient, epoch: Epoch) -> Option<usize> {
 
 #[tokio::test]
 async fn duties_wait_for_the_list_of_validators_only_while_no_index_is_known() {
-    let (answers, queries) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
-    let (allowed, counted) = (Arc::clone(&answers), Arc::clone(&queries));
+    let (responses, queries) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
+    let (allowed, counted) = (Arc::clone(&responses), Arc::clone(&queries));
     let slow = move || async move {
         let is_first = counted.fetch_add(1, Ordering::SeqCst) == 0;
         allowed.acquire().await.expect("open").forget();
@@ -65,7 +65,7 @@ async fn duties_wait_for_the_list_of_validators_only_while_no_index_is_known() {
     for _ in 0..2 {
         assert_eq!(attesters(&chain, Epoch(3)).await, None, "the engine asks again in the next slot");
     }
-    answers.add_permits(1);
+    responses.add_permits(1);
     until(async || !chain.known_indices().is_empty()).await;
     assert_eq!(queries.load(Ordering::SeqCst), 1, "one query outlasts the requests for duties");
 
@@ -73,7 +73,7 @@ async fn duties_wait_for_the_list_of_validators_only_while_no_index_is_known() {
     for epoch in 3..6 {
         assert_eq!(attesters(&chain, Epoch(epoch)).await, Some(2));
     }
-    answers.add_permits(1);
+    responses.add_permits(1);
     until(async || chain.state.progress.is_slashed(ValidatorIndex(1))).await;
     assert_eq!(queries.load(Ordering::SeqCst), 2);
 }
@@ -123,7 +123,7 @@ async fn the_status_learns_of_the_next_sync_committee_once_all_validators_leave(
 #[tokio::test]
 async fn a_validator_that_an_answer_omits_keeps_its_index_and_its_status() {
     let queries = AtomicUsize::new(0);
-    let chain = chain_answering(move |path| match path {
+    let chain = chain_responding(move |path| match path {
         VALIDATORS if queries.fetch_add(1, Ordering::SeqCst) == 0 => {
             (200, listed(["active_ongoing", "active_slashed"]))
         }
@@ -264,7 +264,7 @@ fn header(slot: u8, parent: u8) -> Value {
 async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_it_is_orphaned() {
     for (decided, counts) in [(None, true), (Some(ROOT_6), true), (Some(Root([1; 32])), false)] {
         let headers = AtomicUsize::new(0);
-        let chain = chain_answering(move |path| match path {
+        let chain = chain_responding(move |path| match path {
             VALIDATORS => (200, listed(["active_ongoing"; 2])),
             "/eth/v2/beacon/blocks/6" => (200, block_6()),
             "/eth/v1/beacon/headers/6" if headers.fetch_add(1, Ordering::SeqCst) == 0 => (200, header_6()),
@@ -299,7 +299,7 @@ async fn a_block_of_peers_counts_unless_another_was_decided_and_is_reported_if_i
 async fn open_duties_that_a_block_shows_are_done() {
     let reads = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&reads);
-    let chain = chain_answering(move |path| match path {
+    let chain = chain_responding(move |path| match path {
         VALIDATORS => (200, listed(["active_ongoing"; 2])),
         "/eth/v2/beacon/blocks/6" => {
             counted.fetch_add(1, Ordering::SeqCst);
@@ -331,7 +331,7 @@ async fn open_duties_that_a_block_shows_are_done() {
 async fn an_announced_slashing_reaches_the_engine_without_the_epochs_query_and_an_old_one_does_not() {
     let statuses = Arc::new(parking_lot::Mutex::new(["exited_slashed", "active_exiting"]));
     let reported = Arc::clone(&statuses);
-    let chain = chain_answering(move |path| match path {
+    let chain = chain_responding(move |path| match path {
         VALIDATORS => (200, listed(*reported.lock())),
         _ => starting(),
     })

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The name and version of the recovery protocol on the wire. Released nodes use this name, so it must stay.
 pub(super) const SUBPROTOCOL: &str = "line/1";
 
-pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 2 << 20, answer_bytes: 2 << 20 };
+pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 2 << 20, response_bytes: 2 << 20 };
 
 /// A cluster lock is downloaded in parts of this size, so that each response arrives in time even over a slow uplink.
 pub(super) const PART_BYTES: usize = 256 << 10;

@@ -238,8 +238,8 @@ impl ShareBundles {
         recipients: &[String],
     ) -> Result<ShareBundle, Box<dyn std::error::Error + Send + Sync>> {
         let request = request::Request::Seal(recipients.to_vec());
-        let answer = Handle::current().block_on(self.context.keeper.request(request))?;
-        let request::Answer::ShareBundle(json) = answer else {
+        let response = Handle::current().block_on(self.context.keeper.request(request))?;
+        let request::Response::ShareBundle(json) = response else {
             return Err("the key process returned no share bundle".into());
         };
         Ok(ShareBundle::parse(json.as_bytes()).ok_or("the key process returned a corrupt share bundle")?)

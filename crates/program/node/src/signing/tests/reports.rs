@@ -8,7 +8,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use cluster::{GroupKey, ShareKey};
 use diagnosis::Readiness;
-use duty::{Answer, ClientQuery, Input, Submission, Time};
+use duty::{ClientQuery, ClientResponse, Input, Submission, Time};
 use eth::{PublicKeyBytes, SignatureBytes, Slot, ValidatorIndex};
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
@@ -210,11 +210,11 @@ impl validator_client::Clock for JumpingClock {
 }
 
 /// Whether the engine gets a selection proof and a message of the sync committee in a slot.
-async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) -> [bool; 2] {
+async fn signs(event: Said, response: Said, signer: Arc<dyn Signer>, spec: &Spec) -> [bool; 2] {
     let stream = event.with(json!({ "slot": SLOT, "block": BLOCK }));
     let stream = stream.map(|data| format!("event: head\ndata: {data}\n\n")).unwrap_or_default();
     let root =
-        answer.with(json!({ "data": { "root": BLOCK } })).map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE);
+        response.with(json!({ "data": { "root": BLOCK } })).map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE);
     let routes = beacon_node()
         .route("/eth/v1/events", get(|| async { stream }))
         .route("/eth/v1/beacon/blocks/head/root", get(|| async { root }));
@@ -245,22 +245,22 @@ async fn signs(event: Said, answer: Said, signer: Arc<dyn Signer>, spec: &Spec) 
     let mut signed = [false; 2];
     let engine = async {
         while let Some(request) = requests.recv().await {
-            let (position, sender, answer) = match request {
+            let (position, sender, response) = match request {
                 EngineRequest::Query(ClientQuery::SyncSelections(_), sender) => {
-                    (0, sender, Answer::SyncSelections(Vec::new()))
+                    (0, sender, ClientResponse::SyncSelections(Vec::new()))
                 }
                 EngineRequest::Submission(Submission::SyncMessages(items), sender) => {
                     assert_eq!(items[0].beacon_block_root, BLOCK);
-                    (1, sender, Answer::Received(vec![Ok(())]))
+                    (1, sender, ClientResponse::Received(vec![Ok(())]))
                 }
                 EngineRequest::Query(ClientQuery::SyncHead { local, .. }, sender) => {
-                    sender.send(Answer::SyncHead(local)).expect("the client waits");
+                    sender.send(ClientResponse::SyncHead(local)).expect("the client waits");
                     continue;
                 }
                 _ => panic!("nothing else is due"),
             };
             signed[position] = true;
-            sender.send(answer).expect("the client waits");
+            sender.send(response).expect("the client waits");
         }
     };
     tokio::join!(client.serve_sync_committee(SLOT), engine);
@@ -279,15 +279,17 @@ async fn the_sync_committee_signs_exactly_if_the_head_is_verified_and_the_signer
     for holder in [Holder::Keystores].into_iter().chain(lacking).chain(listing) {
         let has_share = matches!(holder, Holder::Keystores | Holder::Remote(Listed::Share, _));
         let is_able = matches!(holder, Holder::Keystores | Holder::Remote(Listed::Share, 200));
-        let row = async |(event, answer): (Said, Said)| {
+        let row = async |(event, response): (Said, Said)| {
             let (signer, requested) = signer_of(holder, &spec).await;
-            let is_verified = event.is_verified() || answer.is_verified();
-            let what = format!("event: {event:?}, answer: {answer:?}, {holder:?}");
-            assert_eq!(signs(event, answer, signer, &spec).await, [is_verified && is_able; 2], "{what}");
+            let is_verified = event.is_verified() || response.is_verified();
+            let what = format!("event: {event:?}, answer: {response:?}, {holder:?}");
+            assert_eq!(signs(event, response, signer, &spec).await, [is_verified && is_able; 2], "{what}");
             let is_requested = is_verified && has_share && matches!(holder, Holder::Remote(..));
             assert_eq!(requested.lock().expect("no panic").len(), if is_requested { 2 } else { 0 }, "{what}");
         };
-        join_all(Said::ALL.into_iter().flat_map(|event| Said::ALL.map(|answer| (event, answer))).map(row))
-            .await;
+        join_all(
+            Said::ALL.into_iter().flat_map(|event| Said::ALL.map(|response| (event, response))).map(row),
+        )
+        .await;
     }
 }

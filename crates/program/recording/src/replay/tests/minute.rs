@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bls::ShareIndex;
 use cluster::{GroupKey, NodeKey};
 use duty::{
-    Answer, AttesterDatum, ClientQuery, Combination, ConsensusMessage, Content, Duty, DutyKind, EpochDuties,
-    Fetch, FetchInfo, Head, Input, Output, PeerMessage, PeerStatus, ProposerSlot, RequestId, Signed,
-    Submission, SyncMember, Time, To, Value,
+    AttesterDatum, ClientQuery, ClientResponse, Combination, ConsensusMessage, Content, Duty, DutyKind,
+    EpochDuties, Fetch, FetchInfo, Head, Input, Output, PeerMessage, PeerStatus, ProposerSlot, RequestId,
+    Signed, Submission, SyncMember, Time, To, Value,
 };
 use eth::containers::mainnet::fulu::BlockContents;
 use eth::{
@@ -272,7 +272,7 @@ impl Minute {
                     self.later(10 + i64::from(node), Input::Partials { from: PeerIndex(node), set });
                 }
             }
-            Output::Answer { request, answer } => self.answered(request, answer),
+            Output::Respond { request, response } => self.on_response(request, response),
             Output::Consult { duty, value, .. } => {
                 self.later(1, Input::Consulted { duty, value, refused: Vec::new() });
             }
@@ -484,10 +484,10 @@ impl Minute {
     }
 
     /// The client signs what it asked for.
-    fn answered(&mut self, request: RequestId, answer: Answer) {
+    fn on_response(&mut self, request: RequestId, response: ClientResponse) {
         let Some(slot) = self.requested.remove(&request) else { return };
-        match answer {
-            Answer::AttestationData(data) => {
+        match response {
+            ClientResponse::AttestationData(data) => {
                 let on_duty = self.attesters(EPOCH).into_iter().filter(|duty| duty.slot == slot);
                 let attest = |duty: AttesterDuty| SingleAttestation {
                     committee_index: duty.committee_index,
@@ -498,11 +498,11 @@ impl Minute {
                 let attestations = on_duty.map(attest).collect();
                 self.hand_in(Submission::Attestations(attestations));
             }
-            Answer::Block(proposal) => {
+            ClientResponse::Block(proposal) => {
                 let block = Proposal::clone(&proposal).sign(self.signature());
                 self.hand_in(Submission::Block(Box::new(block)));
             }
-            Answer::CommitteeSelections(proofs) => {
+            ClientResponse::CommitteeSelections(proofs) => {
                 let committees: BTreeMap<_, _> = self
                     .attesters(EPOCH)
                     .into_iter()
@@ -512,13 +512,13 @@ impl Minute {
                     proofs.into_iter().filter(|proof| is_aggregator(COMMITTEE, &proof.selection_proof));
                 self.selected.extend(selected.map(|proof| (proof, committees[&proof.validator_index])));
             }
-            Answer::SyncSelections(proofs) => {
+            ClientResponse::SyncSelections(proofs) => {
                 let is_selected = |proof: &SyncCommitteeSelection| {
                     is_sync_committee_aggregator(Preset::Mainnet, &proof.selection_proof)
                 };
                 self.sync_selected.extend(proofs.into_iter().filter(is_selected));
             }
-            Answer::Aggregate(aggregate) => {
+            ClientResponse::Aggregate(aggregate) => {
                 let committee = aggregate.committees().pop();
                 let selected: Vec<_> = self.selected.to_vec();
                 let selected =
@@ -530,7 +530,7 @@ impl Minute {
                 let aggregates = selected.map(sign).collect();
                 self.hand_in(Submission::Aggregates(aggregates));
             }
-            Answer::Contribution(contribution) => {
+            ClientResponse::Contribution(contribution) => {
                 let place = contribution.subcommittee_index();
                 let selected: Vec<_> = self.sync_selected.to_vec();
                 let selected = selected
@@ -547,10 +547,12 @@ impl Minute {
                 let contributions = selected.map(sign).collect();
                 self.hand_in(Submission::Contributions(contributions));
             }
-            Answer::SyncHead(head) => assert_eq!(head, block_root(slot)),
-            Answer::Aggregators(_) | Answer::Received(_) => {}
-            Answer::Payload(_) | Answer::PayloadAttestationData(_) => unreachable!("the chain is of Fulu"),
-            Answer::Refused(reason) => panic!("refused in slot {slot}: {reason}"),
+            ClientResponse::SyncHead(head) => assert_eq!(head, block_root(slot)),
+            ClientResponse::Aggregators(_) | ClientResponse::Received(_) => {}
+            ClientResponse::Payload(_) | ClientResponse::PayloadAttestationData(_) => {
+                unreachable!("the chain is of Fulu")
+            }
+            ClientResponse::Refused(reason) => panic!("refused in slot {slot}: {reason}"),
         }
     }
 }

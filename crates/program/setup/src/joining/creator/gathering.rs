@@ -29,7 +29,7 @@ const REFUSED: usize = 64;
 const UNDECIDED: Duration = Duration::from_secs(10);
 
 /// How long the last answer may take to leave.
-const LAST_ANSWER: Duration = Duration::from_millis(500);
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time in which every node that runs has asked or connected at least once.
 const ROUND: Duration = Duration::from_secs(2);
@@ -140,7 +140,7 @@ impl Gathering<'_> {
             }
             let next = self.serve(operator, (requests, refused), stop).await;
             if !matches!(next, Ok(Next::Ceremony)) {
-                tokio::time::sleep(LAST_ANSWER).await;
+                tokio::time::sleep(LAST_RESPONSE_TIMEOUT).await;
             }
             host.shutdown().await;
             match next? {
@@ -199,7 +199,7 @@ impl Gathering<'_> {
             tokio::select! {
                 Some(query) = requests.recv() => {
                     self.advice = None;
-                    self.answer(query)?;
+                    self.respond(query)?;
                 }
                 Some(peer) = refused.recv() => self.note_confirmation(&peer),
                 is_accepted = decided(&mut self.deciding) => {
@@ -363,9 +363,9 @@ impl Gathering<'_> {
         }
     }
 
-    fn answer(&mut self, query: Incoming) -> Result<(), Error> {
+    fn respond(&mut self, query: Incoming) -> Result<(), Error> {
         let from = query.from;
-        let answer = match serde_json::from_slice::<Request>(&query.bytes) {
+        let response = match serde_json::from_slice::<Request>(&query.bytes) {
             Ok(request) => {
                 let knows_params = request.knows_params;
                 let (is_member, refused) = match self.admit(from, request)? {
@@ -394,7 +394,7 @@ impl Gathering<'_> {
                 ..Response::default()
             },
         };
-        query.answer(serde_json::to_vec(&answer).expect("it is representable in JSON"));
+        query.respond(serde_json::to_vec(&response).expect("it is representable in JSON"));
         Ok(())
     }
 

@@ -17,7 +17,7 @@ use store::{fees, names};
 use tokio::task::block_in_place;
 
 use super::messages::{
-    Document, GUEST, INVITER, JoinAnswer, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
+    Document, GUEST, INVITER, JoinResponse, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
 };
 use super::pending::{self, PendingInvitation};
 use super::rendezvous::{Rendezvous, in_subprotocol};
@@ -100,7 +100,7 @@ impl Inviter {
         let invitation = pending.line.as_ref().and_then(|line| line.parse::<Invitation>().ok());
         let relays = invitation.map(|invitation| invitation.relays).unwrap_or_default();
         tokio::select! {
-            ended = self.answer(stored, &pending) => ended,
+            ended = self.respond(stored, &pending) => ended,
             never = rendezvous.hold_open(&guest, &relays) => match never {},
         }
     }
@@ -122,7 +122,7 @@ impl Inviter {
         (addresses, rendezvous.into_iter().chain(connection.relays).collect())
     }
 
-    async fn answer(&self, stored: &mut StoredPool, pending: &PendingInvitation) -> Result<(), Error> {
+    async fn respond(&self, stored: &mut StoredPool, pending: &PendingInvitation) -> Result<(), Error> {
         let me = self.key.public_key();
         let guest = pending.key(&self.key.public_key()).public_key();
         let subprotocol = in_subprotocol(
@@ -165,19 +165,20 @@ impl Inviter {
                             &exit_record
                         }
                     };
-                    query.answer(bytes.iter().skip(from).take(PART_BYTES).copied().collect());
+                    query.respond(bytes.iter().skip(from).take(PART_BYTES).copied().collect());
                 }
                 Ok(Request::Join { member, declines }) => {
-                    let Some(mut join_answer) = block_in_place(|| admit(stored, pending, member, declines))?
+                    let Some(mut join_response) =
+                        block_in_place(|| admit(stored, pending, member, declines))?
                     else {
                         continue;
                     };
-                    if join_answer.refused.is_none() {
-                        join_answer.peers = self.peers().await;
-                        join_answer.has_exit_record =
+                    if join_response.refused.is_none() {
+                        join_response.peers = self.peers().await;
+                        join_response.has_exit_record =
                             block_in_place(|| self.data.path(names::EXIT_RECORD).exists());
                     }
-                    query.answer(to_json(&join_answer));
+                    query.respond(to_json(&join_response));
                 }
                 Err(_) => {}
             }
@@ -251,9 +252,9 @@ fn admit(
     served: &PendingInvitation,
     member: Member,
     declines: bool,
-) -> Result<Option<JoinAnswer>, Error> {
+) -> Result<Option<JoinResponse>, Error> {
     let now = unix_now();
-    let refuse = |why: String| Ok(Some(JoinAnswer { refused: Some(why), ..JoinAnswer::default() }));
+    let refuse = |why: String| Ok(Some(JoinResponse { refused: Some(why), ..JoinResponse::default() }));
     let Ok((member, record)) = member.read() else {
         return refuse("this node's record (ENR) is invalid".to_owned());
     };
@@ -303,5 +304,5 @@ fn admit(
         );
     }
     let messages = stored.pool.entry(id).into_iter().flat_map(Entry::messages).cloned().collect();
-    Ok(Some(JoinAnswer { messages, ..JoinAnswer::default() }))
+    Ok(Some(JoinResponse { messages, ..JoinResponse::default() }))
 }

@@ -15,7 +15,7 @@ pub(super) const GUEST: PeerIndex = PeerIndex(1);
 /// The bytes of a document in one answer. With the rate of questions, this bounds what a guest takes of a node's uplink.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
-pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 16 << 10, answer_bytes: 1 << 20 };
+pub(super) const LIMITS: QueryLimits = QueryLimits { query_bytes: 16 << 10, response_bytes: 1 << 20 };
 
 /// The subprotocol of the invitation with this key.
 pub(super) fn subprotocol_name(guest: &NodePublicKey) -> String {
@@ -29,7 +29,7 @@ pub(super) enum Document {
     Lock,
     /// The signed registrations that have replaced those of the lock.
     Fees,
-    /// Who has got signatures of exits. A node of release 0.4.0 does not answer, so it is asked for only after [`JoinAnswer`] names it.
+    /// Who has got signatures of exits. A node of release 0.4.0 does not answer, so it is asked for only after [`JoinResponse`] names it.
     ExitRecord,
 }
 
@@ -38,13 +38,13 @@ pub(super) enum Document {
 pub(super) enum Request {
     /// The answer is the bytes from there on. The last part is shorter than [`PART_BYTES`].
     Part { document: Document, from: usize },
-    /// The answer is a [`JoinAnswer`]. The first record that comes uses the invitation up.
+    /// The answer is a [`JoinResponse`]. The first record that comes uses the invitation up.
     Join { member: Member, declines: bool },
 }
 
 /// Where the suggestion of a newcomer stands.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct JoinAnswer {
+pub(super) struct JoinResponse {
     /// The suggestion, and then all that was said about it.
     #[serde(rename = "statements")]
     pub(super) messages: Vec<SignedMessage>,
@@ -80,7 +80,7 @@ mod tests {
             r#"{"statements":[],"peers":[],"refused":null,"has_exit_record":true}"#,
         ] {
             assert_eq!(
-                to_json(&serde_json::from_str::<JoinAnswer>(json).expect("it is read")),
+                to_json(&serde_json::from_str::<JoinResponse>(json).expect("it is read")),
                 json.as_bytes()
             );
         }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cluster::{GroupKey, Lock, NodeKey, OperatorName, utc_time};
 use error_help::Explanation;
 use eth::ValidatorRegistration;
-use net::joining::{Host, Unanswered};
+use net::joining::{Host, QueryError};
 use net::{HostConfig, PeerAddress, PeerConfig, RelaySource, Subprotocol, peers};
 use qbft::PeerIndex;
 use reconfiguration::exit_record::ExitRecord;
@@ -20,7 +20,7 @@ use store::{cluster_files, directory, exit_record, fees, names};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::messages::{
-    Document, GUEST, INVITER, JoinAnswer, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
+    Document, GUEST, INVITER, JoinResponse, LIMITS, PART_BYTES, Request, subprotocol_name, to_json,
 };
 use crate::Error;
 use crate::joining::message::{MAX_ADDRESSES, Member, is_usable_address};
@@ -343,17 +343,17 @@ impl Admission {
                     }
                 },
             }
-            if let Some(answer) =
+            if let Some(response) =
                 self.call.request(&Request::Join { member: self.me.clone(), declines: false }).await
             {
-                let join_answer: JoinAnswer = serde_json::from_slice(&answer).map_err(|_| {
+                let join_response: JoinResponse = serde_json::from_slice(&response).map_err(|_| {
                     failed("the inviting node is running a different Phalanx release: all operators must run the same one")
                 })?;
                 // The record belongs to the terms, so it has to be there before the suggestion is.
-                if join_answer.has_exit_record && self.suggestion().is_none() {
+                if join_response.has_exit_record && self.suggestion().is_none() {
                     self.newcomer.fetch_exit_record(&mut self.call).await?;
                 }
-                self.take(join_answer)?;
+                self.take(join_response)?;
                 sleep(POLL_INTERVAL).await;
             }
         }
@@ -390,7 +390,7 @@ impl Admission {
         PeerIndex(share.map_or(u8::MAX, |share| share.number() - 1))
     }
 
-    fn take(&mut self, JoinAnswer { messages, peers, refused, .. }: JoinAnswer) -> Result<(), Error> {
+    fn take(&mut self, JoinResponse { messages, peers, refused, .. }: JoinResponse) -> Result<(), Error> {
         if let Some(why) = refused {
             return Err(self.end(&cluster::text::shown(&why)));
         }
@@ -441,18 +441,18 @@ impl Call {
     /// One attempt. If it fails, it takes a pause, and tells the operator of a silence that lasts.
     async fn request(&mut self, request: &Request) -> Option<Bytes> {
         let why = match self.host.query(INVITER, &to_json(request)).await {
-            Ok(answer) => {
+            Ok(response) => {
                 self.last_response = Instant::now();
-                return Some(answer);
+                return Some(response);
             }
             Err(why) => why,
         };
         if self.last_response.elapsed() >= SILENCE {
             let query = match why {
-                Unanswered::Refused => {
+                QueryError::Refused => {
                     "Is it running? The invitation may also have been withdrawn or replaced by a newer one."
                 }
-                Unanswered::Unreachable => {
+                QueryError::Unreachable => {
                     "Is it running, and is its port reachable? If not, another operator can invite you."
                 }
             };

@@ -21,7 +21,7 @@ use crate::Error;
 const SUBPROTOCOL: &str = "guests";
 
 /// A question is the guest's compressed public key, and the answer is one byte.
-const LIMITS: QueryLimits = QueryLimits { query_bytes: 33, answer_bytes: 1 };
+const LIMITS: QueryLimits = QueryLimits { query_bytes: 33, response_bytes: 1 };
 const ADMITTED: &[u8] = &[1];
 
 /// How long a guest stays admitted, how often the inviting node asks, and how long it waits for an answer.
@@ -94,7 +94,7 @@ impl Rendezvous {
             match query {
                 Ok(Some(query)) => {
                     let is_admitted = self.admit(&query, &mut guests).await.is_some();
-                    query.answer(vec![is_admitted.into()]);
+                    query.respond(vec![is_admitted.into()]);
                 }
                 // The node's network has stopped.
                 Ok(None) => std::future::pending().await,
@@ -164,6 +164,6 @@ impl Rendezvous {
 
     /// Earlier releases and Charon do not have the subprotocol, which counts as a refusal.
     async fn request(&self, peer: PeerIndex, guest: &NodePublicKey) -> bool {
-        matches!(timeout(TIMEOUT, self.host.query(peer, &guest.to_bytes())).await, Ok(Ok(answer)) if answer == ADMITTED)
+        matches!(timeout(TIMEOUT, self.host.query(peer, &guest.to_bytes())).await, Ok(Ok(response)) if response == ADMITTED)
     }
 }

@@ -36,12 +36,12 @@ impl BeaconNode {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("it is bound"));
         let beacon_node = Arc::new(self);
-        let answer = async move |uri: Uri, body: String| beacon_node.answer(uri.path(), &body);
-        tokio::spawn(axum::serve(listener, Router::new().fallback(answer)).into_future());
+        let response = async move |uri: Uri, body: String| beacon_node.respond(uri.path(), &body);
+        tokio::spawn(axum::serve(listener, Router::new().fallback(response)).into_future());
         url.parse().expect("a URL")
     }
 
-    fn answer(&self, path: &str, body: &str) -> (StatusCode, Json<Value>) {
+    fn respond(&self, path: &str, body: &str) -> (StatusCode, Json<Value>) {
         let refuse = |status: StatusCode| (status, Json(json!({ "code": status.as_u16(), "message": "no" })));
         for (beginning, text, attempts) in &self.counted {
             let is_attempt = path.starts_with(beginning) && body.contains(text);

@@ -74,21 +74,21 @@ impl Peer {
             refused: None,
             subprotocol: Some(net::Subprotocol { name: name.to_owned(), carrier: Some(self.host.carrier()) }),
         };
-        let limits = QueryLimits { query_bytes: 1 << 20, answer_bytes: 1 << 20 };
+        let limits = QueryLimits { query_bytes: 1 << 20, response_bytes: 1 << 20 };
         let (host, mut queries) = joining::Host::start_with(config, limits).await.expect("the lane opens");
         let key = self.key.clone();
         let lock_hash = self.lock_hash;
         tokio::spawn(async move {
             let _open_subprotocol = host;
-            let mut answers = 0;
+            let mut responses = 0;
             while let Some(query) = queries.recv().await {
                 if attempts.count() == Outcome::Failure {
                     continue;
                 }
-                answers += 1;
-                query.answer(match subprotocol {
+                responses += 1;
+                query.respond(match subprotocol {
                     Subprotocol::Proofs => br#"{"reports":[]}"#.to_vec(),
-                    Subprotocol::Changes => response_with_update(lock_hash, &key, answers),
+                    Subprotocol::Changes => response_with_update(lock_hash, &key, responses),
                 });
             }
         });

@@ -9,7 +9,7 @@ use reconfiguration::{Entry, Kind, SuggestionPool};
 use setup::joining::PendingInvitation;
 use store::clock::unix_now;
 
-use super::consent::{self, CheckedChange, CheckedSuggestion, FlagAnswers};
+use super::consent::{self, CheckedChange, CheckedSuggestion, ConsentFlags};
 use super::pending_changes::PendingChanges;
 use super::screen;
 use crate::arguments::{Approve, Approver, Decline};
@@ -52,7 +52,7 @@ pub(crate) fn approve(Approve { chosen, number, approver }: &Approve) -> anyhow:
     checked.approve(
         &mut pending_changes,
         (&entry, None),
-        FlagAnswers { yes: chosen.yes, number: number.as_deref() },
+        ConsentFlags { yes: chosen.yes, number: number.as_deref() },
     )?;
     Ok(ExitCode::SUCCESS)
 }

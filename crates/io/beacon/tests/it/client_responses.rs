@@ -91,8 +91,8 @@ fn entry(index: u64, key: PublicKeyBytes) -> Value {
 async fn validators_are_found_by_post_and_unknown_ones_left_out() {
     let key = PublicKeyBytes([5; 48]);
     let path = "/eth/v1/beacon/states/head/validators";
-    let answer = json!({ "execution_optimistic": false, "data": [entry(17, key)] });
-    let node = Node::start(Router::new().route(path, post(|| async { Json(answer) }))).await;
+    let response = json!({ "execution_optimistic": false, "data": [entry(17, key)] });
+    let node = Node::start(Router::new().route(path, post(|| async { Json(response) }))).await;
     let found =
         client([node.url()]).validators_by_pubkey(&[key, PublicKeyBytes([6; 48])]).await.expect("an answer");
     assert_eq!(found.len(), 1);
@@ -127,8 +127,8 @@ async fn the_list_of_validators_may_take_longer_only_in_the_background() {
 async fn a_node_without_the_post_endpoint_is_asked_by_short_gets() {
     let keys: Vec<PublicKeyBytes> = (0..100).map(|byte| PublicKeyBytes([byte; 48])).collect();
     let path = "/eth/v1/beacon/states/head/validators";
-    let answer = json!({ "data": [entry(1, keys[0]), entry(2, keys[99])] });
-    let node = Node::start(Router::new().route(path, get(|| async { Json(answer) }))).await;
+    let response = json!({ "data": [entry(1, keys[0]), entry(2, keys[99])] });
+    let node = Node::start(Router::new().route(path, get(|| async { Json(response) }))).await;
     let found = client([node.url()]).validators_by_pubkey(&keys).await.expect("an answer");
     assert_eq!(found.len(), 2, "both GETs list both validators, and each counts once");
     let requests = node.request_lines();
@@ -163,8 +163,8 @@ async fn duties_come_with_the_root_they_depend_on() {
 #[tokio::test]
 async fn proposer_duties_fall_back_from_version_2_to_version_1() {
     let reported = |root: u8| {
-        let answer = json!({ "dependent_root": Root([root; 32]), "data": [] });
-        get(move || async move { Json(answer) })
+        let response = json!({ "dependent_root": Root([root; 32]), "data": [] });
+        get(move || async move { Json(response) })
     };
     let [v1, v2] = ["v1", "v2"].map(|version| format!("/eth/{version}/validator/duties/proposer/2"));
     for (routes, root, requested) in [

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use duty::beacon_nodes::Role;
 use duty::{
-    Answer, BeaconNodeId, ClientQuery, Content, Duty, DutyKind, EngineEvent, Head, Input, Output,
+    BeaconNodeId, ClientQuery, ClientResponse, Content, Duty, DutyKind, EngineEvent, Head, Input, Output,
     PayloadMember,
 };
 use eth::{Epoch, Fork, PayloadAttestationData, Root, Slot};
@@ -128,7 +128,7 @@ fn the_sync_committee_gets_the_announced_head_in_place_of_an_older_one() {
     {
         let outputs = after_two_heads(Fork::Fulu).request(ClientQuery::SyncHead { slot: Slot(11), local });
         assert!(
-            matches!(outputs.answers()[..], [Answer::SyncHead(head)] if *head == expected),
+            matches!(outputs.responses()[..], [ClientResponse::SyncHead(head)] if *head == expected),
             "{outputs:?}"
         );
     }

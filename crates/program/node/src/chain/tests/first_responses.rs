@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test]
 async fn empty_first_lists_of_validators_and_of_duties_cost_no_duty() {
     let requested = Mutex::new(BTreeSet::new());
-    let chain = chain_answering(move |path| {
+    let chain = chain_responding(move |path| {
         let item = match path {
             "/eth/v1/beacon/states/head/validators" => {
                 json!({ "index": "0", "balance": "1", "status": "active_ongoing", "validator": { "pubkey": KEYS[0].0 } })
