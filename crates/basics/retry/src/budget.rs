@@ -63,12 +63,12 @@ impl Budget {
     }
 
     /// Repetitions that end with the answer were no waste. So a party that has recovered soon gets all that is waiting.
-    pub(crate) fn refund(&mut self, priority: Priority, repetitions: u32) {
-        if repetitions == 0 {
+    pub(crate) fn refund(&mut self, priority: Priority, retries: u32) {
+        if retries == 0 {
             return;
         }
         let spent = self.account(priority);
-        *spent = spent.saturating_sub(u64::from(repetitions) * COST + FOR_SUCCESS);
+        *spent = spent.saturating_sub(u64::from(retries) * COST + FOR_SUCCESS);
     }
 
     fn earn(&mut self, amount: u64) {

@@ -71,7 +71,7 @@ impl Probes {
                 self.without_cluster(files.with_step(step))
             }
         };
-        mark_repetitions_about_gloas(&mut findings);
+        mark_gloas_duplicates(&mut findings);
         findings
     }
 
@@ -121,7 +121,7 @@ impl Probes {
 }
 
 /// The probes and the running node find the same gaps, and the summary only counts them.
-fn mark_repetitions_about_gloas(findings: &mut [Finding]) {
+fn mark_gloas_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
         findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);
     for summary in summaries {

@@ -264,7 +264,7 @@ impl Problem {
     }
 
     /// Whether some beacon node answers like this, in whatever words, to a submission that it has already. Only the chain can tell.
-    pub(crate) fn may_be_repetition(&self) -> bool {
+    pub(crate) fn may_be_duplicate(&self) -> bool {
         matches!(self, Problem::Status { code: 400 | 409 | 500, .. } | Problem::NotImported(_))
     }
 

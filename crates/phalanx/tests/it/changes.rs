@@ -4,7 +4,7 @@ mod approvals;
 mod builders;
 mod consequences;
 mod newcomers;
-mod repetitions;
+mod reruns;
 
 use std::fs;
 use std::path::PathBuf;

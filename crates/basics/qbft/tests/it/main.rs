@@ -1,6 +1,7 @@
 //! Tests of single rules by scripts, of whole clusters in a simulated network, and of numbers by shared vectors.
 
 mod decision;
+mod duplicates;
 mod fast_properties;
 mod justification;
 mod leaderless;
@@ -14,7 +15,6 @@ mod prepared_values;
 mod properties;
 mod quorum;
 mod repeated_turns;
-mod repetition;
 mod round_change;
 mod script;
 mod skipping;

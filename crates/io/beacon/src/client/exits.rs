@@ -25,7 +25,7 @@ impl Client {
 
         // The pool is asked first, because an exit moves from there into the state.
         let validator = exit.message.validator_index;
-        let may_be_repeated = failures.iter().any(|failure| failure.problem.may_be_repetition());
+        let may_be_repeated = failures.iter().any(|failure| failure.problem.may_be_duplicate());
         if may_be_repeated && (self.has_pooled_exit(validator).await || self.is_leaving(validator).await) {
             return Ok(());
         }

@@ -268,7 +268,7 @@ impl Client {
             }
 
             // Until then the endpoint may be importing a peer's copy, which the next try finds.
-            if !problem.may_be_repetition() || Instant::now() >= import_ends {
+            if !problem.may_be_duplicate() || Instant::now() >= import_ends {
                 self.log_result(endpoint, publication.ssz.name, Some(&problem));
             }
         };
@@ -474,7 +474,7 @@ impl Publication {
     fn is_failure(&self, problem: &Problem) -> bool {
         match problem {
             Problem::Status { code: 401 | 403 | 413, .. } => true,
-            Problem::Status { .. } | Problem::TimedOut(_) => self.is_complete && !problem.may_be_repetition(),
+            Problem::Status { .. } | Problem::TimedOut(_) => self.is_complete && !problem.may_be_duplicate(),
             _ => false,
         }
     }

@@ -18,7 +18,7 @@ use crate::address::{
 const ANNOUNCED: usize = 12;
 
 /// How often the addresses are repeated while a peer has no direct connection. libp2p sends them on any connection, also on a dead one.
-const REPETITION: Duration = Duration::from_secs(10);
+const RESEND_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often the machine's routes are looked at again.
 const EXPOSURE_VALID_FOR: Duration = Duration::from_secs(5);
@@ -87,7 +87,7 @@ impl Driver {
     /// Sends the announced addresses to the connected peers, if they may lack one.
     pub(super) fn push_addresses(&mut self) {
         let lacks_peer = || self.members.peers.others().any(|peer| !self.is_direct(peer));
-        if self.pushed.is_none_or(|pushed| pushed.elapsed() >= REPETITION && lacks_peer()) {
+        if self.pushed.is_none_or(|pushed| pushed.elapsed() >= RESEND_INTERVAL && lacks_peer()) {
             self.pushed = Some(Instant::now());
             let connected = self.connections.keys().filter_map(|peer| self.members.id(*peer));
             self.swarm.behaviour_mut().identify.push(connected);

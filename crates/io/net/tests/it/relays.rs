@@ -390,7 +390,7 @@ async fn a_relayed_pair_goes_on_through_its_second_relay_when_one_falls_silent()
         exchange(&mut nodes, 100).await;
         frozen[silent].cancel();
         // The engine repeats its messages in a new session, and this loop stands in for it.
-        let mut repetitions = tokio::time::interval(Duration::from_millis(500));
+        let mut retries = tokio::time::interval(Duration::from_millis(500));
         let sender = nodes[0].host.clone();
         let repeat = async {
             loop {
@@ -398,7 +398,7 @@ async fn a_relayed_pair_goes_on_through_its_second_relay_when_one_falls_silent()
                     To::All,
                     &prepare(0, 101),
                     true,
-                    repetitions.tick().await + Duration::from_secs(5),
+                    retries.tick().await + Duration::from_secs(5),
                 );
             }
         };
