@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_remedy_gets_its_line_from_its_place_and_never_from_its_words() {
+    fn help_gets_its_line_from_its_place_and_never_from_its_words() {
         let missing = store::Error::NotEmpty { path: "disk 2: copy 1. Stop it".into() };
         let error =
             Err::<(), _>(missing).context("cannot restore").help("do not go on").expect_err("it fails");
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_remedy_follows_from_the_systems_error() {
+    fn the_help_follows_from_the_systems_error() {
         let said = |kind: io::ErrorKind| {
             in_full(&anyhow::Error::new(io::Error::from(kind)).context("cannot read a"))
         };

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_symbol_tells_the_library_that_is_needed() {
+    fn the_newest_symbol_shows_the_library_that_is_needed() {
         assert_eq!(needed_libc(b"\0GLIBC_2.2.5\0GLIBC_2.34\0GLIBC_2.9\0"), Some(34));
         assert_eq!(needed_libc(b"GLIBC_2. GLIBC_PRIVATE"), None);
     }

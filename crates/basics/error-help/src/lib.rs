@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_has_the_cause_and_all_remedies() {
+    fn one_line_has_the_cause_and_all_help_lines() {
         let error = Explanation::new("it is full").help("wait a day").help("If that is too long, make room");
         assert_eq!(
             error.within("cannot write").to_string(),

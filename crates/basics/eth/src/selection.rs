@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_question_has_the_proposals_field_names() {
+    fn the_query_has_the_proposals_field_names() {
         let json = format!(
             r#"{{"validator_index":"1","committee_index":"2","committees_at_slot":"3","slot":"4","slot_signature":"{}"}}"#,
             SignatureBytes([5; 96])

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_double_and_then_shrink_with_the_time_that_is_left() {
+    fn delays_double_and_then_shrink_with_the_time_that_is_left() {
         let delay = |(failures, left_ms)| {
             Backoff::between_ms(100, 4_000).after(failures, Duration::from_millis(left_ms)).as_millis()
         };
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_party_gets_the_pause_that_it_asks_for_unless_that_ends_all_tries() {
+    fn an_endpoint_gets_the_delay_that_it_requests_unless_that_ends_all_tries() {
         let seconds = Duration::from_secs;
         let delay = |(requested, left)| {
             with_retry_after(seconds(1), Some(seconds(requested)), seconds(left)).as_secs()

@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_duties_before_the_start_only_a_block_is_kept_and_no_peer_answers_for_it() {
+    fn of_the_duties_before_the_start_only_a_block_is_kept_and_no_peer_is_blamed_for_it() {
         let genesis = Genesis {
             genesis_time: 0,
             genesis_validators_root: Root::ZERO,

@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_operator_who_has_abandoned_a_change_is_told_how_to_keep_ended_key_shares() {
+    fn only_an_operator_who_has_abandoned_a_change_is_shown_how_to_keep_ended_key_shares() {
         for has_abandoned in [false, true] {
             let reported = message(&SharesFacts { has_abandoned, ..facts(SharesState::Behind(LAST)) }, 20);
             assert_eq!(reported.advice.step.to_string().contains("--no-new-shares"), has_abandoned);

@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_protocol_names_who_holds_the_cluster_back_and_the_remedy() {
+    fn the_protocol_names_who_holds_the_cluster_back_and_the_fix() {
         let identity = Identity { peers: ["a", "b", "<c>"].map(String::from).into(), ..Identity::default() };
         let operators = operators(&identity, 0, &Observations::new(0, Time(0)));
         let shown = |used| serde_json::to_value(Protocol::of(&used, &identity, &operators)).expect("JSON");

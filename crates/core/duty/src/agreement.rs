@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_question_is_planned_once_and_only_while_its_answer_is_of_use() {
+    fn a_request_is_planned_once_and_only_while_its_response_is_of_use() {
         let (mut agreement, _) = agreement();
         agreement.own.fetching = true;
         agreement.schedule_retry(Time(0));
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_double_up_to_a_second_shrink_near_the_end_and_are_long_once_no_client_waits() {
+    fn delays_double_up_to_a_second_shrink_near_the_end_and_are_long_once_no_client_waits() {
         let (mut agreement, respond_by) = agreement();
         let mut delay = |now: Time| {
             agreement.schedule_retry(now);

@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_tell_a_suspended_machine_from_a_wrong_time_setting() {
+    fn peers_distinguish_a_suspended_machine_from_a_wrong_time_setting() {
         let [honest, other, faulty] = [1, 2, 3];
         // Suspended for an hour: wall time agrees with the peers.
         let mut clocks = Clocks::default();

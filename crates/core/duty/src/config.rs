@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_former_fee_recipient_stays_valid_for_two_full_epochs() {
+    fn each_previous_fee_recipient_stays_valid_for_two_full_epochs() {
         let [first, second, third] = [1, 2, 3].map(|byte| Address([byte; 20]));
         let mut validator = ValidatorConfig::paying(first);
         validator.change_to(second, Epoch(10));

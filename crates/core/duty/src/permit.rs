@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_refusal_is_told_whichever_validator_it_is_of() {
+    fn the_worst_rejection_is_reported_whichever_validator_it_is_of() {
         let below = Rejection::SlotBelowFloor { slot: Slot(1), floor: Slot(2) };
         let double = Rejection::ConflictingBlock { slot: Slot(1) };
         let expired = Rejection::SharesExpired { last_epoch: Epoch(3) };
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ledger_that_cannot_write_is_asked_again_while_a_client_waits() {
+    fn a_ledger_that_cannot_write_is_retried_while_a_client_waits() {
         let again = Time(0).plus_ms(RETRY_MS);
         for (respond_by, expected) in [(Time(again.0 + 1), Some(again)), (again, None)] {
             let status = PermitStatus::from_permit(Err(Rejection::LedgerClosed), Time(0), respond_by);

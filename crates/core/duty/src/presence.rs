@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn senders_are_asked_first_even_before_their_first_status() {
+    fn senders_are_queried_first_even_before_their_first_status() {
         let requested = |senders: &[PeerIndex], ms| with_statuses(1).peers_to_query(senders, at(ms));
         assert_eq!(requested(&[PeerIndex(0), PEER], 0), [3, 1, 2].map(PeerIndex));
         assert_eq!(requested(&[], 2_500), [PeerIndex(1)], "the others are old");

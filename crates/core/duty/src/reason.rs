@@ -395,7 +395,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_that_asks_for_no_selections_is_told_of_its_switch() {
+    fn a_client_that_requests_no_selections_is_informed_of_its_switch() {
         for kind in DutyKind::ALL {
             let text = Reason::ValidatorClientSilent.text_for(kind);
             let is_selection =
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn only_answers_to_a_validator_client_name_one() {
+    fn only_responses_to_a_validator_client_name_one() {
         let naming = Reason::ALL.into_iter().filter(|reason| reason.text().contains("validator client"));
         let responses = [
             Reason::NotOurDuty,

@@ -196,7 +196,7 @@ mod tests {
     use crate::{DutyKind, Reason};
 
     #[test]
-    fn a_duty_waits_until_it_is_decided_and_the_ledger_has_answered() {
+    fn a_duty_waits_until_it_is_decided_and_the_ledger_has_responded() {
         let granted = PermitStatus::Granted { roots: BTreeMap::new(), refused: BTreeMap::new() };
         for (phase, is_waiting) in [
             (Phase::Idle, false),

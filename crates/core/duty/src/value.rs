@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn aggregates_ask_for_their_own_votes() {
+    fn aggregates_require_their_own_votes() {
         let aggregate = |bits: &[bool]| {
             Attestation::of_committee(
                 Preset::Minimal,
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn contributions_ask_for_a_signature_in_each_subcommittee() {
+    fn contributions_require_a_signature_in_each_subcommittee() {
         let contribution = |part| {
             SyncCommitteeContribution::new(
                 Preset::Minimal,
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_on_a_payload_ask_for_their_data() {
+    fn votes_on_a_payload_require_their_data() {
         let vote = |payload_present| PayloadAttestationData { payload_present, ..Default::default() };
         let signed =
             |present| Signed::PayloadAttestation { data: vote(present), validator: ValidatorIndex(1) };

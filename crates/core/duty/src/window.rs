@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn selections_are_answered_before_clients_give_up() {
+    fn selections_are_returned_before_clients_give_up() {
         let window = window();
         let at = |slot: u64, ms: i64| window.slot_start(Slot(slot)).plus_ms(ms);
         let contributing = |slot| Some(Duty::new(Slot(slot), DutyKind::SyncContribution));

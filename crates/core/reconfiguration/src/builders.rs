@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_differ_in_the_builders_that_they_ask_and_not_in_their_addresses() {
+    fn peers_differ_in_the_builders_that_they_query_and_not_in_their_addresses() {
         let agreed = list(2, "a");
         let sidecar = Builder { url: "http://127.0.0.1:18550".to_owned(), ..builder("a") };
         let mut reports = PeerReports::default();

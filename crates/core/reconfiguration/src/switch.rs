@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_nodes_have_one_turn_whenever_they_ask() {
+    fn no_two_nodes_have_one_turn_whenever_they_check() {
         for (nodes, now) in [1, 4, 7].into_iter().flat_map(|nodes| (0..20).map(move |now| (nodes, now))) {
             for me in 0..nodes {
                 let turn = own_turn(PeerIndex(me), nodes.into(), Epoch(now)).0;

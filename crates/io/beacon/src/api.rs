@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_known_payload_status_tells_of_the_heads_payload() {
+    fn only_a_known_payload_status_reports_the_heads_payload() {
         let has_payload =
             |status| HeadEvent::has_payload(&format!(r#"{{"data":{{"payload_status":"{status}"}}}}"#));
         assert_eq!(["full", "empty", "pending"].map(has_payload), [Some(true), Some(false), None]);

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_its_key_opens_an_envelope_and_it_has_room_in_a_statement() {
+    fn only_its_key_opens_an_envelope_and_it_has_room_in_a_message() {
         let [key, other] = [(); 2].map(|()| EnvelopeKey::parse(&EnvelopeKey::generate()).expect("a key"));
         for count in [1, 2, 63, 1_000, 10_000] {
             let signatures = vec![SignatureBytes([7; 96]); count];

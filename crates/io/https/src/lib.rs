@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn redirects_are_not_followed_and_errors_tell_no_address() {
+    async fn redirects_are_not_followed_and_errors_reveal_no_address() {
         let redirect = "HTTP/1.1 307 Moved\r\nlocation: http://192.0.2.1/\r\ncontent-length: 0\r\n\r\n";
         assert_eq!(send_request(redirect).await.expect("the redirect itself").status().as_u16(), 307);
         let error = send_request("nonsense\r\n\r\n").await.expect_err("no HTTP");

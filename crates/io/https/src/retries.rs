@@ -135,7 +135,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn another_companion_takes_the_place_of_one_that_has_failed() {
+    async fn another_hedge_takes_the_place_of_one_that_has_failed() {
         let results = Mutex::new(vec![Ok(7), Err(503)]);
         let hedge = || async { results.lock().pop().expect("none follows the answer") };
         assert_eq!(
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_companion_still_supplies_the_answer_when_its_successor_is_refused() {
+    async fn a_slow_hedge_still_supplies_the_response_when_its_successor_is_refused() {
         let sent = AtomicUsize::new(0);
         let is_successor_refused = Notify::new();
         let hedge = || async {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_companion_supplies_an_answer_but_never_a_failure_whichever_ends_first() {
+    async fn a_hedge_supplies_a_response_but_never_a_failure_whichever_ends_first() {
         let cases = [(Ok(1), Err(2), Ok(1)), (Err(1), Ok(2), Ok(2)), (Err(1), Err(2), Err(1))];
         for (of_main, of_hedge, expected) in cases {
             for does_main_end_first in [false, true] {

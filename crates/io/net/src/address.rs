@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_are_told_public_addresses_first_and_loopback_only_if_there_is_nothing_else() {
+    fn others_are_sent_public_addresses_first_and_loopback_only_if_there_is_nothing_else() {
         let reported = |listening: &[&str]| -> Vec<String> {
             for_others(listening.iter().map(|text| text.parse().expect("a multiaddr")))
                 .iter()

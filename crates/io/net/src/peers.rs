@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_remedy_for_an_address_depends_on_the_cause() {
+    fn the_help_for_an_address_depends_on_the_cause() {
         let listen = |kind: io::ErrorKind| {
             let address = SocketAddr::from(([127, 0, 0, 1], 80));
             ListenError { what: "peers", flag: "--p2p-tcp-address", address, cause: kind.into() }.to_string()

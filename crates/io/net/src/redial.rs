@@ -130,7 +130,7 @@ mod tests {
     const PEER: PeerIndex = PeerIndex(3);
 
     #[test]
-    fn pauses_double_up_to_the_cap_and_never_exceed_it() {
+    fn delays_double_up_to_the_cap_and_never_exceed_it() {
         let mut redial = Redial::new(FIRST, CAP, CAP, 7);
         let mut now = Instant::now();
         redial.disconnected(PEER, now);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_only_after_the_eager_time() {
+    fn delays_grow_only_after_the_eager_time() {
         let (start, short) = (Instant::now(), FIRST / 5);
         let (mut redial, mut now) = (Redial::new(FIRST, CAP, CAP, 7).eager(start + CAP, short), start);
         redial.disconnected(PEER, now);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn urgency_shortens_a_long_pause_but_never_dials_in_a_storm() {
+    fn urgency_shortens_a_long_delay_but_never_dials_in_a_storm() {
         let mut redial = Redial::new(FIRST, CAP, CAP, 7);
         let mut now = Instant::now();
         redial.disconnected(PEER, now);

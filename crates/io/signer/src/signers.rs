@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_signer_is_asked_again_unless_the_request_is_invalid() {
+    async fn a_signer_is_retried_unless_the_request_is_invalid() {
         /// Fails once with this status.
         #[derive(Debug)]
         struct FailsOnce(Mutex<Option<u16>>);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_signer_that_has_failed_is_asked_first_again_after_its_rest() {
+    async fn a_signer_that_has_failed_is_tried_first_again_after_its_rest() {
         /// Signs with its number, or fails while that is zero.
         #[derive(Debug)]
         struct Numbered(Mutex<u8>);

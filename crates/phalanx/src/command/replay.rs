@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn the_judgement_of_beacon_nodes_is_explained_when_it_changes() {
+    fn the_assessment_of_beacon_nodes_is_explained_when_it_changes() {
         use duty::beacon_nodes::{Condition, Exposure};
         let source = BeaconNodeId(1);
         let outputs = [

@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_blinded_unless_the_operator_asks_for_full_ones() {
+    fn blocks_are_blinded_unless_the_operator_requests_full_ones() {
         let is_full = |flags: &[&str]| configured(flags).expect("valid flags").full_blocks;
         assert_eq!(
             [is_full(&[]), is_full(&["--full-blocks"]), is_full(&["--full-blocks=false"])],

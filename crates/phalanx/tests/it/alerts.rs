@@ -54,7 +54,7 @@ fn in_directory(directory: &Path, arguments: &[&str]) -> Command {
 /// The validators have no deposits, so no duty can be missed on a busy machine.
 #[test]
 #[ignore = "takes over five seconds"]
-fn each_service_is_told_once_of_a_killed_node_and_once_of_its_return() {
+fn each_service_is_notified_once_of_a_killed_node_and_once_of_its_return() {
     let slots = format!("--slot-ms={}", crate::pace::choose_slot_ms(3_000));
     let (place, chain) = (tempfile::tempdir().expect("a directory"), free_address());
     let _chain = Running::start(phalanx().args(["rehearsal", "chain", &slots, "--address", &chain]));

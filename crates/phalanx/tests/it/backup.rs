@@ -147,7 +147,7 @@ fn the_sixth_format_is_restored_with_its_builders() {
 /// The samples pin the formats: a backup of a cluster's first day, and its parcel after new shares.
 #[test]
 #[ignore = "takes over five seconds"]
-fn the_third_format_is_restored_with_a_parcel_that_fits_it_and_with_no_other() {
+fn the_third_format_is_restored_with_a_bundle_that_fits_it_and_with_no_other() {
     let place = tempfile::tempdir().expect("a directory");
     let restore = |names: [&str; 3]| {
         let [backup, bundle, lock] =

@@ -42,7 +42,7 @@ fn shares_in(backup: &Backup, node: &Path) -> usize {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_node_tells_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_shares() {
+fn a_node_notifies_its_peers_of_a_backup_only_while_the_latest_file_has_all_its_shares() {
     let ((place, cluster), url) = (create(&["--num-validators=2"]), beacon_node::start(HOODI));
     let (node, p2p, monitoring) = (cluster.join("node1"), free_address(), free_address());
     let data = DataDirectory::at(&node);

@@ -107,7 +107,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 }
 
 #[test]
-fn an_approver_sees_old_and_new_and_who_has_answered_and_its_shares_sign_just_that() {
+fn an_approver_sees_old_and_new_and_who_has_responded_and_its_shares_sign_just_that() {
     let scene = Scene::new();
     let (id, _) = scene.suggest(0, &format!("fee-recipient {}", NEW.to_lowercase()));
     let declined = scene.at(3, &format!("decline {id} --yes")).well();
@@ -340,7 +340,7 @@ fn leaving_operators_help_only_if_they_must_and_a_lost_margin_is_named() {
 }
 
 #[test]
-fn what_cannot_be_done_is_refused_before_anybody_is_asked() {
+fn what_cannot_be_done_is_refused_before_anybody_is_prompted() {
     let scene = Scene::new();
     for (words, why) in [
         ("fee-recipient", "nothing to change"),

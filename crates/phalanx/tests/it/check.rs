@@ -180,7 +180,7 @@ fn a_ledger_that_the_node_would_refuse_is_wrong_and_none_is_changed() {
 }
 
 #[test]
-fn a_running_node_tells_what_its_peers_see() {
+fn a_running_node_reports_what_its_peers_see() {
     let (place, address) = (node_directory(), free_address());
     let mut command = run_in(place.path(), &beacon_node::start(HOODI));
     let mut node = Running::start(command.args(["--monitoring-address", &address]));

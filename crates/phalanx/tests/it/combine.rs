@@ -155,7 +155,7 @@ fn keys_are_recovered_only_after_a_confirmation() {
 }
 
 #[test]
-fn the_history_of_former_shares_is_not_called_complete() {
+fn the_history_of_old_shares_is_not_called_complete() {
     let (place, cluster) = create(&["--num-validators=2"]);
     signed_up_to(&cluster, 0, 20, 600);
     let store =

@@ -109,7 +109,7 @@ fn flags_of_charon_without_effect_are_accepted_and_logged() {
 }
 
 #[test]
-fn the_log_goes_to_a_file_in_the_format_that_was_asked_for() {
+fn the_log_goes_to_a_file_in_the_format_that_was_requested() {
     let place = tempfile::tempdir().expect("a temporary directory");
     for (format, start, part) in [
         ("console", "20", "topic=\"cmd\""),

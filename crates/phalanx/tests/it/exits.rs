@@ -220,7 +220,7 @@ fn all_selects_the_validators_that_can_exit_and_lists_the_others() {
 }
 
 #[test]
-fn invalid_options_are_refused_with_a_remedy() {
+fn invalid_options_are_refused_with_help() {
     let scene = Scene::new();
     scene.sign(0, &["--validator-index=7", "--yes"]).refused(&["no match among the cluster's 2 validators"]);
     scene

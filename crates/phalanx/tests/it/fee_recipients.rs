@@ -226,7 +226,7 @@ fn a_cluster_whose_file_has_the_last_timestamp_can_change_its_fee_recipient() {
 }
 
 #[test]
-fn a_change_of_the_gas_limit_alone_never_brings_back_a_former_fee_recipient() {
+fn a_change_of_the_gas_limit_alone_never_brings_back_a_previous_fee_recipient() {
     let scene = Scene::new();
     scene.change(&["--all", "--fee-recipient", NEW]);
     (0..3).for_each(|node| fs::remove_file(scene.file(node)).expect("removed"));
@@ -299,7 +299,7 @@ fn a_file_that_is_older_than_what_the_node_pays_does_not_give_the_fee_recipient(
 }
 
 #[test]
-fn a_return_to_a_former_fee_recipient_with_another_gas_limit_needs_a_yes_whatever_the_file_says() {
+fn a_return_to_a_previous_fee_recipient_with_another_gas_limit_needs_a_yes_whatever_the_file_says() {
     const PREVIOUS: &str = "0x3333333333333333333333333333333333333333";
     let scene = Scene::new();
     scene.change(&["--all", "--fee-recipient", NEW]);

@@ -316,7 +316,7 @@ fn a_ceremony_that_an_approver_has_left_is_withdrawn_and_the_next_one_adds_a_val
 
 #[test]
 #[ignore = "waits for slots"]
-fn a_node_that_is_stopped_tells_its_peers() {
+fn a_node_that_is_stopped_notifies_its_peers() {
     let cluster = Cluster::new();
     let [mut staying, leaving, _third, _fourth] = [0, 1, 2, 3].map(|node| cluster.start(node));
     for node in [0, 1] {

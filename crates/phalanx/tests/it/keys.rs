@@ -132,7 +132,7 @@ fn a_passphrase_is_typed_unseen_twice_when_it_is_new_and_again_when_it_is_wrong(
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn combine_asks_again_for_a_node_with_another_passphrase() {
+fn combine_prompts_again_for_a_node_with_another_passphrase() {
     let (place, cluster) = create(&[]);
     for (node, passphrase) in [("node0", PHRASE), ("node1", "eight owls at dawn")] {
         fs::write(place.path().join("new"), passphrase).expect("written");

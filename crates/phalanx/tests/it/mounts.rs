@@ -83,7 +83,7 @@ fn lock_and_key_may_be_read_only() {
 
 #[test]
 #[ignore = "needs mount namespaces"]
-fn a_ledger_on_a_read_only_disk_is_refused_with_a_remedy() {
+fn a_ledger_on_a_read_only_disk_is_refused_with_help() {
     let node = node_directory();
     fs::remove_file(node.path().join("signing-history.json")).expect("there was one");
     let mut init = phalanx();

@@ -117,7 +117,7 @@ impl Drop for Killed {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_node_whose_log_nobody_reads_starts_answers_and_ends() {
+fn a_node_whose_log_nobody_reads_starts_responds_and_ends() {
     let (place, address) = (node_directory(), free_address());
     let (_never_read, mut pipe) = std::io::pipe().expect("a pipe");
     let mut command = run_in(place.path(), &beacon_node::start(HOODI));

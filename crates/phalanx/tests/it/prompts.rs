@@ -7,7 +7,7 @@ use crate::program::{create, phalanx};
 use crate::terminal::{self, read_until};
 
 #[test]
-fn only_the_right_word_after_the_question_confirms() {
+fn only_the_right_word_after_the_prompt_confirms() {
     let (_place, cluster) = create(&[]);
     let (node, file) = (cluster.join("node0"), cluster.join("node0/fee-recipients-share1.json"));
     // The command waits for this pipe, so the early word is certain to come before the question.

@@ -69,7 +69,7 @@ fn a_rehearsal_without_a_temporary_directory_says_how_to_name_one() {
 }
 
 #[test]
-fn a_chain_without_a_slot_length_tells_its_address_first_and_then_what_it_has_measured() {
+fn a_chain_without_a_slot_length_prints_its_address_first_and_then_what_it_has_measured() {
     let child =
         phalanx().args(["rehearsal", "chain", "--address=127.0.0.1:0"]).stdout(Stdio::piped()).spawn();
     let mut chain = Chain(child.expect("the program starts"), String::new());
@@ -81,7 +81,7 @@ fn a_chain_without_a_slot_length_tells_its_address_first_and_then_what_it_has_me
 
 #[test]
 #[ignore = "waits for slots"]
-fn the_chain_takes_only_intact_deposits_of_its_own_network_and_tells_of_them() {
+fn the_chain_takes_only_intact_deposits_of_its_own_network_and_reports_them() {
     let (chain, place) = (Chain::start(), tempfile::tempdir().expect("a directory"));
     let cluster = place.path().join("cluster").display().to_string();
     let params = ["create", "cluster", "--network=rehearsal", "--insecure-keys", "--num-validators=2"];

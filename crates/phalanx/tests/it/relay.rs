@@ -4,7 +4,7 @@ use crate::program::{Running, Said, phalanx};
 use crate::run_ends::{free_address, get};
 
 #[test]
-fn a_relay_tells_its_addresses_in_the_log_and_over_http() {
+fn a_relay_reports_its_addresses_in_the_log_and_over_http() {
     let place = tempfile::tempdir().expect("a directory");
     let http = free_address();
     let mut command = phalanx();
@@ -18,7 +18,7 @@ fn a_relay_tells_its_addresses_in_the_log_and_over_http() {
 }
 
 #[test]
-fn the_state_of_a_node_that_does_not_run_is_asked_for_in_vain() {
+fn the_state_of_a_node_that_does_not_run_is_requested_in_vain() {
     let place = tempfile::tempdir().expect("a directory");
     let status = phalanx()
         .current_dir(place.path())

@@ -290,7 +290,7 @@ fn what_may_come_right_by_itself_ends_with_the_code_that_a_service_restarts() {
 }
 
 #[test]
-fn files_that_the_node_reads_when_a_beacon_node_has_answered() {
+fn files_that_the_node_reads_when_a_beacon_node_has_responded() {
     let url = beacon_node::start(HOODI);
     for (name, part) in [
         (store::names::BRAKE, "list of slashed validators"),

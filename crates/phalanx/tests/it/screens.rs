@@ -98,7 +98,7 @@ fn no_payment_is_advised_while_the_nodes_restart_in_turns() {
 }
 
 #[test]
-fn an_error_has_its_remedy_on_a_line_of_help() {
+fn an_error_has_its_fix_on_a_line_of_help() {
     let said = run(["status", "--data-dir=/usr"]);
     assert_eq!(
         said.stderr,

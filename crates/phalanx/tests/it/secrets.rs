@@ -38,7 +38,7 @@ fn the_log_of_a_node_has_no_secret_at_any_level() {
 }
 
 #[test]
-fn missing_credentials_are_reported_with_the_remedy() {
+fn missing_credentials_are_reported_with_the_fix() {
     let place = node_directory();
     let lock = format!("--lock-file={}", place.path().join("cluster-lock.json").display());
     let beacon = format!("--beacon-node-endpoints={}", beacon_node::start_locked());

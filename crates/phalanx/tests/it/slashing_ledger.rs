@@ -78,7 +78,7 @@ fn a_validator_clients_history_is_exported_with_the_validators_keys() {
 }
 
 #[test]
-fn keys_that_another_program_has_split_are_watched_and_those_of_a_former_cluster_are_not() {
+fn keys_that_another_program_has_split_are_watched_and_those_of_a_previous_cluster_are_not() {
     for are_whole in [true, false] {
         let place = undeclared_directory();
         let groups = [0, 1].map(|validator| keys(place.path(), validator).0);
@@ -193,7 +193,7 @@ fn empty_lists_do_not_count_as_never_signed() {
 }
 
 #[test]
-fn the_answer_of_a_keymanager_is_a_history() {
+fn the_response_of_a_keymanager_is_a_history() {
     let place = undeclared_directory();
     let inside = by_share_keys(place.path()).to_string();
     let response = json!({ "data": [{ "status": "deleted", "message": "" }], "slashing_protection": inside });
@@ -317,7 +317,7 @@ fn validators_are_declared_as_never_signed_once() {
 }
 
 #[test]
-fn a_missing_ledger_is_named_with_its_remedy() {
+fn a_missing_ledger_is_named_with_its_help() {
     let place = node_directory();
     let output = place.path().join("export.json").display().to_string();
     for arguments in [&["show"][..], &["export", &output][..]] {

@@ -69,7 +69,7 @@ fn keys_without_a_history_are_not_split() {
 }
 
 #[test]
-fn each_node_is_told_that_its_keys_were_split() {
+fn each_node_is_informed_that_its_keys_were_split() {
     let place = keystores();
     split(place.path(), &["--no-signing-history"]).well();
     assert!((0..4).all(|node| place.path().join(format!("cluster/node{node}/keys-split")).exists()));

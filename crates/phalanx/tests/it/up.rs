@@ -274,7 +274,7 @@ fn operators_at_terminals_get_qr_codes_paste_them_and_type_yes() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn corrected_terms_and_newer_invitations_count_until_somebody_relies_on_the_earlier_ones() {
+fn corrected_params_and_newer_invitations_count_until_somebody_relies_on_the_earlier_ones() {
     const OTHER: &str = "--withdrawal-address=0x1111111111111111111111111111111111111111";
     let machines = Machines::new();
     finish(&mut machines.up(0, &["--new", "--network=sepolia", OTHER])).refused(&["beacon node is on hoodi"]);
@@ -353,7 +353,7 @@ impl Machines {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
+fn only_deposits_that_the_chain_has_not_seen_are_requested() {
     let mut machines = Machines::new();
     machines.create(machines.place.path(), 3);
     let keys = [0, 1, 2].map(|validator| keys(&machines.data(0), validator).0);
@@ -404,7 +404,7 @@ fn only_deposits_that_the_chain_has_not_seen_are_asked_for() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn no_deposit_is_asked_for_that_could_be_lost() {
+fn no_deposit_is_requested_that_could_be_lost() {
     let machines = Machines { beacon_node: beacon_node::start_with_queue(vec![], vec![]), ..Machines::new() };
     machines.create(machines.place.path(), 1);
     let rejection = |beacon_nodes: &str, part: &str| {

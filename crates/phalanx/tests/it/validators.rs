@@ -180,7 +180,7 @@ fn one_beacon_node_that_objects_or_differs_stops_a_transaction() {
 }
 
 #[test]
-fn money_goes_into_a_validator_only_if_each_beacon_node_is_heard_and_a_single_one_is_warned_of() {
+fn money_goes_into_a_validator_only_if_each_beacon_node_responds_and_a_single_one_is_warned_of() {
     let scene = Scene::new();
     let (first, second) = (scene.beacon_node(), scene.beacon_node());
     let one_behind = format!("{first},{second}{BEHIND}");

@@ -14,7 +14,7 @@ mod tests {
     use super::last_message;
 
     #[test]
-    fn an_error_is_quoted_with_its_cause_and_its_remedies() {
+    fn an_error_is_quoted_with_its_cause_and_its_help_lines() {
         let output = "INFO starting\nerror: the disk is full\nhelp: Delete files\nhelp: Start again\n";
         assert_eq!(last_message(output), "error: the disk is full; help: Delete files; help: Start again");
         assert_eq!(last_message("INFO starting\nINFO running\n"), "INFO running");

@@ -347,7 +347,7 @@ fn operators_keep_their_figures_when_the_cluster_changes() {
 }
 
 #[test]
-fn damage_is_told_from_a_full_disk_and_from_a_newer_release() {
+fn damage_is_distinguished_from_a_full_disk_and_from_a_newer_release() {
     let place = tempfile::tempdir().expect("a directory");
     let file = history(&place, "abcd", &Signatures::default());
     let full = file.write(|connection| {

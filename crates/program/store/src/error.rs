@@ -287,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_for_a_missing_file_the_remedy_is_to_create_it() {
+    fn only_for_a_missing_file_the_fix_is_to_create_it() {
         let read = |kind: io::ErrorKind| {
             let help = "`phalanx create cluster` makes one";
             Error::Read { what: "cluster lock", path: "a".into(), cause: kind.into(), help }.to_string()

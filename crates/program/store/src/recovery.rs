@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parcels_are_for_the_first_and_the_latest_backups_of_other_locks() {
+    fn bundles_are_for_the_first_and_the_latest_backups_of_other_locks() {
         let mut keys = RecoveryKeys::default();
         (0..20).for_each(|number| keys.add(RecoveryKey { recipient: number.to_string(), lock: Root::ZERO }));
         assert_eq!(keys.recipients(Root([1; 32]), false)[..3], ["0", "5", "6"]);

@@ -19,7 +19,7 @@ fn the_invariants_hold_in_random_worlds_of_changes() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn the_checker_notices_nodes_that_break_a_rule_of_changes() {
+fn the_checker_detects_nodes_that_break_a_rule_of_changes() {
     // Each search begins at a seed that has shown the flaw. If the simulator changes, the search only takes longer.
     for (flaw, invariant, first) in [
         (Flaw::TrustsRelayedApproval, Invariant::OwnConsent, 7),

@@ -19,7 +19,7 @@ fn clusters_live_through_changes_and_restores() {
 /// Each life ends only when every node signs with the latest lock or has stopped for good.
 #[test]
 #[ignore = "takes over five seconds"]
-fn every_state_of_the_key_shares_comes_up_and_every_remedy_leads_out_of_its_state() {
+fn every_state_of_the_key_shares_comes_up_and_every_fix_leads_out_of_its_state() {
     const STATES: usize = 8;
     const FIXES: usize = 5;
     let (mut states, mut fixes) = (Vec::new(), Vec::new());
@@ -39,7 +39,7 @@ fn every_state_of_the_key_shares_comes_up_and_every_remedy_leads_out_of_its_stat
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn worlds_notice_each_missing_rule() {
+fn worlds_detect_each_missing_rule() {
     // Each search begins at a seed that has shown the flaw. If the simulator changes, the search only takes longer.
     for (flaw, invariant, first) in [
         (Flaw::TrustsQuietChain, Invariant::OneThreshold, 44),

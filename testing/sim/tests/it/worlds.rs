@@ -64,7 +64,7 @@ fn faults_hit_nodes_in_many_stages() {
 }
 
 #[test]
-fn everyday_trouble_costs_no_vote() {
+fn a_routine_fault_costs_no_vote() {
     let problems = [
         RoutineFault::SlowBeacon,
         RoutineFault::Restart { at_ms: 6_000 },

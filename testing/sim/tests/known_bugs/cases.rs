@@ -65,7 +65,7 @@ fn of_qbft() -> Vec<Case> {
         ),
         of(
             "qbft::RefusalWaivesJustification",
-            test(leaders::a_refusal_waives_no_justification_of_the_next_round),
+            test(leaders::a_rejection_waives_no_justification_of_the_next_round),
             Panics("without a quorum of ROUND_CHANGEs it is no proposal"),
         ),
         of(
@@ -154,7 +154,7 @@ fn of_duty() -> Vec<Case> {
         ),
         of(
             "duty::OneSubcommitteeOfAValidator",
-            test(clients::each_sync_committee_seat_of_a_validator_contributes),
+            test(clients::each_sync_committee_position_of_a_validator_contributes),
             missed,
         ),
         of(
@@ -220,12 +220,12 @@ fn of_duty() -> Vec<Case> {
         ),
         of(
             "duty::QuestionsStayDue",
-            test(rounds::an_answered_timer_is_not_due_again),
+            test(rounds::a_handled_timer_is_not_due_again),
             Broken(Invariant::NoBusyLoop),
         ),
         of(
             "duty::VotesSayNothingOfPayloads",
-            test(payloads::a_vote_for_an_older_block_tells_of_its_payload),
+            test(payloads::a_vote_for_an_older_block_reports_its_payload),
             Panics("the block before has its payload"),
         ),
         of(

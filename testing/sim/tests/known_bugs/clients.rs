@@ -14,7 +14,7 @@ pub(crate) fn each_committee_of_a_slot_gets_its_own_aggregate() {
 }
 
 #[test]
-pub(crate) fn each_sync_committee_seat_of_a_validator_contributes() {
+pub(crate) fn each_sync_committee_position_of_a_validator_contributes() {
     let mut world = World::new(Settings { propose_every: 0, ..Settings::default() });
     world.run_until_slot(12);
     world.assert_nothing_missed(8..10);

@@ -52,7 +52,7 @@ pub(crate) fn a_proposal_of_no_value_costs_one_round() {
 }
 
 #[test]
-pub(crate) fn a_refusal_waives_no_justification_of_the_next_round() {
+pub(crate) fn a_rejection_waives_no_justification_of_the_next_round() {
     let mut node = Node::started(3);
     assert_eq!(checks(&node.receive(message(Kind::PrePrepare, 0, 1, A))), [A]);
     node.step(Input::Verdict { value: A, accept: false });

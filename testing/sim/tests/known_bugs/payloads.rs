@@ -25,7 +25,7 @@ fn seeing(seen: SeenBlock) -> (World, Duty) {
 }
 
 #[test]
-pub(crate) fn a_vote_for_an_older_block_tells_of_its_payload() {
+pub(crate) fn a_vote_for_an_older_block_reports_its_payload() {
     let (world, voting) = seeing(SeenBlock::Missing);
     for node in 0..4 {
         assert_eq!(world.decided_in(node, voting), Some(1), "the block before has its payload");

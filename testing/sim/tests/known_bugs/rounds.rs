@@ -70,7 +70,7 @@ pub(crate) fn the_second_round_of_a_block_is_long_enough_for_slow_networks() {
 }
 
 #[test]
-pub(crate) fn an_answered_timer_is_not_due_again() {
+pub(crate) fn a_handled_timer_is_not_due_again() {
     let mut world = World::new(Settings { sync_members: 0, ..Settings::default() });
     let block = proposing(8);
     let leader = leader(block, 1, 4);

@@ -89,7 +89,7 @@ fn received(held: &Proposal, summary: Option<EnvelopeSummary>) -> Result<Proposa
 }
 
 #[test]
-fn a_blinded_block_is_small_and_keeps_its_root_and_all_that_is_judged() {
+fn a_blinded_block_is_small_and_keeps_its_root_and_all_that_is_validated() {
     for form in forms() {
         let ((whole, root), held) = (built(form, USUAL), blinded(form, USUAL));
         assert_eq!((whole.block_root(), held.block_root()), (root, root), "{form:?}");

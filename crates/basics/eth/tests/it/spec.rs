@@ -6,7 +6,7 @@ use eth::{Epoch, FAR_FUTURE_EPOCH, Fork, Genesis, NewerFork, Preset, Root, Slot,
 use serde_json::{Value, json};
 
 #[test]
-fn an_answer_made_by_to_api_reads_back_as_the_same_configuration() {
+fn a_response_made_by_to_api_reads_back_as_the_same_configuration() {
     for (preset, fork) in [(Preset::Mainnet, Fork::Electra), (Preset::Minimal, Fork::Fulu)] {
         let spec = Spec::local(preset, genesis(), 3_000, fork);
         assert_eq!(Spec::from_api(&values(spec.to_api()), spec.genesis), Ok(spec));
@@ -69,7 +69,7 @@ fn a_schedule_is_outdated_by_what_another_knows_and_not_by_what_it_lacks() {
 }
 
 #[test]
-fn the_schedule_alone_tells_the_duration_of_a_slot_if_it_begins_at_genesis() {
+fn the_schedule_alone_gives_the_duration_of_a_slot_if_it_begins_at_genesis() {
     for (first_epoch, expected) in [("0", Some(12_000)), ("5", None)] {
         let schedule = json!([{ "EPOCH": "900000", "SLOT_DURATION_MS": "10000" }, { "EPOCH": first_epoch, "SLOT_DURATION_MS": "12000" }]);
         let mut response = with("SLOT_DURATION_SCHEDULE", schedule);
@@ -120,7 +120,7 @@ fn due_times_fall_back_to_thirds_and_are_refused_out_of_range() {
 }
 
 #[test]
-fn an_answer_without_an_essential_key_is_refused_by_name() {
+fn a_response_without_an_essential_key_is_refused_by_name() {
     for key in ["PRESET_BASE", "SLOTS_PER_EPOCH", "CAPELLA_FORK_VERSION", "ELECTRA_FORK_EPOCH"] {
         let refused = Spec::from_api(&without(key), genesis());
         assert_eq!(refused, Err(SpecError::Missing { key: key.to_owned() }));
@@ -178,7 +178,7 @@ fn slots_and_epochs_convert_without_overflow() {
 }
 
 #[test]
-fn genesis_reads_from_a_beacon_nodes_answer() {
+fn genesis_reads_from_a_beacon_nodes_response() {
     let text = r#"{"genesis_time":"1606824023","genesis_validators_root":
         "0x4b363db94e286120d76eb905340fdd4e54bfe9f06bf33ff6cf5ad27f511bfe95","genesis_fork_version":"0x00000000"}"#;
     let read: Genesis = serde_json::from_str(text).expect("the Beacon API's form");

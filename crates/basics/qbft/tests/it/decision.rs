@@ -104,7 +104,7 @@ fn a_peer_that_missed_the_decision_gets_the_proof_and_decides() {
 }
 
 #[test]
-fn a_round_change_that_came_before_the_decision_is_answered_with_it() {
+fn a_round_change_that_came_before_the_decision_gets_the_decision_in_reply() {
     // Its sender will not ask again until its round ends, and a doubled round ends late.
     let mut node = Node::started(3);
     node.receive_all(commits(&[0, 1], 1, A));
@@ -123,7 +123,7 @@ fn peers_in_the_decided_round_get_no_proof() {
 }
 
 #[test]
-fn our_own_late_round_change_gets_no_answer() {
+fn our_own_late_round_change_gets_no_response() {
     assert!(decided_node().receive(round_change(3, 2)).is_empty());
 }
 

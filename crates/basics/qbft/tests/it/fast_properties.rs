@@ -46,7 +46,7 @@ fn equal_views_decide_after_two_delays_whatever_f_peers_do() {
 }
 
 #[test]
-fn split_views_cost_one_round_of_patience() {
+fn split_views_cost_one_round_timeout() {
     for peers in [4, 7, 10, 13] {
         // SKIP, ROUND_CHANGE, PRE_PREPARE, its verdict, PREPARE and COMMIT.
         let end_ms = TIMEOUT_MS + 6 * DELAY_MS;
@@ -55,7 +55,7 @@ fn split_views_cost_one_round_of_patience() {
 }
 
 #[test]
-fn each_silent_leader_costs_patience_and_no_second() {
+fn each_silent_leader_costs_one_short_timeout_and_no_second() {
     for peers in [4, 7, 10, 13] {
         let silent = faults(peers);
         let behaviours = led_by(Behaviour::Liar(Lie::Silence), silent, peers);

@@ -55,7 +55,7 @@ fn peers_rounds_and_values_are_printed_as_numbers() {
 }
 
 #[test]
-fn a_refusal_names_the_count_and_the_limit() {
+fn a_rejection_names_the_count_and_the_limit() {
     let refused = Excess::Values { have: 19, limit: 18 }.to_string();
     assert!(refused.ends_with("with 19 values, more than 18"), "{refused}");
     assert_eq!(qbft::PeerIndex(3).to_string(), "3");

@@ -52,7 +52,7 @@ fn a_value_is_checked_once() {
 }
 
 #[test]
-fn a_verdict_without_a_question_counts() {
+fn a_verdict_without_a_request_counts() {
     let mut node = Node::started(1);
     node.accept(A);
     let out = node.receive(pre_prepare(1, A, vec![]));

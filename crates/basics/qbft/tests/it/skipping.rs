@@ -32,7 +32,7 @@ fn a_lone_wish_is_sent_once_and_the_node_goes_on_voting() {
 }
 
 #[test]
-fn f_liars_start_no_skip_however_often_and_far_they_ask() {
+fn f_liars_start_no_skip_however_often_and_far_they_request_one() {
     let mut node = one_of_seven();
     for number in (1..200).chain([u64::MAX]) {
         assert_eq!(node.skip(0, number), []);
@@ -126,7 +126,7 @@ fn a_wish_beyond_the_decided_round_gets_one_proof_with_the_decision() {
 }
 
 #[test]
-fn a_decided_node_answers_sixteen_wishes_of_a_peer_and_has_none_itself() {
+fn a_decided_node_responds_to_sixteen_skips_of_a_peer_and_sends_none_itself() {
     let mut node = Node::started(3);
     node.skip(3, 2);
     assert_eq!(sent(&node.receive_all(commits(&[0, 1, 2], 1, A))), []);

@@ -62,7 +62,7 @@ fn quick(habits: Habits, messages: usize) -> World {
 }
 
 #[test]
-fn the_rule_gets_every_duty_that_asking_once_gets() {
+fn the_rule_gets_every_duty_that_a_single_request_gets() {
     for world in (0..SEEDS).map(seeded) {
         assert!(is_never_worse(&world, Way::Rule), "{world:?}");
     }
@@ -155,7 +155,7 @@ fn a_dead_replica_costs_no_duty_in_a_burst_of_selection_proofs_either() {
 }
 
 #[test]
-fn a_block_or_a_lone_request_outlasts_the_loss_of_its_companion() {
+fn a_block_or_a_lone_request_outlasts_the_loss_of_its_hedge() {
     for (messages, block) in [(1, None), (OF_1000_VALIDATORS, Some(OF_1000_VALIDATORS))] {
         let habits = Habits { blackout: SLOT_MS..SLOT_MS + 800, ..Habits::default() };
         let outcome = World { slots: 2, block, ..quick(habits, messages) }.run(Way::Rule);
@@ -171,7 +171,7 @@ fn a_block_leaves_a_slow_serial_signer_the_time_for_the_attestation() {
 }
 
 #[test]
-fn a_pause_that_the_party_names_costs_no_block_and_takes_half_of_the_time_at_most() {
+fn a_delay_that_the_endpoint_names_costs_no_block_and_takes_half_of_the_time_at_most() {
     for (priority, expected_ms) in [(Priority::Block, 100), (Priority::Usual, 6_000)] {
         let policy = RetryPolicy {
             kind: "any",

@@ -111,7 +111,7 @@ fn what_is_paid_is_the_balance_and_every_queued_deposit_of_the_validator() {
 }
 
 #[test]
-fn nothing_is_asked_for_when_a_stake_goes_to_a_stranger() {
+fn nothing_is_requested_when_a_stake_goes_to_a_stranger() {
     let strangers = foreign(withdrawal_credentials(STRANGER, false));
     assert_eq!(advice(waiting(STRANGER, 1, 1), &[]), strangers);
     assert_eq!(advice(waiting(STRANGER, 1, 1), &[deposit(OWNER, 32)]), strangers);
@@ -197,7 +197,7 @@ fn what_counts_as_enough_activates_in_whichever_epochs_it_is_credited() {
 }
 
 #[test]
-fn split_amounts_are_asked_for_in_an_order_that_activates() {
+fn split_amounts_are_requested_in_an_order_that_activates() {
     let cases: [(&[u64], &[u64]); 6] = [
         (&[31, 1], &[1, 31]),
         (&[16, 16], &[16, 16]),
@@ -237,7 +237,7 @@ fn only_a_verified_head_that_is_fresh_by_the_clock_gives_advice() {
 }
 
 #[test]
-fn no_beacon_node_alone_gets_a_payment_asked_for() {
+fn no_beacon_node_alone_gets_a_payment_requested() {
     let lock = lock();
     let (empty, paid) = (seen(None, &[]), seen(None, &[deposit(OWNER, 32)]));
     let without_queue = |observed: Observation| Observation { queue: None, ..observed };
@@ -280,7 +280,7 @@ fn a_payment_needs_enough_nodes_that_run_the_lock_and_are_able() {
 }
 
 #[test]
-fn a_deposit_of_the_lock_is_verified_before_it_is_asked_for() {
+fn a_deposit_of_the_lock_is_verified_before_it_is_requested() {
     for wrong in [unsigned(OWNER, 32), deposit(STRANGER, 32), deposit(OWNER, 31)] {
         let mut lock = lock();
         lock.validators[0].deposits = vec![wrong];

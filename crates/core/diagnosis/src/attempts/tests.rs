@@ -13,7 +13,7 @@ fn failed_slots(attempts: &Attempts) -> Vec<u64> {
 }
 
 #[test]
-fn only_a_later_success_of_the_same_party_at_the_same_work_ends_a_failure() {
+fn only_a_later_success_of_the_same_component_at_the_same_work_ends_a_failure() {
     let mut attempts = Attempts::default();
     fail(&mut attempts, BLOCK, 5);
     attempts.note(Component::ValidatorClient, BLOCK, Slot(4), None);
@@ -51,7 +51,7 @@ fn aggregates_count_from_the_third_loss_in_a_row_however_far_apart() {
 }
 
 #[test]
-fn former_parties_make_room_and_displace_no_failure() {
+fn removed_components_make_room_and_displace_no_failure() {
     let mut attempts = Attempts::default();
     fail(&mut attempts, BLOCK, 1);
     for number in 0..MOST_ATTEMPTS + 10 {

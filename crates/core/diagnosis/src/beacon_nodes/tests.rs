@@ -8,7 +8,7 @@ fn said(nodes: &[&str], two_clients: bool) -> Vec<String> {
 }
 
 #[test]
-fn a_cluster_of_different_clients_hears_that_no_bug_harms_it() {
+fn a_cluster_of_different_clients_learns_that_no_bug_harms_it() {
     assert_eq!(
         said(&["LHGE", "TKNM", "NBBU", "PMRH"], false),
         ["No single client bug can stop this cluster or lock it onto an invalid fork."]
@@ -50,7 +50,7 @@ fn nothing_is_promised_while_clients_are_unknown() {
 }
 
 #[test]
-fn a_single_node_is_not_told_to_swap_one_risk_for_another() {
+fn a_single_node_is_not_advised_to_swap_one_risk_for_another() {
     assert_eq!(
         said(&["LHGE"], false)[0],
         "A bug in the consensus client Lighthouse could lock this cluster onto an invalid fork, because it would mislead a. This \
@@ -59,7 +59,7 @@ fn a_single_node_is_not_told_to_swap_one_risk_for_another() {
 }
 
 #[test]
-fn the_two_client_rule_asks_for_a_second_client_and_then_for_a_third() {
+fn the_two_client_rule_calls_for_a_second_client_and_then_for_a_third() {
     assert_eq!(
         said(&["LHGE", "LHNM", "LHBU", "LHRH"], true)[0],
         "The two-client rule is blocking all attestations for a, b, c and d, because the cluster is not known to have two consensus \

@@ -179,7 +179,7 @@ fn a_peer_is_unable_if_either_field_says_so_unless_it_waits() {
 }
 
 #[test]
-fn a_shutdown_ends_with_the_next_process_which_is_too_new_to_judge_for_six_slots() {
+fn a_shutdown_ends_with_the_next_process_which_is_too_new_to_assess_for_six_slots() {
     let mut observed = started();
     observed.peers.insert(PEER, &report(0, Some(Ability::Signs), true));
     observed.peers.note_shutdown(PEER, at(40));

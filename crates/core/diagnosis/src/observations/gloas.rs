@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_test_that_is_awaited_or_has_shown_nothing_has_not_passed_and_is_no_trouble() {
+    fn a_test_that_is_awaited_or_has_shown_nothing_has_not_passed_and_is_no_problem() {
         let mut results = GloasResults::default();
         assert!(!results.have_all_passed());
         results.replace(GloasTest::ExecutionClient, &[]);

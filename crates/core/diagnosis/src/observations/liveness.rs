@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_silent_after_five_looks_without_an_answer_and_back_with_the_next() {
+    fn a_peer_is_silent_after_five_checks_without_a_response_and_back_with_the_next() {
         assert_eq!(after(&[1, 2, 2, 2, 2, 2]), Some(0));
         assert_eq!(after(&[1, 2, 2, 2, 2, 2, 2]), None);
         assert_eq!(after(&[1, 2, 2, 2, 2, 2, 2, 3]), Some(7));

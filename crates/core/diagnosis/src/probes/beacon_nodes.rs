@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_on_the_way_of_a_block_is_a_warning() {
+    fn a_rejection_on_the_way_of_a_block_is_a_warning() {
         let without_proposers = Responses { lists_proposers: Err("status 403".to_owned()), ..responses() };
         let with_limit = Responses { takes_large_requests: Some(false), ..responses() };
         assert_eq!(

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn full_blocks_travel_once_and_the_remedy_names_who_asks_for_them() {
+    fn full_blocks_travel_once_and_the_help_names_who_requests_them() {
         let full = Protocol::FullBlocks("bob".to_owned());
         assert_eq!(of_four(80, Some(25), &full).0, Level::Good);
         let (level, text) = of_four(80, Some(10), &full);

@@ -71,7 +71,7 @@ fn each_loss_or_risk_without_a_missed_duty_ends_the_good_verdict() {
 }
 
 #[test]
-fn each_cause_of_a_loss_under_gloas_is_told_from_the_day_on_which_the_fork_is_scheduled() {
+fn each_cause_of_a_loss_under_gloas_is_reported_from_the_day_on_which_the_fork_is_scheduled() {
     let mut with_all = Facts { gloas_begins: Some(FORK_S), ..healthy(4) };
     assert_eq!(diagnose(&with_all).problems, [], "a cluster that is ready");
     for (plant, words) in GLOAS_CAUSES {
@@ -124,14 +124,14 @@ fn the_fork_always_has_one_line_with_its_date_and_the_readiness() {
 }
 
 #[test]
-fn a_forgotten_fork_is_a_trouble_of_a_node_that_goes_on_working() {
+fn a_forgotten_fork_is_a_problem_of_a_node_that_goes_on_working() {
     let verdict = diagnose(&Facts { gloas_announced: Some(FORK_S), ..healthy(4) });
     assert!(verdict.has(Subject::Gloas));
     assert_eq!((verdict.level, verdict.is_working), (Level::Poor, Some(true)));
 }
 
 #[test]
-fn no_step_asks_for_a_second_suggestion_while_one_of_its_kind_is_open() {
+fn no_step_calls_for_a_second_suggestion_while_one_of_its_kind_is_open() {
     let cases: [(Plant, ChangeKind); 6] = [
         (|facts| facts.are_builders_unlisted = true, ChangeKind::Builders),
         (|facts| facts.nodes[2].has_other_builders = true, ChangeKind::Builders),

@@ -27,7 +27,7 @@ fn after(changes: &[Change]) -> Facts {
 }
 
 #[test]
-fn earning_and_signing_are_separate_questions() {
+fn earning_and_signing_are_separate_checks() {
     let cases: [(&[Change], Option<bool>, bool); 12] = [
         (&[], Some(true), true),
         (&[|facts| facts.attestations.insert(0, tally(10, 0))], Some(true), true),

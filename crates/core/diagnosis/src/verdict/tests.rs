@@ -131,7 +131,7 @@ fn lagging_beacon_nodes_have_stopped_the_cluster_only_once_a_vote_is_missed() {
 }
 
 #[test]
-fn the_worst_trouble_gives_the_title() {
+fn the_worst_problem_gives_the_title() {
     assert_eq!(shown(4, |facts| facts.is_split = true), "Wrong, working: Chain split detected");
     assert_eq!(
         shown(4, |facts| (facts.is_split, facts.readiness) = (true, Readiness::BeaconNodeSyncing)),
@@ -307,7 +307,7 @@ fn beacon_nodes_or_peers_that_disagree_about_a_fork_are_named_with_both_sides() 
 }
 
 #[test]
-fn a_silent_stream_of_events_is_named_unless_the_beacon_node_has_a_worse_trouble() {
+fn a_silent_stream_of_events_is_named_unless_the_beacon_node_has_a_worse_problem() {
     let mut facts = healthy(4);
     facts.degradations.insert(Degradation::Events(0), String::new());
     assert_eq!(diagnose(&facts).title, "Not receiving events from beacon node http://one");
@@ -339,7 +339,7 @@ fn one_peer_or_relay_that_carries_the_quorum_is_named() {
 }
 
 #[test]
-fn a_node_that_carries_the_quorum_is_not_told_that_its_restart_costs_nothing() {
+fn a_node_that_carries_the_quorum_does_not_claim_that_its_restart_costs_nothing() {
     let restart = |nodes, claims: &[usize]| {
         let mut facts = healthy(nodes);
         facts.nodes[1..].iter_mut().zip(claims).for_each(|(node, claim)| node.reached_through_me = *claim);
@@ -361,7 +361,7 @@ fn a_node_whose_home_has_moved_names_the_line_for_the_others() {
 }
 
 #[test]
-fn a_stop_that_lies_ahead_is_a_trouble_with_its_deadline_until_it_has_come() {
+fn a_stop_that_lies_ahead_is_a_problem_with_its_deadline_until_it_has_come() {
     let with = |state: fn(Epoch) -> SharesState, readiness| {
         shown(4, |facts| {
             facts.shares.state = state(Epoch(9));
@@ -408,7 +408,7 @@ fn an_ignored_setting_is_shown_and_leaves_the_verdict_good() {
 }
 
 #[test]
-fn a_proposer_config_mismatch_is_a_trouble_and_an_update_is_only_a_task() {
+fn a_proposer_config_mismatch_is_a_problem_and_an_update_is_only_a_task() {
     use crate::facts::ProposerConfigState;
 
     let mut facts = healthy(4);

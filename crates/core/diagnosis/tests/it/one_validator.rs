@@ -57,7 +57,7 @@ fn remembered_until_fixed(plant: Plant, at: &[usize], subject: Subject) -> Resul
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_fault_on_the_way_of_a_block_alerts_once_and_is_remembered_until_it_is_mended() {
+fn a_fault_on_the_way_of_a_block_alerts_once_and_is_remembered_until_it_is_fixed() {
     let building = Subject::Building(0);
     let situations: [(&str, Plant, &[usize], Subject); 7] = [
         ("no beacon node builds", BUILDS_NOTHING, ALL, LOST_BLOCK),
@@ -108,7 +108,7 @@ fn the_failure_of_a_second_beacon_node_counts_until_it_is_removed() -> Result<()
 }
 
 #[test]
-fn a_party_that_was_down_at_the_block_leaves_no_finding_when_it_is_back() -> Result<(), String> {
+fn a_component_that_was_down_at_the_block_leaves_no_finding_when_it_is_back() -> Result<(), String> {
     let (mut trial, _) = after_a_block(home_staker(), |node| node.beacon.is_up = false, &[0])?;
     trial.cluster.world.nodes[0].beacon.is_up = true;
     trial.run(2 * trial.epoch())?;

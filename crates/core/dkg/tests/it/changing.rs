@@ -181,7 +181,7 @@ fn in_whatever_order_messages_come() {
 }
 
 #[test]
-fn who_has_no_part_in_a_change_is_told_so() {
+fn who_has_no_part_in_a_change_is_informed() {
     let running = cluster(4, 1);
     let replace = Change::ReplaceOperator { leaving: PeerIndex(1), joining: record(&new_operator(1)) };
     assert!(

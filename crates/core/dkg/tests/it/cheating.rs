@@ -106,7 +106,7 @@ fn a_key_chosen_to_cancel_the_others_out_cannot_be_proved() {
 }
 
 #[test]
-fn validators_left_out_or_told_twice_are_refused() {
+fn validators_left_out_or_listed_twice_are_refused() {
     for change in [0, 1] {
         let failures = announce(|content| {
             let Announcement::FrostCommitments(openings) = content else { return };

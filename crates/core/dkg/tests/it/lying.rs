@@ -224,7 +224,7 @@ fn who_deals_shares_of_another_polynomial_is_named() {
 }
 
 #[test]
-fn two_things_to_two_peers_end_it_and_nobody_can_tell_who_lied() {
+fn two_things_to_two_peers_end_it_and_nobody_can_know_who_lied() {
     let simulation = lie(
         new_cluster(),
         deals(|to, deals| {
@@ -242,7 +242,7 @@ fn two_things_to_two_peers_end_it_and_nobody_can_tell_who_lied() {
 }
 
 #[test]
-fn a_copied_key_is_noticed_and_nobody_can_tell_whose_it_was() {
+fn a_copied_key_is_detected_and_nobody_can_know_whose_it_was() {
     let mut simulation = new_cluster();
     let stolen = ceremony_key(&Seed::new([1; 32])).public_key().to_bytes();
     simulation.run_with(&mut |from, output| match output {
@@ -337,7 +337,7 @@ fn a_dealer_that_a_member_does_not_mention_is_accused() {
 }
 
 #[test]
-fn a_dealer_that_does_not_answer_every_complaint_ends_the_ceremony() {
+fn a_dealer_that_does_not_respond_to_every_complaint_ends_the_ceremony() {
     let simulation = lie(Simulation::with(4, 1, "pedersen"), |_, message| match message {
         PedersenMessage::Deals(deals) => {
             deals.deals[0].sealed[60] ^= 1;

@@ -61,7 +61,7 @@ fn ceremonies(validators: usize) -> Vec<(Simulation, Option<NewCluster>)> {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn what_everybody_hears_tells_no_secret() {
+fn what_everybody_receives_reveals_no_secret() {
     for (mut simulation, running) in ceremonies(2) {
         let transcript = Transcript::of(&mut simulation);
         simulation.agreed();
@@ -94,7 +94,7 @@ fn fewer_than_a_threshold_learn_nothing_of_the_others() {
 
 /// An operator complains without reason and gets a share that it knows already. The others learn nothing else.
 #[test]
-fn a_complaint_tells_one_share_and_no_more() {
+fn a_complaint_reveals_one_share_and_no_more() {
     let liar = PeerIndex(2);
     let running = cluster(4, 1);
     let mut simulation = Simulation::change(&running, &[], &Change::Reshare, Compatibility::PhalanxOnly);
@@ -124,7 +124,7 @@ fn a_complaint_tells_one_share_and_no_more() {
 
 /// Transcripts are changed so that they reveal a secret, and the listener finds it.
 #[test]
-fn a_listener_notices_what_tells_a_secret() {
+fn a_listener_detects_what_reveals_a_secret() {
     let mut simulation = Simulation::new(4, 1);
     let received = Transcript::of(&mut simulation);
     let secrets = Secrets::of(&simulation, &received, None);

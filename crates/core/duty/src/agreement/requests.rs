@@ -169,13 +169,13 @@ mod tests {
     }
 
     #[test]
-    fn each_peer_is_asked_three_times_and_one_after_the_other() {
+    fn each_peer_is_queried_three_times_and_one_after_the_other() {
         let expected = [(0, 2), (100, 1), (1_200, 2), (1_300, 1), (2_400, 2), (2_500, 1)];
         assert_eq!(search_to_the_end(&mut wanting()), expected);
     }
 
     #[test]
-    fn only_the_first_pass_reports_who_has_not_answered() {
+    fn only_the_first_pass_reports_who_has_not_responded() {
         let mut requests = wanting();
         let mut search = || requests.search(&VALUE, &PEERS[..1], Time(0), Time(0));
         let send = || Search::Request(PEERS[0]);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn after_the_last_pass_only_a_peer_that_connects_again_is_asked() {
+    fn after_the_last_pass_only_a_peer_that_connects_again_is_queried() {
         let mut requests = wanting();
         search_to_the_end(&mut requests);
         requests.reconnect(PeerIndex(1), Time(0).plus_ms(9_000));

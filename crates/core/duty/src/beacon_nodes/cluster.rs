@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_is_news_in_its_second_slot_when_a_node_changes_sides_and_at_its_end() {
+    fn a_split_is_reported_in_its_second_slot_when_a_node_changes_sides_and_at_its_end() {
         let mut cluster = ClusterBeaconNodes::new(4);
         let updates =
             ["ABBB", "ABBB", "ABBB", "AABA", "AAAA", "AAAA"].map(|targets| review(&mut cluster, 1, targets));

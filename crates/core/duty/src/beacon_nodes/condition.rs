@@ -139,13 +139,13 @@ mod tests {
     }
 
     #[test]
-    fn trouble_counts_in_two_of_four_slots_and_ends_after_two_good_ones() {
+    fn a_problem_counts_in_two_of_four_slots_and_ends_after_two_good_ones() {
         assert_eq!(changes(repeated(&[Down, Healthy, Healthy, Healthy], 100)), []);
         assert_eq!(changes([Down, Healthy, Healthy, Down, Healthy, Healthy]), [(3, Down), (5, Healthy)]);
     }
 
     #[test]
-    fn another_trouble_replaces_the_first_after_three_slots_in_a_row() {
+    fn another_problem_replaces_the_first_after_three_slots_in_a_row() {
         assert_eq!(changes(repeated(&[Down, Down, Behind, Behind], 100)), [(1, Down)]);
         assert_eq!(changes([Down, Down, Behind, Behind, Behind]), [(1, Down), (4, Behind)]);
     }

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_role_votes_only_while_no_earlier_one_answers() {
+    fn a_later_role_votes_only_while_no_earlier_one_responds() {
         let (a, b) = (Some('A'), Some('B'));
         assert_elected(
             None,
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn one_without_its_execution_client_votes_only_while_no_other_answers() {
+    fn one_without_its_execution_client_votes_only_while_no_other_responds() {
         assert_elected(
             None,
             &[("mA! mA! mB", Some('B')), ("mA! fB", Some('B')), ("mA! f?", None), ("mA!", Some('A'))],

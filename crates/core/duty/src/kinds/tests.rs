@@ -160,7 +160,7 @@ fn attestation_data_is_shown_if_the_ledger_permits_it_to_any_validator() {
 }
 
 #[test]
-fn an_aggregate_is_answered_to_its_own_committee() {
+fn an_aggregate_is_returned_to_its_own_committee() {
     let (data, signature) = (AttestationData::default(), SignatureBytes::ZERO);
     let aggregate = |committee| {
         Attestation::of_committee(Preset::Minimal, CommitteeIndex(committee), &[true], data, signature)
@@ -186,7 +186,7 @@ fn contribution(block: u8, subcommittee: u64) -> SyncCommitteeContribution {
 }
 
 #[test]
-fn a_contribution_is_answered_to_its_own_subcommittee_and_block() {
+fn a_contribution_is_returned_to_its_own_subcommittee_and_block() {
     let decision = Content::SyncContribution(std::sync::Arc::new(BTreeMap::from([
         (key(1), vec![contribution(1, 0), contribution(1, 1)]),
         (key(2), vec![contribution(2, 1)]),

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn two_processes_side_by_side_are_told_from_the_second_query_of_each() {
+    fn two_processes_side_by_side_are_detected_from_the_second_query_of_each() {
         let (mut duplicates, mut old, mut new) =
             (DuplicateDetector::new(TIMEOUT), Node::new(1), Node::new(2));
         for now in [0, 60, 120] {
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_query_of_a_former_process_may_be_the_last_to_arrive() {
+    fn the_first_query_of_a_previous_process_may_be_the_last_to_arrive() {
         let (mut duplicates, old, mut new) = (DuplicateDetector::new(TIMEOUT), Node::new(1), Node::new(2));
         new.speaks(&mut duplicates, 10);
         duplicates.note_query(PEER, &old.query(), Time(20));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_was_never_answered_proves_nothing() {
+    fn a_time_that_was_never_sent_in_a_reply_proves_nothing() {
         let (mut duplicates, mut old) = (DuplicateDetector::new(TIMEOUT), Node::new(1));
         old.speaks(&mut duplicates, 0);
         old.speaks(&mut duplicates, 60);

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_can_lie_must_tell_before_a_life_keeps_still() {
+    fn more_than_can_lie_must_report_before_a_process_stops_signing() {
         for (reporters, status, still) in [
             (&[(1, 3)][..], DuplicateStatus::Unconfirmed, false),
             (&[(1, 3), (2, 3)], DuplicateStatus::Newer, true),

@@ -118,7 +118,7 @@ fn only_the_slots_in_which_wrong_duties_counted_stay_in_doubt() {
 
 /// Preferences for the next epoch are signed during the whole epoch before, by the proposers it has by then.
 #[test]
-fn without_head_events_the_next_epoch_of_gloas_is_asked_for_again() {
+fn without_head_events_the_next_epoch_of_gloas_is_requested_again() {
     let (window, mut schedule) = (window_of(Fork::Gloas), Schedule::default());
     for epoch in [1, 2] {
         schedule.resolve(&window, at(8, 100), duties(epoch, 1, &[8 * epoch]));
@@ -159,7 +159,7 @@ fn the_request_for_the_next_epoch_keeps_away_from_proposals() {
 }
 
 #[test]
-fn the_next_proposers_of_gloas_are_asked_for_until_just_before_their_epoch() {
+fn the_next_proposers_of_gloas_are_requested_until_just_before_their_epoch() {
     for (fork, is_repeated) in [(Fork::Gloas, true), (Fork::Fulu, false)] {
         let window = window_of(fork);
         let mut schedule = Schedule::default();
@@ -204,7 +204,7 @@ fn duties_only_grow_while_their_dependent_root_stands() {
 }
 
 #[test]
-fn an_epoch_is_asked_for_once_a_slot_until_it_is_known() {
+fn an_epoch_is_requested_once_a_slot_until_it_is_known() {
     let (window, mut schedule) = (window(), Schedule::default());
     assert_eq!(schedule.wanted(&window, at(8, 0)), [Epoch(1)]);
     assert_eq!(schedule.wanted(&window, at(8, 1)), [], "whatever became of the question");
@@ -218,7 +218,7 @@ fn an_epoch_is_asked_for_once_a_slot_until_it_is_known() {
 }
 
 #[test]
-fn without_news_of_heads_an_epoch_is_asked_for_again_every_other_slot() {
+fn without_head_updates_an_epoch_is_requested_again_every_other_slot() {
     let (window, mut schedule) = (window(), Schedule::default());
     schedule.resolve(&window, at(8, 0), duties(1, 1, &[]));
     assert_eq!(schedule.wanted(&window, at(9, 0)), []);
@@ -231,7 +231,7 @@ fn without_news_of_heads_an_epoch_is_asked_for_again_every_other_slot() {
 }
 
 #[test]
-fn before_genesis_an_epoch_is_asked_for_once_a_slot_too() {
+fn before_genesis_an_epoch_is_requested_once_a_slot_too() {
     let (window, mut schedule) = (window(), Schedule::default());
     assert_eq!(schedule.wanted(&window, at(0, -20_000)), [Epoch(0)]);
     assert_eq!(schedule.wanted(&window, at(0, -19_999)), []);
@@ -258,7 +258,7 @@ fn another_dependent_root_is_another_epoch() {
 }
 
 #[test]
-fn a_kind_of_duties_that_is_not_told_is_asked_for_in_each_slot_and_costs_no_other() {
+fn a_kind_of_duties_that_is_not_returned_is_requested_in_each_slot_and_costs_no_other() {
     let (window, mut schedule) = (window(), Schedule::default());
     let signing = |slot| Duty::new(Slot(slot), DutyKind::SyncMessage);
     let member = SyncMember {
@@ -366,7 +366,7 @@ fn sync_duties_begin_after_the_genesis_slot() {
 }
 
 #[test]
-fn a_chain_with_one_slot_in_an_epoch_is_no_trouble() {
+fn a_chain_with_one_slot_in_an_epoch_is_no_problem() {
     let mut spec = window().spec().clone();
     spec.slots_per_epoch = 1;
     let window = Window::new(spec);
@@ -424,7 +424,7 @@ fn what_is_known_of_a_slot_depends_on_the_kind_of_duty() {
 }
 
 #[test]
-fn for_a_cluster_without_validators_an_epoch_is_asked_for_every_eight_slots() {
+fn for_a_cluster_without_validators_an_epoch_is_requested_every_eight_slots() {
     let mut spec = window().spec().clone();
     spec.slots_per_epoch = 32;
     let (window, mut schedule) = (Window::new(spec), Schedule::default());
@@ -490,7 +490,7 @@ fn the_next_event_lies_ahead() {
 }
 
 #[test]
-fn members_of_a_payload_committee_vote_once_they_are_told_and_stay_told() {
+fn members_of_a_payload_committee_vote_once_they_are_known_and_stay_known() {
     let (window, mut schedule) = (window_of(Fork::Gloas), Schedule::default());
     let voting = Duty::new(Slot(9), DutyKind::PayloadAttestation);
     let unreported = || EpochDuties { unknown: [DutyKind::PayloadAttestation].into(), ..duties(1, 1, &[]) };
@@ -550,7 +550,7 @@ fn builders_get_registrations_until_gloas_and_from_a_cluster_that_is_on_the_chai
 }
 
 #[test]
-fn the_younger_root_of_a_head_tells_who_attests_in_the_next_epoch() {
+fn the_younger_root_of_a_head_decides_who_attests_in_the_next_epoch() {
     let (window, mut schedule) = (window(), Schedule::default());
     schedule.resolve(&window, at(14, 0), duties(1, 1, &[]));
     schedule.resolve(&window, at(14, 0), duties(2, 2, &[]));

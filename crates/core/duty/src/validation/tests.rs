@@ -75,7 +75,7 @@ fn outcome(set: &BTreeMap<GroupKey, AttesterDatum>, own: Option<AttestationData>
 }
 
 #[test]
-fn attestation_data_is_judged_field_by_field() {
+fn attestation_data_is_validated_field_by_field() {
     type Change = fn(&mut BTreeMap<GroupKey, AttesterDatum>);
     let every: [(Change, Validity); 19] = [
         (|_| {}, Validity::Accept),
@@ -413,7 +413,7 @@ fn votes(validators: &[u8], vote: PayloadAttestationData) -> BTreeMap<GroupKey, 
 }
 
 #[test]
-fn votes_on_a_payload_are_judged_field_by_field() {
+fn votes_on_a_payload_are_validated_field_by_field() {
     let members = [1, 2].map(|number| (key(number), ValidatorIndex(number.into()))).into();
     let view = |is_late| PayloadVoteView { slot: SLOT, members: Some(&members), own: Some(&VOTE), is_late };
     let absent = PayloadAttestationData { payload_present: false, ..VOTE };

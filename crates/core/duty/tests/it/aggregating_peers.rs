@@ -118,7 +118,7 @@ fn of_these_kinds_too_nobody_speaks_for_another() {
 }
 
 #[test]
-fn the_first_word_of_a_share_stands_seat_by_seat() {
+fn the_first_signature_of_a_share_stands_for_each_assignment() {
     let mut world = world();
     let mut send = |kind, signed| {
         let partial = signed_by(&world, 3, &key(7), signed);

@@ -64,7 +64,7 @@ fn only_those_aggregate_whose_complete_proof_says_so() {
 }
 
 #[test]
-fn beacon_nodes_are_told_who_aggregates_before_the_votes_come() {
+fn beacon_nodes_learn_who_aggregates_before_the_votes_come() {
     let mut world = World::new(Settings { validators: 64, propose_every: 0, ..Settings::default() });
     world.run_until_slot(9);
     let mut expected = world.chain.aggregators(Slot(9));
@@ -202,7 +202,7 @@ fn send_request(world: &mut World, node: usize, slot: u64) {
 }
 
 #[test]
-fn questions_for_what_nobody_aggregates_end_with_the_reason() {
+fn queries_for_what_nobody_aggregates_end_with_the_reason() {
     let mut world = World::new(Settings { propose_every: 0, sync_members: 0, ..Settings::default() });
     let nobody = (8..16).find(|slot| world.chain.aggregators(Slot(*slot)).is_empty());
     let nobody = nobody.expect("not everybody is selected");
@@ -216,7 +216,7 @@ fn questions_for_what_nobody_aggregates_end_with_the_reason() {
 }
 
 #[test]
-fn a_client_beside_a_lagging_beacon_node_is_told_that_there_is_no_aggregate() {
+fn a_client_beside_a_lagging_beacon_node_learns_that_there_is_no_aggregate() {
     let mut world = World::new(Settings { rules: duty::ConsensusRules::FAST, ..crowded() });
     world.nodes[0].beacon.stalled_at = Some(Slot(1));
     world.run_until(world.at(25, 11_000));
@@ -232,7 +232,7 @@ fn a_client_beside_a_lagging_beacon_node_is_told_that_there_is_no_aggregate() {
 }
 
 #[test]
-fn a_question_for_the_aggregate_of_something_else_ends_with_the_decision() {
+fn a_query_for_the_aggregate_of_something_else_ends_with_the_decision() {
     let mut world = World::new(crowded());
     world.run_until(world.at(9, 0));
     let what = ClientAction::Aggregate(Slot(9), CommitteeIndex(3));
@@ -292,7 +292,7 @@ fn a_proof_that_is_not_the_validators_is_refused() {
 }
 
 #[test]
-fn a_partial_proof_inside_an_aggregate_is_told_from_a_wrong_key_and_serves_the_cluster() {
+fn a_partial_proof_inside_an_aggregate_is_distinguished_from_a_wrong_key_and_serves_the_cluster() {
     // Vouch and Vero ask for no selections, and put the proof of their own share where the complete one belongs.
     let mut world = World::new(crowded());
     world.nodes[0].client = Client::Absent;

@@ -66,7 +66,7 @@ fn a_leader_proposes_what_its_beacon_node_said_last() {
 }
 
 #[test]
-fn a_value_is_prepared_after_the_own_judgement_and_the_ledgers() {
+fn a_value_is_prepared_after_the_own_validation_and_the_ledgers() {
     let mut node = begun(0);
     let leaders = node.vote(10, 0);
     let proposed = node.proposed(DUTY, 1, &leaders);
@@ -222,7 +222,7 @@ fn one_of_three_nodes_takes_part_two_slots_after_it_has_met_a_peer() {
 }
 
 #[test]
-fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
+fn a_beacon_node_that_fails_is_retried_with_growing_delays() {
     let mut node = Node::before(10);
     let is_fetch = |output: &Output| matches!(output, Output::Fetch { duty: DUTY, .. });
     node.wake_until(node.time(11, 0), is_fetch).expect("it begins");
@@ -248,7 +248,7 @@ fn a_beacon_node_that_fails_is_asked_again_with_growing_pauses() {
 }
 
 #[test]
-fn a_new_head_has_the_beacon_node_asked_at_once() {
+fn a_new_head_has_the_beacon_node_queried_at_once() {
     let mut node = Node::before(10);
     node.at(10, 4_000);
     node.step(Input::FetchFailed { duty: DUTY, source: None });
@@ -260,7 +260,7 @@ fn a_new_head_has_the_beacon_node_asked_at_once() {
 }
 
 #[test]
-fn a_head_that_the_beacon_node_has_announced_needs_no_question() {
+fn a_head_that_the_beacon_node_has_announced_needs_no_query() {
     let mut node = begun(0);
     let announced = Beacon { head: 1, ..Beacon::default() };
     node.step(sim::world::head_event(node.chain.head(Slot(10), &announced)));
@@ -272,7 +272,7 @@ fn a_head_that_the_beacon_node_has_announced_needs_no_question() {
 }
 
 #[test]
-fn only_the_latest_head_is_known_without_a_question() {
+fn only_the_latest_head_is_known_without_a_query() {
     let mut node = begun(0);
     for head in [1, 2] {
         let announced = Beacon { head, ..Beacon::default() };
@@ -285,7 +285,7 @@ fn only_the_latest_head_is_known_without_a_question() {
 }
 
 #[test]
-fn a_head_that_is_not_verified_is_asked_about_until_it_is_and_no_longer() {
+fn a_head_that_is_not_verified_is_polled_until_it_is_and_no_longer() {
     let mut node = begun(0);
     let leaders = node.vote(10, 1);
     let block = block_root(Slot(10), 1);
@@ -317,7 +317,7 @@ fn a_head_that_is_not_verified_is_asked_about_until_it_is_and_no_longer() {
 
 /// From Gloas on a vote says whether the payload of its block was there. Of a block of the vote's own slot it cannot be.
 #[test]
-fn whether_a_head_is_of_the_own_slot_is_told_from_its_announcement() {
+fn whether_a_head_is_of_the_own_slot_is_known_from_its_announcement() {
     for (head_slot, expected) in [(10, vec![Reason::PayloadTooEarly]), (9, vec![])] {
         let mut node = Node::started(&settings(), (9, 6_000), |config| config.spec = spec(Fork::Gloas));
         (0..3).for_each(|epoch| _ = node.resolve(epoch));
@@ -342,7 +342,7 @@ fn whether_a_head_is_of_the_own_slot_is_told_from_its_announcement() {
 }
 
 #[test]
-fn a_block_is_asked_for_when_it_is_time_and_its_reveal_is_complete() {
+fn a_block_is_requested_when_it_is_time_and_its_reveal_is_complete() {
     let mut node = Node::before(12);
     let proposer = node.chain.proposer(Slot(12)).expect("one of ours").key;
     let (revealing, reveal) =
@@ -368,7 +368,7 @@ fn block(node: &Node) -> Value {
 }
 
 #[test]
-fn what_is_decided_is_judged_no_more() {
+fn what_is_decided_is_validated_no_more() {
     let mut node = Node::before(12);
     node.at(12, 0);
     let value = block(&node);
@@ -400,7 +400,7 @@ fn a_block_pays_the_fee_recipient_of_its_own_validator() {
 }
 
 #[test]
-fn a_running_node_takes_another_fee_recipient_and_the_former_one_until_its_last_epoch() {
+fn a_running_node_takes_another_fee_recipient_and_the_previous_one_until_its_last_epoch() {
     let (paid, other) = (sim::world::chain::FEE_RECIPIENT, eth::Address([9; 20]));
     for (fee_recipient, previous, is_signed) in
         [(paid, (other, 1), true), (other, (paid, 1), true), (other, (paid, 0), false)]

@@ -56,7 +56,7 @@ fn a_beacon_node_that_never_ends_building_costs_no_more_than_the_time_for_buildi
 }
 
 #[test]
-fn a_beacon_node_that_is_known_to_be_in_trouble_is_not_waited_for() {
+fn a_beacon_node_that_is_known_to_be_unhealthy_is_not_waited_for() {
     for fault in
         [EndpointFault::Hung, EndpointFault::Stale, EndpointFault::Optimistic, EndpointFault::InvalidFork]
     {

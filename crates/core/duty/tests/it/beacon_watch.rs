@@ -18,7 +18,7 @@ fn requested(world: &World, position: u8) -> Vec<u64> {
 }
 
 #[test]
-fn each_beacon_node_is_asked_for_attestation_data_once_in_a_slot() {
+fn each_beacon_node_is_queried_for_attestation_data_once_in_a_slot() {
     for roles in [&[Role::Main], THREE] {
         for (validators, head_ms) in [(8, Some(2_000)), (8, None), (1, Some(2_000))] {
             let mut world = World::new(Settings { validators, head_ms, ..each_with(roles) });
@@ -67,7 +67,7 @@ fn watching_a_single_beacon_node_changes_no_other_output_and_no_time() {
 }
 
 #[test]
-fn a_spare_is_asked_only_while_no_other_beacon_node_is_healthy() {
+fn a_spare_is_queried_only_while_no_other_beacon_node_is_healthy() {
     let mut world = World::new(Settings { propose_every: 2, ..each_with(WITH_SPARE) });
     world.chain.empty_slots = [Slot(5), Slot(8)].into();
     break_after(&mut world, 9, 0, EndpointFault::Down);

@@ -47,7 +47,7 @@ fn a_split_signs_nothing_and_ends_with_the_disagreement() {
 }
 
 #[test]
-fn a_beacon_node_a_moment_behind_is_asked_again_until_it_agrees() {
+fn a_beacon_node_a_moment_behind_is_queried_again_until_it_agrees() {
     let mut world = World::new(Settings::default());
     world.run_until_slot(9);
     // One node is dead, so that every vote counts, and one beacon node is behind.
@@ -64,7 +64,7 @@ fn a_beacon_node_a_moment_behind_is_asked_again_until_it_agrees() {
 }
 
 #[test]
-fn a_beacon_node_that_fails_is_asked_with_pauses() {
+fn a_beacon_node_that_fails_is_retried_with_backoff() {
     let mut world = World::new(Settings::default());
     world.run_until_slot(1);
     world.nodes[0].beacon.is_up = false;
@@ -105,7 +105,7 @@ fn a_block_that_pays_a_stranger_is_not_even_proposed() {
 }
 
 #[test]
-fn a_beacon_node_that_mends_its_block_in_time_still_leads() {
+fn a_beacon_node_that_fixes_its_block_in_time_still_leads() {
     let mut world = World::new(Settings::default());
     let duty = proposing(8);
     let wrong = leader(duty, 1, 4);
@@ -247,7 +247,7 @@ fn duties_that_come_late_are_begun_when_they_come() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_value_is_judged_again_when_the_beacon_node_tells_other_duties() {
+fn a_value_is_validated_again_when_the_beacon_node_reports_other_duties() {
     let mut world = World::new(Settings { propose_every: 0, validators: 16, ..Settings::default() });
     world.run_until(world.at(15, 500));
     // One node is dead, so that every vote counts, and one beacon node tells yesterday's duties.

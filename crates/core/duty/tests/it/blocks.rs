@@ -222,7 +222,7 @@ fn the_prepares_of_more_peers_than_can_lie_end_the_wait_in_the_same_step() {
 }
 
 #[test]
-fn an_announced_head_that_may_be_outdated_is_asked_about() {
+fn an_announced_head_that_may_be_outdated_is_queried() {
     for (head, is_requested) in [(10, false), (9, true)] {
         let (mut node, duty, empty) = before_an_empty_block();
         let duty::Content::Proposer { key, proposal } = empty.content else { panic!("it is a block") };

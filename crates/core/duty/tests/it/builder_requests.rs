@@ -67,7 +67,7 @@ fn each_builder_gets_a_proof_of_its_own() {
 }
 
 #[test]
-fn only_the_proposer_of_gloas_asks_builders_and_with_a_short_proof() {
+fn only_the_proposer_of_gloas_queries_builders_and_with_a_short_proof() {
     let (mut node, key) = before(Fork::Gloas);
     let elsewhere = BuilderRequestAuth { slot: Slot(13), ..request(b"one.example") };
     let refused = hand_in(&mut node, &key, &[elsewhere, request(b""), request(&[b'a'; 256])]);

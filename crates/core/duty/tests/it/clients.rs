@@ -39,7 +39,7 @@ fn a_client_with_anothers_share_is_refused_and_nothing_leaves() {
 }
 
 #[test]
-fn a_late_client_is_still_heard() {
+fn a_late_client_is_still_accepted() {
     let settings = Settings { propose_every: 0, sync_members: 0, ..Settings::default() };
     let mut world = World::new(settings);
     world.nodes[1].client = Client::Absent;
@@ -158,7 +158,7 @@ fn signatures_for_slots_that_are_over_or_to_come_are_refused() {
 }
 
 #[test]
-fn clients_that_knew_nothing_of_a_duty_are_told_when_it_turns_out_to_be_nobodys() {
+fn clients_that_knew_nothing_of_a_duty_are_notified_when_it_turns_out_to_be_nobodys() {
     let mut world = World::new(Settings { validators: 4, propose_every: 0, ..Settings::default() });
     world.run_until_slot(5);
     world.nodes[0].beacon.is_up = false;

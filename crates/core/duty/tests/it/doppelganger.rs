@@ -80,7 +80,7 @@ fn the_node_keeps_still_while_another_client_attests() {
 }
 
 #[test]
-fn an_epoch_without_an_answer_is_not_quiet_and_an_answer_without_a_request_does_not_count() {
+fn an_epoch_without_a_response_is_not_quiet_and_a_response_without_a_request_does_not_count() {
     let mut node = checking();
     for _ in 0..2 {
         assert!(!deletes_marker(&node.step(Input::Liveness { epoch: Epoch(2), live: Some([].into()) })));
@@ -125,7 +125,7 @@ fn a_block_that_is_not_signed_stays_open_with_its_decision() {
 }
 
 #[test]
-fn a_cluster_takes_over_from_the_former_client_and_checks_only_once() {
+fn a_cluster_takes_over_from_the_previous_client_and_checks_only_once() {
     let split_keys = Some(SplitKeys { quiet_epochs: 2, other_client_until: Some(Epoch(1)) });
     let mut world = World::new(Settings { split_keys, ..Settings::default() });
     world.run_until_slot(33);

@@ -33,7 +33,7 @@ fn is_double(event: &EngineEvent) -> bool {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn everybody_notices_within_two_slots_and_the_newer_keeps_still() {
+fn everybody_detects_it_within_two_slots_and_the_newer_keeps_still() {
     for seed in 1..=6 {
         let (mut world, newer) = with_duplicate(seed);
         let began = world.now;
@@ -91,7 +91,7 @@ fn one_peer_alone_cannot_stop_a_node() {
 
 /// Two quorums of three nodes share only one. If that one has two lives, each can be of another quorum, and both sign.
 #[test]
-fn one_of_three_nodes_votes_in_nothing_before_it_would_have_heard_of_another_life() {
+fn one_of_three_nodes_votes_in_nothing_before_it_would_have_learned_of_another_life() {
     let mut world = World::new(Settings { nodes: 3, propose_every: 1, ..Settings::default() });
     world.run_until(world.at(10, 1_000));
     let copy = world.backup(OLDER);

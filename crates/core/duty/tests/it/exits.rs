@@ -136,7 +136,7 @@ fn an_exit_of_another_validator_of_the_cluster_is_the_peers_fault() {
 }
 
 #[test]
-fn each_operator_who_signs_an_exit_is_told_of_once() {
+fn each_operator_who_signs_an_exit_is_reported_once() {
     let mut world = quiet();
     world.run_until_slot(9);
     for node in [0, 0, 1] {

@@ -55,7 +55,7 @@ fn nodes_move_to_the_head_that_event_driven_clients_have_signed() {
 }
 
 #[test]
-fn event_driven_clients_are_told_the_head_that_f_plus_one_peers_have() {
+fn event_driven_clients_are_given_the_head_that_f_plus_one_peers_have() {
     let all = |settings: &mut Settings| settings.event_driven_nodes = vec![0, 1, 2, 3];
     let signed = |blocks_ms| {
         let world = after_slot(blocks_ms, all);
@@ -66,7 +66,7 @@ fn event_driven_clients_are_told_the_head_that_f_plus_one_peers_have() {
 }
 
 #[test]
-fn clients_are_not_told_a_head_while_the_older_one_can_reach_the_threshold() {
+fn clients_are_not_given_a_head_while_the_older_one_can_reach_the_threshold() {
     let settings =
         Settings { sync_members: 3, propose_every: 0, event_driven_nodes: (0..6).collect(), ..homes(6) };
     let mut world = running(settings, 0);

@@ -68,7 +68,7 @@ fn prepares_whose_values_are_missing_show_that_no_quorum_is_possible() {
 }
 
 #[test]
-fn a_node_that_asks_to_skip_goes_on_voting_and_repeats_that_on_a_new_connection() {
+fn a_node_that_requests_a_skip_goes_on_voting_and_repeats_that_on_a_new_connection() {
     let (mut node, duty, own) = prepared();
     assert_eq!(skips(&node.wake_through(node.time(SLOT, 4_340))), []);
     assert_eq!(skips(&node.wake_through(node.time(SLOT, 4_350))), [(To::All, 2)]);
@@ -136,7 +136,7 @@ fn a_decided_value_is_requested_from_one_voter_after_the_other() {
 }
 
 #[test]
-fn equal_views_decide_in_the_first_round_whichever_beacon_node_has_answered() {
+fn equal_views_decide_in_the_first_round_whichever_beacon_node_has_responded() {
     let beacon_nodes = vec![BeaconSetup::of(&[Role::Main, Role::Fallback])];
     let mut world = running(sim::world::Settings { beacon_nodes, ..homes(4) }, 1);
     world.nodes[0].beacon.is_up = false;

@@ -70,7 +70,7 @@ fn a_cluster_with_a_higher_threshold_needs_more_shares() {
 
 /// Neither the validator's index nor its committee is covered by the signature.
 #[test]
-fn a_vote_is_published_with_the_place_that_the_own_beacon_node_tells() {
+fn a_vote_is_published_with_the_place_that_the_own_beacon_node_reports() {
     let (mut node, key, vote) = node();
     let Signed::Attestation { data, .. } = vote else { panic!("it is a vote") };
     let (validator, committee) = (Some(validator_index(77)), eth::CommitteeIndex(3));

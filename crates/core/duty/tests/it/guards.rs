@@ -190,7 +190,7 @@ fn with_duties_alive(
 }
 
 #[test]
-fn what_a_former_process_has_signed_is_stopped_in_every_stage_of_every_duty_that_is_alive() {
+fn what_a_previous_process_has_signed_is_stopped_in_every_stage_of_every_duty_that_is_alive() {
     use DutyKind::{Attester, Proposer};
     let alive = [
         (10, vec![(9, Attester), (10, Attester), (10, Proposer)]),

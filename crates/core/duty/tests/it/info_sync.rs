@@ -39,7 +39,7 @@ fn agreed_on(common: CommonPriorities) -> Value {
 const ALIKE: [&[&str]; 4] = [&["full"]; 4];
 
 #[test]
-fn the_leader_proposes_what_it_has_heard() {
+fn the_leader_proposes_what_it_has_received() {
     assert_eq!((leader(OWN, 1, 4), leader(OF_A_PEER, 1, 4)), (0, 1));
     let mut node = Node::before(10);
     let begun = node.at(10, 500);
@@ -78,7 +78,7 @@ fn another_result_is_accepted_if_it_is_right() {
 
 /// Rounds that were over before the peers had told anything are no news.
 #[test]
-fn a_late_beginning_is_not_told_as_timeouts() {
+fn a_late_beginning_is_not_reported_as_timeouts() {
     let mut node = Node::before(10);
     node.at(10, 6_100);
     let begun = node.fetched(OWN, &agreed_on(common(OWN, &ALIKE[..3])));
@@ -95,7 +95,7 @@ fn a_late_beginning_is_not_told_as_timeouts() {
 
 /// Nodes that take no builder's block would refuse it.
 #[test]
-fn builders_are_asked_only_if_enough_nodes_take_their_blocks() {
+fn builders_are_queried_only_if_enough_nodes_take_their_blocks() {
     let both: &[&str] = &[BUILDER, "full"];
     for (nodes, queries_builders) in [
         (vec![both; 4], true),

@@ -66,7 +66,7 @@ fn every_kind_begins_when_the_specification_says_on_both_sides_of_a_fork() {
 
 /// Builders need the preferences of an epoch's proposers during the epoch before.
 #[test]
-fn the_duties_of_an_epoch_of_gloas_are_asked_for_at_a_quiet_moment_an_epoch_ahead() {
+fn the_duties_of_an_epoch_of_gloas_are_requested_at_a_quiet_moment_an_epoch_ahead() {
     let mut scene = Scene::started(Fork::Fulu, 8, forks_to_gloas_in_epoch_two);
     for epoch in [2, 3] {
         let is_requested = |scene: &Scene| {
@@ -81,7 +81,7 @@ fn the_duties_of_an_epoch_of_gloas_are_asked_for_at_a_quiet_moment_an_epoch_ahea
 }
 
 #[test]
-fn peers_are_heard_from_the_first_allowed_moment_on_and_not_before() {
+fn peers_are_accepted_from_the_first_allowed_moment_on_and_not_before() {
     for (fork, kind) in every_kind() {
         let first = times(kind).received_from;
         let mut scene = Scene::started(fork, first, |_| {});

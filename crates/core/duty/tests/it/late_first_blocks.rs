@@ -15,7 +15,7 @@ use crate::node::{Node, Outputs, data, round_changes, said, settings, spec};
 const FIRST: u64 = 8;
 
 #[test]
-fn a_split_ends_in_a_vote_for_the_late_block_whoever_leads_and_whoever_keeps_its_first_answer() {
+fn a_split_ends_in_a_vote_for_the_late_block_whoever_leads_and_whoever_keeps_its_first_response() {
     let layouts: [&[Role]; 2] = [&[Main], &[Main, Main, Fallback]];
     for (roles, rules) in layouts
         .into_iter()
@@ -109,7 +109,7 @@ fn the_late_block_is_a_target_only_once_the_beacon_nodes_that_decide_have_verifi
 }
 
 #[test]
-fn the_former_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_own_head() {
+fn the_previous_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_own_head() {
     let other_branch = Beacon { head: 1, ..lacking() };
     for (beacon, supporters, is_accepted) in
         [(lacking(), 3, true), (lacking(), 0, false), (other_branch, 3, false)]
@@ -143,7 +143,7 @@ fn the_former_target_is_prepared_only_after_a_quorum_and_only_if_it_was_the_own_
 }
 
 #[test]
-fn the_former_target_is_proposed_after_half_a_slot_if_no_node_has_a_better_one() {
+fn the_previous_target_is_proposed_after_half_a_slot_if_no_node_has_a_better_one() {
     let settings =
         Settings { rules: ConsensusRules::CHARON, propose_every: 0, uplink_mbit: None, ..homes(4) };
     let mut world = running(settings, 1);

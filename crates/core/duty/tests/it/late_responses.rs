@@ -45,7 +45,7 @@ fn what_a_late_peer_has_seen_is_not_signed_again() {
 
 /// What the peer saw arrives while the ledger's permit is on its way, or when the client may sign already.
 #[test]
-fn a_permit_is_taken_back_whether_it_comes_before_the_late_answer_or_after_it() {
+fn a_permit_is_taken_back_whether_it_comes_before_the_late_response_or_after_it() {
     const NODE: usize = 2;
     for (seed, has_data) in [(1, false), (2, false), (3, true), (4, true)] {
         let mut world =

@@ -90,7 +90,7 @@ fn a_near_liar_gains_no_block_by_a_far_node_or_by_leaders_that_wait_for_bids() {
 }
 
 #[test]
-fn a_liar_gains_no_block_on_slow_lines_by_asking_for_its_own_round_when_a_leader_is_dead() {
+fn a_liar_gains_no_block_on_slow_lines_by_requesting_its_own_round_when_a_leader_is_dead() {
     for round_trip_ms in [400, 900] {
         let delay_ms = (round_trip_ms / 2, round_trip_ms / 2);
         let mut world = running(Settings { delay_ms, ..near(7, 0) }, 1);

@@ -31,7 +31,7 @@ fn a_ledger_that_cannot_write_signs_nothing_and_resumes() {
 }
 
 #[test]
-fn a_client_is_told_that_the_ledger_cannot_write() {
+fn a_client_is_informed_that_the_ledger_cannot_write() {
     let mut world = World::new(Settings { propose_every: 0, ..Settings::default() });
     world.run_until_slot(9);
     world.nodes[0].disk = Disk::Full;

@@ -80,7 +80,7 @@ fn requests_beyond_the_limit_are_refused_and_none_is_lost() {
 }
 
 #[test]
-fn questions_for_selections_beyond_the_limit_are_refused_and_none_is_lost() {
+fn queries_for_selections_beyond_the_limit_are_refused_and_none_is_lost() {
     let mut world = World::new(Settings { sync_members: 0, ..Settings::default() });
     world.nodes.iter_mut().for_each(|node| node.client = Client::Absent);
     world.run_until(world.at(1, 500));
@@ -99,7 +99,7 @@ fn questions_for_selections_beyond_the_limit_are_refused_and_none_is_lost() {
 }
 
 #[test]
-fn a_connection_that_flaps_draws_out_one_answer_each_time_it_comes_up() {
+fn a_connection_that_flaps_draws_out_one_response_each_time_it_comes_up() {
     let mut world = World::new(Settings::default());
     world.run_until(world.at(9, 8_000));
     let sent = world.nodes[0].sent_partials.len();
@@ -142,7 +142,7 @@ fn a_client_does_not_wait_for_workers_that_lose_their_jobs() {
 }
 
 #[test]
-fn a_peer_that_connects_is_told_the_decisions_of_this_slot_and_the_last_only() {
+fn a_peer_that_connects_is_sent_the_decisions_of_this_slot_and_the_last_only() {
     for (slot, is_reported) in [(10, true), (11, true), (12, false)] {
         let mut node = Node::before(10);
         node.at(10, 4_000);

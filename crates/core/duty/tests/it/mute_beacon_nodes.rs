@@ -26,7 +26,7 @@ fn led(world: &World) -> Vec<Duty> {
 }
 
 #[test]
-fn its_node_leads_nothing_and_its_turns_cost_no_patience() {
+fn its_node_leads_nothing_and_its_turns_cost_no_timeout() {
     let mut world = muted(0);
     world.run_until_slot(12);
     assert_eq!(led(&world), []);

@@ -118,7 +118,7 @@ fn nothing_but_the_recorded_vote_is_signed_for_any_validator() {
 }
 
 #[test]
-fn a_client_may_ask_after_the_permit_too() {
+fn a_client_may_query_after_the_permit_too() {
     let (mut node, value, decided) = decided();
     node.carry_out(&decided);
     assert_eq!(shown(&node.request(query(10))), Some(data(&value)));
@@ -174,7 +174,7 @@ fn a_block_that_the_ledger_refuses_is_not_shown() {
 }
 
 #[test]
-fn a_ledger_that_cannot_write_shows_nothing_and_is_asked_again() {
+fn a_ledger_that_cannot_write_shows_nothing_and_is_retried() {
     let (mut node, value, decided) = decided();
     let [request] = decided.permits()[..] else { panic!("{decided:?}") };
     let failed = Err(Rejection::StoreFailed { cause: "no space".to_owned() });
@@ -231,7 +231,7 @@ fn a_permit_that_was_taken_back_is_used_for_nothing() {
 }
 
 #[test]
-fn a_permit_that_is_on_its_way_when_peers_tell_more_is_used_for_nothing() {
+fn a_permit_that_is_on_its_way_when_peers_report_more_is_used_for_nothing() {
     let (mut node, value, decided) = decided();
     let keys: Vec<GroupKey> = votes(&node, data(&value)).into_keys().collect();
     taken_back(&mut node, keys);
@@ -241,7 +241,7 @@ fn a_permit_that_is_on_its_way_when_peers_tell_more_is_used_for_nothing() {
 }
 
 #[test]
-fn a_decision_without_one_of_the_cluster_validators_asks_the_ledger_for_the_others_only() {
+fn a_decision_without_one_of_the_cluster_validators_requests_a_permit_for_the_others_only() {
     let mut node = Node::started(&crate::node::settings(), (9, 6_000), |config| {
         config.validators.retain(|key, _| *key != sim::world::fake::key(9));
     });

@@ -118,7 +118,7 @@ fn a_process_that_was_suspended_ends_its_duties_in_one_step_and_sends_nothing_fo
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn after_a_pause_of_any_length_a_duty_ends_as_usual() {
+fn after_a_stall_of_any_length_a_duty_ends_as_usual() {
     for ((fork, kind), stage) in every_kind().flat_map(|kind| STAGES.map(|stage| (kind, stage))) {
         for delay_ms in [0, 1_100, 13_000, EPOCH_MS] {
             let (mut scene, sample) = stuck(fork, kind, stage);

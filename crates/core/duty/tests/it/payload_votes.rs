@@ -58,7 +58,7 @@ fn begun(node: &mut Node, value: &Value) {
 }
 
 #[test]
-fn what_was_decided_is_answered_signed_and_published() {
+fn what_was_decided_is_returned_signed_and_published() {
     let (mut node, members) = before();
     let held = node.request(ClientQuery::PayloadAttestationData { slot: SLOT });
     assert!(held.responses().is_empty(), "nothing is decided");
@@ -207,7 +207,7 @@ fn what_the_beacon_node_says_later_counts() {
 }
 
 #[test]
-fn only_members_are_answered() {
+fn only_members_are_served() {
     let (mut node, members) = before();
     begun(&mut node, &votes(&members, SEEN));
     assert_eq!(

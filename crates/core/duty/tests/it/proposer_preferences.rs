@@ -58,7 +58,7 @@ fn preferences_are_signed_ahead_and_again_after_a_reorganisation() {
 }
 
 #[test]
-fn only_the_proposer_is_heard_and_only_with_the_clusters_fee_recipient() {
+fn only_the_proposer_is_accepted_and_only_with_the_clusters_fee_recipient() {
     let (mut node, key, right) = before(Fork::Gloas);
     let elsewhere = ProposerPreferences { fee_recipient: Address([9; 20]), ..right };
     assert_eq!(hand_in(&mut node, &key, elsewhere).received(), [Err(Reason::WrongFeeRecipient)]);

@@ -77,7 +77,7 @@ fn a_lossy_network_misses_nothing() {
 }
 
 #[test]
-fn a_node_whose_client_never_asks_proposes_all_the_same() {
+fn a_node_whose_client_never_queries_proposes_all_the_same() {
     let mut world = World::new(Settings::default());
     let silent = leader(proposing(8), 1, 4);
     world.nodes[silent].client = Client::Absent;

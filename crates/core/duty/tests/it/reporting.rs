@@ -47,7 +47,7 @@ fn a_duty_is_expected_of_each_validator_once_and_ends_with_its_reason() {
 }
 
 #[test]
-fn what_is_undecided_is_told_when_nothing_can_come_of_it_any_more() {
+fn what_is_undecided_is_reported_when_nothing_can_come_of_it_any_more() {
     let mut node = Node::before(10);
     node.at(10, 4_000);
     let undecided = |outputs: &Outputs| outputs.has(&EngineEvent::Undecided(DUTY));
@@ -140,7 +140,7 @@ fn times_and_slots_are_those_of_the_chain() {
 }
 
 #[test]
-fn a_round_of_an_attestation_that_is_over_when_the_node_wakes_is_told_as_a_timeout() {
+fn a_round_of_an_attestation_that_is_over_when_the_node_wakes_is_reported_as_a_timeout() {
     let mut node = Node::before(10);
     node.at(10, 10);
     let begun = node.at(10, 5_500);

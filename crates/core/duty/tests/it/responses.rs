@@ -37,7 +37,7 @@ fn a_value_on_an_optimistic_block_is_proposed_only_if_some_beacon_node_has_verif
 }
 
 #[test]
-fn nothing_slashable_is_signed_while_all_beacon_nodes_answer_on_an_optimistic_head() {
+fn nothing_slashable_is_signed_while_all_beacon_nodes_respond_on_an_optimistic_head() {
     let mut world = World::new(Settings::default());
     for node in &mut world.nodes {
         (node.beacon.unverified, node.beacon.responds_while_optimistic) = (Some(0), true);

@@ -27,7 +27,7 @@ fn a_node_restarted_mid_slot_does_not_vote_but_learns_the_decision_and_its_clien
 }
 
 #[test]
-fn a_node_restarted_after_the_decision_is_told_and_signs_the_same_again() {
+fn a_node_restarted_after_the_decision_is_informed_and_signs_the_same_again() {
     let mut world = World::new(Settings::default());
     world.run_until(world.at(9, 6_000));
     let duty = attesting(9);
@@ -121,7 +121,7 @@ fn a_node_restarted_in_mid_epoch_learns_from_its_peers_who_aggregates() {
 }
 
 #[test]
-fn a_cluster_that_restarts_as_a_whole_aggregates_again_when_its_clients_ask_again() {
+fn a_cluster_that_restarts_as_a_whole_aggregates_again_when_its_clients_retry() {
     let mut world = World::new(Settings { committee_length: 31, ..Settings::default() });
     world.run_until(world.at(10, 500));
     (0..4).for_each(|node| world.crash(node));

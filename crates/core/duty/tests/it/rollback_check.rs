@@ -52,7 +52,7 @@ fn doubtful() -> Node {
 }
 
 #[test]
-fn what_a_former_process_has_seen_of_its_peers_is_remembered() {
+fn what_a_previous_process_has_seen_of_its_peers_is_remembered() {
     let mut node = Node::before(10);
     let seen = |target| Watermarks::from([(key(1), voted(target)), (key(200), voted(target))]);
     let stored: PeerWatermarks = [0, 1, 2, 4, 9].map(|peer| (PeerIndex(peer), seen(1))).into();
@@ -111,7 +111,7 @@ fn a_peer_cannot_have_seen_more_than_the_next_slot() {
 }
 
 #[test]
-fn nothing_is_signed_before_peers_have_told_what_they_saw() {
+fn nothing_is_signed_before_peers_have_reported_what_they_saw() {
     let mut node = doubtful();
     assert_eq!(node.engine.withholds(), Some(Reason::LedgerUnwitnessed));
     assert_eq!(node.engine.start_check().map(|check| (check.response_count, check.needed)), Some((0, 2)));
@@ -164,7 +164,7 @@ fn the_ledger_is_not_blamed_for_a_permit_that_was_withheld_too_long() {
 }
 
 #[test]
-fn a_peer_that_cannot_tell_is_neither_waited_for_nor_asked_again_until_it_reconnects() {
+fn a_peer_that_cannot_report_is_neither_waited_for_nor_queried_again_until_it_reconnects() {
     let mut node = doubtful();
     for nobody in [0, 4] {
         node.step(Input::WatermarksUnsupported(PeerIndex(nobody)));
@@ -180,7 +180,7 @@ fn a_peer_that_cannot_tell_is_neither_waited_for_nor_asked_again_until_it_reconn
 }
 
 #[test]
-fn what_this_process_has_signed_is_no_alarm_when_a_late_peer_tells_it() {
+fn what_this_process_has_signed_is_no_alarm_when_a_late_peer_reports_it() {
     let mut node = doubtful();
     [1, 2].into_iter().for_each(|peer| _ = reports(&mut node, peer, NOTHING));
     node.at(10, 4_000);
@@ -222,7 +222,7 @@ fn a_late_peer_takes_back_only_the_permits_that_conflict_with_what_it_saw() {
 }
 
 #[test]
-fn a_node_that_cannot_have_signed_before_asks_nobody() {
+fn a_node_that_cannot_have_signed_before_queries_nobody() {
     let withholds = |ms, peers| {
         let node = Node::started(&settings(), (0, ms), |config| {
             (config.peers, config.threshold, config.trusts_ledger) = (peers, qbft::quorum(peers), false);
@@ -242,7 +242,7 @@ fn requests(node: &mut Node, peer: u8, number: u8, echo: Option<Time>) -> Output
 }
 
 #[test]
-fn a_peer_that_runs_twice_is_told_of_once_and_so_is_its_end() {
+fn a_peer_that_runs_twice_is_reported_once_and_so_is_its_end() {
     let mut node = Node::before(10);
     let is_reported = |outputs: &Outputs| {
         let events = outputs.events();
@@ -291,7 +291,7 @@ fn a_node_that_runs_twice_names_who_says_so_and_the_other_process() {
 }
 
 #[test]
-fn peers_are_asked_every_second_until_the_ledger_is_trusted_and_then_twice_a_slot() {
+fn peers_are_queried_every_second_until_the_ledger_is_trusted_and_then_twice_a_slot() {
     let is_query = |output: &Output| matches!(output, Output::WatermarkQuery { .. });
     let mut trusting = Node::before(10);
     trusting.step(Input::Connected(PeerIndex(1)));
@@ -308,7 +308,7 @@ fn peers_are_asked_every_second_until_the_ledger_is_trusted_and_then_twice_a_slo
 
 /// Peers send again what a node missed in a break of a slot.
 #[test]
-fn a_node_that_was_away_for_a_slot_at_most_has_heard_everything() {
+fn a_node_that_was_away_for_a_slot_at_most_has_received_everything() {
     for (break_ms, is_bridged) in [(12_000, true), (12_001, false)] {
         let mut node = Node::before(10);
         let (began, since) = (node.now, Time(5));

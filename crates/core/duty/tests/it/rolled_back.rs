@@ -131,7 +131,7 @@ fn a_clean_restart_is_trusted_within_a_second_and_never_an_alarm() {
 }
 
 #[test]
-fn a_node_that_can_ask_nobody_refuses_and_says_why() {
+fn a_node_that_can_query_nobody_refuses_and_says_why() {
     let mut world = world(1);
     world.run_until(world.at(9, 6_000));
     let (sent, copy) = (world.nodes[NODE].sent_partials.len(), world.backup(NODE));
@@ -151,7 +151,7 @@ fn a_node_that_can_ask_nobody_refuses_and_says_why() {
 }
 
 #[test]
-fn what_a_withheld_decision_waited_for_is_the_reason_of_a_refusal() {
+fn what_a_withheld_decision_waited_for_is_the_reason_of_a_rejection() {
     let mut world = world(1);
     (0..4)
         .filter(|node| *node != NODE)
@@ -254,7 +254,7 @@ impl Program for LateClaim {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_liar_that_answers_epochs_after_the_start_costs_no_duty() {
+fn a_liar_that_responds_epochs_after_the_start_costs_no_duty() {
     for (restarts, claims_at) in [(false, 9), (false, 24), (true, 25), (true, 41)] {
         let mut world = world(7);
         world.corrupt(0, Box::new(LateClaim(claims_at)));

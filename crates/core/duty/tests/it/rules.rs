@@ -60,7 +60,7 @@ fn a_duty_whose_value_never_arrives_is_missed() {
 }
 
 #[test]
-fn a_proposal_is_judged_only_when_its_value_has_arrived() {
+fn a_proposal_is_validated_only_when_its_value_has_arrived() {
     let (mut node, duty, value) = when_due(ConsensusRules::FAST);
     let proposed = node.receive(duty, said(Kind::PrePrepare, 1, 1, Some(value.hash)), &[]);
     assert!(proposed.consulted().is_empty() && proposed.said(duty).is_empty(), "{proposed:?}");

@@ -122,7 +122,7 @@ fn each_time_an_older_process_has_gone_the_node_learns_anew_what_it_has_signed()
 }
 
 #[test]
-fn each_time_no_peer_tells_the_node_signs_only_above_what_the_older_process_can_have_signed() {
+fn each_time_no_peer_reports_the_node_signs_only_above_what_the_older_process_can_have_signed() {
     for (trusts_ledger, responses_meanwhile) in flags() {
         let mut scene = running(trusts_ledger);
         for epoch in EPISODES {
@@ -197,7 +197,7 @@ fn the_reports_of_single_peers_at_different_times_do_not_add_up() {
 }
 
 #[test]
-fn a_peer_that_runs_twice_again_is_told_again_and_one_that_restarts_never() {
+fn a_peer_that_runs_twice_again_is_reported_again_and_one_that_restarts_never() {
     let mut scene = running(false);
     let process = |number: u8| InstanceId { began: Time(number.into()), nonce: [number; 16] };
     // Each process asks twice a slot and repeats the time of the last answer. Whether one of them is told of another.

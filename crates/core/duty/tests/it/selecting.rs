@@ -164,7 +164,7 @@ fn a_proof_that_is_completed_during_the_request_is_not_forgotten() {
 }
 
 #[test]
-fn what_a_contribution_lacked_is_told_to_who_waited_for_it() {
+fn what_a_contribution_lacked_is_reported_to_who_waited_for_it() {
     let key = sim::world::fake::key;
     let is_response = |output: &Output| matches!(output, Output::Respond { .. });
     for (is_proved, reason) in [(true, Reason::SyncMessageIncomplete), (false, Reason::SelectionsMissing)] {
@@ -183,7 +183,7 @@ fn what_a_contribution_lacked_is_told_to_who_waited_for_it() {
 }
 
 #[test]
-fn who_aggregates_nothing_is_told_at_once() {
+fn who_aggregates_nothing_is_informed_at_once() {
     let few = Settings { validators: 4, sync_members: 0, ..settings() };
     let mut node = Node::started(&few, (12, 6_000), |_| {});
     (0..3).for_each(|epoch| _ = node.resolve(epoch));
@@ -210,7 +210,7 @@ fn request_selection(node: &mut Node, slot: u64) -> Outputs {
 }
 
 #[test]
-fn a_client_is_told_before_it_has_to_aggregate_that_a_proof_is_missing() {
+fn a_client_is_informed_before_it_has_to_aggregate_that_a_proof_is_missing() {
     let is_response = |output: &Output| matches!(output, Output::Respond { .. });
     // Aggregates are due 8 seconds into the slot; where the proof is no longer of use, nothing hurries.
     for (requested, slot, reported) in [

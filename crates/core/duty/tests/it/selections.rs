@@ -34,7 +34,7 @@ fn rejections(world: &World, node: usize) -> Vec<(i64, Reason)> {
 }
 
 #[test]
-fn a_question_is_held_until_all_its_proofs_are_complete() {
+fn a_query_is_held_until_all_its_proofs_are_complete() {
     let mut world = on_demand(Settings::default());
     send_request(&mut world, 0, 8..16);
     send_request(&mut world, 1, 8..16);
@@ -50,7 +50,7 @@ fn a_question_is_held_until_all_its_proofs_are_complete() {
 }
 
 #[test]
-fn the_same_question_is_answered_from_memory() {
+fn the_same_query_is_served_from_memory() {
     let mut world = on_demand(Settings::default());
     (0..3).for_each(|node| send_request(&mut world, node, 8..16));
     world.run_until(world.at(0, 2_000));
@@ -65,7 +65,7 @@ fn the_same_question_is_answered_from_memory() {
 }
 
 #[test]
-fn in_time_a_question_is_answered_with_what_is_there() {
+fn in_time_a_query_is_served_with_what_is_there() {
     let mut world = on_demand(Settings::default());
     send_request(&mut world, 0, 8..16);
     send_request(&mut world, 1, 8..16);
@@ -78,7 +78,7 @@ fn in_time_a_question_is_answered_with_what_is_there() {
 }
 
 #[test]
-fn a_question_without_any_complete_proof_is_refused_in_time() {
+fn a_query_without_any_complete_proof_is_refused_in_time() {
     let mut world = on_demand(Settings::default());
     send_request(&mut world, 0, 8..16);
     send_request(&mut world, 1, 8..16);
@@ -92,7 +92,7 @@ fn a_question_without_any_complete_proof_is_refused_in_time() {
 }
 
 #[test]
-fn clients_may_ask_for_one_proof_at_a_time() {
+fn clients_may_request_one_proof_at_a_time() {
     let settings = Settings { one_selection_per_request: true, validators: 16, ..Settings::default() };
     let mut world = World::new(settings);
     world.run_until_slot(12);
@@ -102,7 +102,7 @@ fn clients_may_ask_for_one_proof_at_a_time() {
 }
 
 #[test]
-fn who_aggregates_is_told_from_the_complete_proof() {
+fn who_aggregates_is_derived_from_the_complete_proof() {
     let settings = Settings { validators: 64, ..Settings::default() };
     let mut world = on_demand(settings);
     let slots = || (8..16).map(Slot);
@@ -161,7 +161,7 @@ fn a_bad_item_costs_the_others_nothing() {
 }
 
 #[test]
-fn a_client_with_anothers_share_is_told_and_the_others_go_on() {
+fn a_client_with_anothers_share_is_informed_and_the_others_go_on() {
     let mut world = on_demand(Settings::default());
     world.nodes[1].client = Client::WrongShare;
     (0..4).for_each(|node| send_request(&mut world, node, 8..16));
@@ -174,7 +174,7 @@ fn a_client_with_anothers_share_is_told_and_the_others_go_on() {
 }
 
 #[test]
-fn questions_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_none_are_refused() {
+fn queries_about_nobody_about_slots_far_away_or_about_subcommittees_that_are_none_are_refused() {
     let mut world = World::new(Settings::default());
     world.run_until(world.at(40, 1_000));
     let duty = world.chain.attester(0, Slot(41));

@@ -26,7 +26,7 @@ fn aggregating(peer: u8, node: &mut Node, duty: &AttesterDuty, proof: SignatureB
 }
 
 #[test]
-fn a_peers_aggregate_tells_a_client_that_waits_for_the_proof() {
+fn a_peers_aggregate_serves_a_client_that_waits_for_the_proof() {
     let mut node = Node::before(SLOT.0);
     node.at(SLOT.0, 8_100);
     let duty = node.chain.attesters(SLOT)[0];
@@ -51,7 +51,7 @@ fn a_peers_aggregate_tells_a_client_that_waits_for_the_proof() {
 }
 
 #[test]
-fn a_proof_that_two_peers_show_at_once_is_news_once() {
+fn a_proof_that_two_peers_show_at_once_is_reported_once() {
     let mut node = Node::before(SLOT.0);
     node.at(SLOT.0, 8_100);
     let duty = node.chain.attesters(SLOT)[0];

@@ -31,7 +31,7 @@ fn slow_beacon_nodes_cost_no_attestation() {
 }
 
 #[test]
-fn a_refusal_of_each_first_request_costs_no_vote_and_no_block() {
+fn a_rejection_of_each_first_request_costs_no_vote_and_no_block() {
     for seed in 1..=3 {
         let mut world = World::new(Settings { seed, ..Settings::default() });
         world.run_until_slot(4);

@@ -69,7 +69,7 @@ fn a_block_is_made_with_a_round_trip_of_more_than_a_second() {
 
 /// The nearest quorum has the liar, so the round trips explain no wait. Only grown patience lets the far node's vote count.
 #[test]
-fn patience_that_a_far_node_has_needed_is_remembered() {
+fn a_timeout_that_a_far_node_has_needed_is_remembered() {
     let mut world = slow(Settings { far_node: Some((3, 1_000)), ..apart(4, 20) }, 0);
     world.make_liar(2, Liar::OnlyLeader);
     (0..4).for_each(|node| world.nodes[node].beacon.head = node as u8 % 2);

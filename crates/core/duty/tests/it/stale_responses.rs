@@ -85,7 +85,7 @@ fn old_data_is_voted_for_if_all_further_requests_fail() {
 }
 
 #[test]
-fn a_fresh_answer_takes_one_request_and_no_wait() {
+fn a_fresh_response_takes_one_request_and_no_wait() {
     let world = with_lag(ONE, 5, 0);
     assert_eq!(requests(&world, 4), 1);
     assert!(decided_ms(&world, 4) < ANNOUNCED_MS + 100);

@@ -49,7 +49,7 @@ fn a_duty_is_done_at_once_when_a_paused_part_goes_on_in_time() {
 }
 
 #[test]
-fn answers_of_a_part_that_was_paused_beyond_a_dutys_end_release_nothing_and_change_no_report() {
+fn responses_of_a_part_that_was_stalled_beyond_a_dutys_end_release_nothing_and_change_no_report() {
     for (fork, kind) in agreed_kinds().filter(|(_, kind)| kind.is_signed()) {
         let responders = if kind.is_slashable() { &RESPONDERS[2..] } else { &RESPONDERS[3..] };
         for responder in responders {
@@ -68,7 +68,7 @@ fn answers_of_a_part_that_was_paused_beyond_a_dutys_end_release_nothing_and_chan
 
 /// The leaders of two rounds propose different values, and all answers about both are still out when the second is the current one.
 #[test]
-fn answers_about_an_earlier_round_count_for_its_value_in_whatever_order_they_come() {
+fn responses_about_an_earlier_round_count_for_its_value_in_whatever_order_they_come() {
     for (fork, kind) in agreed_kinds().filter(|(_, kind)| kind.is_slashable()) {
         for seed in 0..40 {
             let (mut scene, _) = Scene::when_due(fork, SLOT, kind);

@@ -56,7 +56,7 @@ fn nobody_signs_at_genesis_and_nobody_misses_it() {
 }
 
 #[test]
-fn who_signs_the_genesis_all_the_same_is_heard_and_accuses_nobody() {
+fn who_signs_the_genesis_all_the_same_is_accepted_and_accuses_nobody() {
     // Prysm signs and asks for selections in slot 0, too.
     let mut world = World::new(Settings::default());
     world.run_until(world.at(0, 3_000));
@@ -222,7 +222,7 @@ fn an_aggregator_signs_a_contribution_that_is_listed_under_another_validator() {
 }
 
 #[test]
-fn a_client_that_asks_for_the_other_subcommittee_is_told_what_was_decided() {
+fn a_client_that_requests_the_other_subcommittee_is_given_what_was_decided() {
     let mut world = World::new(Settings::default());
     for node in 0..4 {
         world.nodes[node].reads_plurals = None;

@@ -71,7 +71,7 @@ fn responses(node: &mut Node, source: u8, duty: Duty, value: &Value) -> Outputs 
 }
 
 #[test]
-fn patience_with_an_attestation_is_three_round_trips_to_the_nearest_quorum_and_the_upload() {
+fn the_timeout_of_an_attestation_is_three_round_trips_to_the_nearest_quorum_and_the_upload() {
     for (round_trips_ms, timeout_ms) in [(NEAR, 340), ([10, 50, 900], 250), ([2_000; 3], 6_100)] {
         let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 3_999), round_trips_ms, |_| {});
         let own = node.vote(VOTE, 0);
@@ -94,7 +94,7 @@ fn a_leader_has_half_a_second_for_its_block_and_the_timers_whole_round_with_buil
 }
 
 #[test]
-fn patience_with_a_block_begins_with_the_own_one_and_follows_the_farthest_peer_up_to_a_second() {
+fn the_timeout_of_a_block_begins_with_the_own_one_and_follows_the_farthest_peer_up_to_a_second() {
     for (round_trips_ms, timeout_ms) in [(NEAR, 340), ([10, 10, 200], 700), ([10, 10, 2_000], 1_000)] {
         let mut node = building(round_trips_ms, |_| {});
         node.at(BLOCK, 300);
@@ -159,14 +159,14 @@ fn a_node_with_quick_lines_follows_two_slow_peers_and_not_one() {
 }
 
 #[test]
-fn a_node_that_is_stopped_tells_its_peers_to_wait_for_none_of_its_rounds() {
+fn a_node_that_is_stopped_notifies_its_peers_to_wait_for_none_of_its_rounds() {
     let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 0), [80; 3], |_| {});
     let says_so = |output: &&Output| matches!(output, Output::SendMessage { message: PeerMessage::Status(status), .. } if status.is_leaving && status.votes_from.is_none());
     assert_eq!(node.step(duty::Input::Leave).0.iter().filter(says_so).count(), 3);
 }
 
 #[test]
-fn a_node_tells_its_peers_of_slow_lines() {
+fn a_node_notifies_its_peers_of_slow_lines() {
     for (round_trips_ms, is_slow) in [([80, 800, 3_000], false), ([80, 801, 801], true)] {
         let mut node = node_at_a_distance(Fork::Fulu, (VOTE, 0), round_trips_ms, |_| {});
         let says_so = |output: &Output| matches!(output, Output::SendMessage { message: PeerMessage::Status(status), .. } if status.has_slow_lines);

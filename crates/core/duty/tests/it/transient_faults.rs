@@ -100,13 +100,13 @@ fn a_lost_request_costs_no_duty() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_late_answer_costs_no_duty() {
+fn a_late_response_costs_no_duty() {
     assert_costs_nothing(TransientFault::Late);
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_refusal_costs_no_duty() {
+fn a_rejection_costs_no_duty() {
     assert_costs_nothing(TransientFault::Refused);
 }
 
@@ -118,12 +118,12 @@ fn a_broken_connection_costs_no_duty() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn an_empty_answer_costs_no_duty() {
+fn an_empty_response_costs_no_duty() {
     assert_costs_nothing(TransientFault::Empty);
 }
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn an_answer_that_is_one_slot_old_costs_no_duty() {
+fn a_response_that_is_one_slot_old_costs_no_duty() {
     assert_costs_nothing(TransientFault::OneSlotOld);
 }

@@ -25,7 +25,7 @@ fn a_request_for_data_outlives_new_duties_in_a_slot_with_a_block() {
 }
 
 #[test]
-fn a_block_is_asked_for_again_only_while_its_reveal_is_missing() {
+fn a_block_is_requested_again_only_while_its_reveal_is_missing() {
     let mut node = Node::started(&settings(), (11, 6_000), |_| {});
     node.at(12, 100);
     let key = node.chain.proposer(Slot(12)).expect("one of ours").key;
@@ -85,7 +85,7 @@ fn a_request_ends_at_the_time_of_its_own_slot() {
 }
 
 #[test]
-fn before_genesis_the_duties_of_the_first_epoch_are_asked_for_once_a_slot() {
+fn before_genesis_the_duties_of_the_first_epoch_are_requested_once_a_slot() {
     let mut node = Node::started(&settings(), (0, -30_000), |_| {});
     let resolves = |outputs: crate::node::Outputs| {
         outputs.0.iter().filter(|output| matches!(output, Output::Resolve(Epoch(0)))).count()

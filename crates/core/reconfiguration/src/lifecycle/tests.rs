@@ -211,7 +211,7 @@ fn a_restored_node_with_one_silent_peer_counts_no_quiet_epoch() {
 }
 
 #[test]
-fn each_lack_of_each_operator_keeps_the_former_shares() {
+fn each_lack_of_each_operator_keeps_the_old_shares() {
     let safe = || {
         let mut node = Node::new(Markers::default());
         node.disk.old_shares = vec![Some(Epoch(3)), Some(Epoch(9))];
@@ -237,7 +237,7 @@ fn each_lack_of_each_operator_keeps_the_former_shares() {
 }
 
 #[test]
-fn the_secret_stays_while_a_newer_parcel_may_be_needed() {
+fn the_secret_stays_while_a_newer_bundle_may_be_needed() {
     let with_secret = |mut node: Node| {
         node.disk.has_secret = true;
         node.actions(0).contains(&Action::Keys(KeyAction::ForgetSecret))
@@ -251,7 +251,7 @@ fn the_secret_stays_while_a_newer_parcel_may_be_needed() {
 }
 
 #[test]
-fn a_parcel_is_sealed_for_the_backups_of_other_locks_and_none_is_swept_while_the_next_lock_cannot_be_read() {
+fn a_bundle_is_sealed_for_the_backups_of_other_locks_and_none_is_swept_while_the_next_lock_cannot_be_read() {
     let mut node = Node::with_next(Some(9), 3, false);
     node.disk.recovery_keys.add(RecoveryKey { recipient: "first".to_owned(), lock: Root([1; 32]) });
     assert_eq!(node.actions(0), [Action::Keys(KeyAction::Seal(Root([2; 32]), vec!["first".to_owned()]))]);
@@ -377,7 +377,7 @@ fn a_restored_node_doubts_peers_with_a_promise_that_it_lacks() {
 }
 
 #[test]
-fn a_promise_without_a_lock_gets_its_remedy_eight_epochs_before_the_stop() {
+fn a_promise_without_a_lock_gets_its_fix_eight_epochs_before_the_stop() {
     let mut node = Node::new(Markers { has_begun_change: true, ..Markers::default() });
     node.disk.promised = Some(Epoch(20));
     let shares = node.step(Time(0)).findings.shares;
@@ -448,14 +448,14 @@ fn an_old_node_beside_a_new_one_does_not_hide_the_change_from_a_node_without_the
 }
 
 #[test]
-fn a_node_whose_next_lock_cannot_be_read_is_not_told_to_restore() {
+fn a_node_whose_next_lock_cannot_be_read_is_not_advised_to_restore() {
     let mut node = Node::new(Markers { has_next_lock: true, ..Markers::default() });
     node.learn_replacement(Some(Epoch(9)));
     assert_eq!(node.step(Time(0)).findings.shares, SharesState::HandingOver(Epoch(9)));
 }
 
 #[test]
-fn a_node_that_has_only_the_reports_goes_on_asking_who_has_left() {
+fn a_node_that_has_only_the_reports_goes_on_querying_who_has_left() {
     let (mut proofs, removal) =
         (ReplacementProofs::open(lock(1, 3).summary, key(0), &[]), removal_of(vec![0]));
     proofs.take(&removal.reports).expect("they are signed");
@@ -465,7 +465,7 @@ fn a_node_that_has_only_the_reports_goes_on_asking_who_has_left() {
 }
 
 #[test]
-fn a_node_asks_about_a_lock_until_its_key_shares_have_ended() {
+fn a_node_queries_a_lock_until_its_key_shares_have_ended() {
     let mut node = Node::new(Markers::default());
     node.learn_replacement(None);
     assert_eq!(node.proofs.unsettled(), [Root([1; 32])], "added validators leave the key shares valid");

@@ -14,7 +14,7 @@ fn suggestion(content: Content) -> Body {
 }
 
 #[test]
-fn a_statement_holds_only_for_its_lock_its_operator_and_its_content() {
+fn a_message_holds_only_for_its_lock_its_operator_and_its_content() {
     let mut scene = Scene::new();
     let good = scene.signed(1, suggestion(exit()));
     let previous = SignedMessage::sign(Root([7; 32]), PeerIndex(1), suggestion(exit()), &scene.keys[1]);

@@ -24,7 +24,7 @@ fn suggestion(scene: &Scene, author: u8, number: usize, created: u64) -> SignedM
 }
 
 #[test]
-fn of_any_number_of_backups_the_first_and_the_latest_15_get_parcels() {
+fn of_any_number_of_backups_the_first_and_the_latest_15_get_bundles() {
     let mut keys = RecoveryKeys::default();
     for made in 0..50_usize {
         let kept = (0..made).filter(|number| *number == 0 || number + 15 >= made);
@@ -35,7 +35,7 @@ fn of_any_number_of_backups_the_first_and_the_latest_15_get_parcels() {
 }
 
 #[test]
-fn a_parcel_is_for_the_backups_of_its_own_lock_only_if_it_exists_and_no_other_backup_does() {
+fn a_bundle_is_for_the_backups_of_its_own_lock_only_if_it_exists_and_no_other_backup_does() {
     for (locks, without_bundle, with_bundle) in [
         (&[][..], "", ""),
         (&[1], "", "0"),
@@ -71,7 +71,7 @@ fn an_authors_room_keeps_its_first_suggestions_and_is_free_again_when_they_are_f
 }
 
 #[test]
-fn what_does_not_fit_into_one_answer_comes_with_the_next() {
+fn what_does_not_fit_into_one_response_comes_with_the_next() {
     for count in [0, 1, RESPONSE_MESSAGES - 1, RESPONSE_MESSAGES, RESPONSE_MESSAGES + 1, 3 * PER_AUTHOR] {
         let mut scene = Scene::new();
         for number in 0..count {
@@ -90,7 +90,7 @@ fn what_does_not_fit_into_one_answer_comes_with_the_next() {
 }
 
 #[test]
-fn of_any_number_of_locks_a_node_asks_about_the_latest_32_that_are_not_settled() {
+fn of_any_number_of_locks_a_node_queries_the_latest_32_that_are_not_settled() {
     for count in around(32) {
         let locks = || (1..=count as u8).map(|number| lock(number, number));
         let [mut requester, first, second] = [3, 0, 1].map(|operator| {

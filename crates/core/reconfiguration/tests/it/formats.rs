@@ -8,7 +8,7 @@ use reconfiguration::{Body, Content, NewValidators, Query, SignedMessage, Sugges
 use crate::scene::{NOW, Scene, exit, fees, newcomer};
 
 #[test]
-fn statements_never_change() {
+fn messages_never_change() {
     let key = NodeKey::from_bytes(&[3; 32]).expect("a key");
     let signed = |body| SignedMessage::sign(Root([7; 32]), PeerIndex(1), body, &key);
     let suggested = [
@@ -44,7 +44,7 @@ fn statements_never_change() {
 }
 
 #[test]
-fn questions_keep_their_form_and_an_earlier_release_gets_nothing_that_it_cannot_read() {
+fn queries_keep_their_form_and_an_earlier_release_gets_nothing_that_it_cannot_read() {
     let mut scene = Scene::new();
     let id = scene.suggest(1, exit());
     scene.approve(&[0, 1], id);

@@ -36,7 +36,7 @@ fn a_node_never_goes_back_and_takes_no_shares_that_overlap_its_own() {
 }
 
 #[test]
-fn a_former_parcel_stays_until_its_operator_has_given_the_present_one_or_has_left() {
+fn a_previous_bundle_stays_until_its_operator_has_given_the_present_one_or_has_left() {
     let all = [(0, 1), (0, 2), (0, 3), (1, 1), (1, 3), (9, 1)].map(|(operator, lock)| Label {
         generation: generation(lock, None, 1),
         node: key(operator).public_key(),

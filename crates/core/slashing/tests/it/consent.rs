@@ -116,7 +116,7 @@ fn items_of_a_request_are_checked_against_each_other() {
 }
 
 #[test]
-fn check_answers_like_permit_and_records_nothing() {
+fn check_decides_like_permit_and_records_nothing() {
     let mut ledger = ledger_of([key(1), key(2)]);
     assert_eq!(verdict(&mut ledger, vote(key(1), 1, 2, root(1))), "granted");
     let query = request(vec![vote(key(1), 1, 2, root(2)), vote(key(2), 1, 2, root(2))]);
@@ -221,7 +221,7 @@ fn a_raised_floor_covers_all_records() {
 }
 
 #[test]
-fn every_refusal_has_its_own_code() {
+fn every_rejection_has_its_own_code() {
     let mut codes = Rejection::CODES.to_vec();
     codes.sort_unstable();
     codes.dedup();

@@ -3,7 +3,7 @@
 use slashing::{Error, Interchange, Ledger, MemoryStore, Strategy};
 
 #[test]
-fn the_answer_of_a_keymanager_is_read() {
+fn the_response_of_a_keymanager_is_read() {
     let file = file_with("\"5\"");
     let quoted = serde_json::to_string(&file).expect("text");
     let statuses = "{\"data\":[{\"status\":\"deleted\",\"message\":\"\"}]";

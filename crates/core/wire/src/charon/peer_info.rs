@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_answers_are_refused() {
+    fn invalid_responses_are_refused() {
         let decode = |change: fn(&mut proto::PeerInformation)| {
             let mut message = proto::PeerInformation::decode(&info().encode()[..]).expect("our own encoding");
             change(&mut message);

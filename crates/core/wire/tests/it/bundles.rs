@@ -184,7 +184,7 @@ fn reveals(count: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_validator_counts_once_and_only_the_first_refusals_are_reported() {
+fn a_validator_counts_once_and_only_the_first_rejections_are_reported() {
     let decoded = decode(&[vec![7, 33], reveals(16_384)].concat());
     assert_eq!((decoded.set.partials.len(), decoded.refused.len()), (1, 16));
     assert!(decoded.refused.iter().all(|(_, reject)| *reject == Reject::TwiceTheKey));

@@ -49,7 +49,7 @@ fn round_change() -> ConsensusMessage {
 }
 
 #[test]
-fn a_vote_is_its_signed_bytes_and_has_its_value_only_if_asked() {
+fn a_vote_is_its_signed_bytes_and_has_its_value_only_if_requested() {
     let sent = prepare(1, 9);
     let bare = [&[1][..], &sized(&sent.message.wire), &[0]].concat();
     let with_value = [&bare[..], &sent.values[0].bytes].concat();

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_counts_only_if_the_endpoint_has_not_answered_since_the_request_began() {
+    fn a_timeout_counts_only_if_the_endpoint_has_not_responded_since_the_request_began() {
         let (mut health, start, limit) = (Health::default(), Instant::now(), Duration::from_secs(30));
         health.note(None, start);
         for (seconds, is_silent) in [(29, false), (31, true)] {

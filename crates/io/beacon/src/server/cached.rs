@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn simultaneous_requests_get_the_same_answer_or_failure() {
+    async fn simultaneous_requests_get_the_same_response_or_failure() {
         let cached: Cached<u32> = Cached::new(Duration::ZERO);
         let requested = Cell::new(0);
         let send = |response: Result<u32, ApiError>| {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_is_cached_for_its_time_and_on_request_through_failures() {
+    async fn a_response_is_cached_for_its_time_and_on_request_through_failures() {
         let usage = CacheUsage::default();
         let cached = Cached::new(LONG).counted(usage.clone());
         assert_eq!(cached.get_or(|| async { Ok(1) }).await, Ok(1));

@@ -43,7 +43,7 @@ async fn the_requested_aggregate_is_accepted() {
 }
 
 #[tokio::test]
-async fn another_aggregate_is_refused_and_the_next_node_is_asked() {
+async fn another_aggregate_is_refused_and_the_next_node_is_tried() {
     let of = |bits: &[bool], data| {
         Attestation::of_committee(Preset::Minimal, CommitteeIndex(3), bits, data, SignatureBytes([1; 96]))
             .expect("a committee of the preset")
@@ -80,7 +80,7 @@ async fn an_aggregate_of_an_unsupported_fork_is_refused() {
 }
 
 #[tokio::test]
-async fn an_answer_larger_than_any_aggregate_is_not_read() {
+async fn a_response_larger_than_any_aggregate_is_not_read() {
     let long = || async { " ".repeat((64 << 10) + 1) };
     let node = Node::start(Router::new().route(GET, get(long))).await;
     let text = send_request(&client([node.url()])).await.expect_err("too large").to_string();

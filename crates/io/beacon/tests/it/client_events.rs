@@ -68,7 +68,7 @@ async fn a_broken_stream_is_reported_and_continues_at_the_next_endpoint() {
 }
 
 #[tokio::test]
-async fn the_only_endpoint_is_asked_again_after_a_pause() {
+async fn the_only_endpoint_is_retried_after_a_delay() {
     let node = Node::start(streaming(&["event: head\ndata: 1\n\n"], false)).await;
     let mut events = client([node.url()]).events(&["head"]);
     for _ in 0..3 {
@@ -103,7 +103,7 @@ async fn an_endless_event_is_refused() {
 }
 
 #[tokio::test]
-async fn a_refusal_of_the_topics_names_the_endpoint_and_its_message() {
+async fn a_rejection_of_the_topics_names_the_endpoint_and_its_message() {
     let rejection = || async { (StatusCode::BAD_REQUEST, r#"{"code":400,"message":"unknown topic"}"#) };
     let node = Node::start(Router::new().route("/eth/v1/events", get(rejection))).await;
     let mut events = client([node.url()]).events(&["tails"]);

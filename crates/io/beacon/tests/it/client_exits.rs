@@ -49,7 +49,7 @@ async fn an_exit_that_all_endpoints_refuse_fails_with_the_reason() {
 }
 
 #[tokio::test]
-async fn after_a_refusal_in_unknown_words_the_chain_decides() {
+async fn after_a_rejection_in_unknown_words_the_chain_decides() {
     let mut of_another = exit();
     of_another.message.validator_index = ValidatorIndex(5);
     for (pooled, listed_index, status, is_success) in [

@@ -34,7 +34,7 @@ async fn silent() -> Node {
 }
 
 #[tokio::test]
-async fn a_healthy_first_endpoint_is_the_only_one_asked() {
+async fn a_healthy_first_endpoint_is_the_only_one_queried() {
     let (first, second) = (named("first").await, named("second").await);
     let client = client([first.url(), second.url()]);
     for _ in 0..3 {
@@ -44,14 +44,14 @@ async fn a_healthy_first_endpoint_is_the_only_one_asked() {
 }
 
 #[tokio::test]
-async fn after_a_refused_connection_the_next_endpoint_is_asked() {
+async fn after_a_refused_connection_the_next_endpoint_is_tried() {
     let second = named("second").await;
     let client = client([unused_address().await, second.url()]);
     assert_eq!(client.version().await.expect("an answer"), "second");
 }
 
 #[tokio::test]
-async fn an_endpoint_that_failed_is_asked_last() {
+async fn an_endpoint_that_failed_is_tried_last() {
     let (first, second) = (failing(StatusCode::INTERNAL_SERVER_ERROR).await, named("second").await);
     let client = client([first.url(), second.url()]);
     for _ in 0..3 {
@@ -73,7 +73,7 @@ async fn a_slow_endpoint_is_hedged_and_does_not_count_as_failing() {
 }
 
 #[tokio::test]
-async fn a_slow_answer_wins_when_the_others_fail() {
+async fn a_slow_response_wins_when_the_others_fail() {
     let (first, second) = (named("first").await, failing(StatusCode::BAD_GATEWAY).await);
     let client =
         client_with(ClientConfig { hedge_delay: Duration::ZERO, ..config([first.url(), second.url()]) });
@@ -81,7 +81,7 @@ async fn a_slow_answer_wins_when_the_others_fail() {
 }
 
 #[tokio::test]
-async fn when_all_fail_each_is_named_with_its_problem_and_a_remedy() {
+async fn when_all_fail_each_is_named_with_its_problem_and_a_fix() {
     let (dead, ill, slow) =
         (unused_address().await, failing(StatusCode::SERVICE_UNAVAILABLE).await, silent().await);
     let limits = config([dead.clone(), ill.url(), slow.url()]);
@@ -99,7 +99,7 @@ async fn when_all_fail_each_is_named_with_its_problem_and_a_remedy() {
 }
 
 #[tokio::test]
-async fn after_an_invalid_answer_the_next_endpoint_is_asked() {
+async fn after_an_invalid_response_the_next_endpoint_is_tried() {
     let elsewhere = Redirect::permanent("http://127.0.0.1:1/");
     let strange = [
         Router::new().route(VERSION, get(|| async { Html("<html>It works!</html>") })),
@@ -175,7 +175,7 @@ async fn an_endpoint_of_another_network_is_refused_and_named() {
 }
 
 #[tokio::test]
-async fn without_a_configured_network_the_first_answer_sets_it() {
+async fn without_a_configured_network_the_first_response_sets_it() {
     let home = named("home").await;
     let foreign = Node::start_on_network(Router::new(), "0x90000069").await;
     let client = client([home.url(), foreign.url()]);

@@ -74,7 +74,7 @@ async fn blocks_are_read_in_both_encodings_with_and_without_their_payload() {
 }
 
 #[tokio::test]
-async fn an_older_beacon_node_is_asked_with_get() {
+async fn an_older_beacon_node_is_queried_with_get() {
     let proposal = proposal_with_payload(Slot(9));
     let ssz = proposal.to_ssz().to_vec();
     let headers = [
@@ -92,7 +92,7 @@ async fn an_older_beacon_node_is_asked_with_get() {
 }
 
 #[tokio::test]
-async fn the_refusal_of_a_builders_entry_reaches_the_caller() {
+async fn the_rejection_of_a_builders_entry_reaches_the_caller() {
     let responded = proposal_with_payload(Slot(9));
     let choosy = move |axum::Json(config): axum::Json<BuilderConfig>| {
         let [ssz, _] = responses(&responded);
@@ -259,7 +259,7 @@ async fn the_committees_duties_are_decoded() {
 }
 
 #[tokio::test]
-async fn the_committees_data_is_asked_in_both_ways_and_may_be_none() {
+async fn the_committees_data_is_requested_in_both_ways_and_may_be_none() {
     let data = PayloadAttestationData {
         slot: Slot(9),
         beacon_block_root: Root([2; 32]),
@@ -290,7 +290,7 @@ async fn the_committees_data_is_asked_in_both_ways_and_may_be_none() {
 
 /// Some beacon nodes refuse with status 503 until the payload is there or the votes are due.
 #[tokio::test]
-async fn a_node_that_cannot_tell_of_a_payload_yet_stays_healthy() {
+async fn a_node_that_cannot_report_a_payload_yet_stays_healthy() {
     const VERSION: &str = "/eth/v1/node/version";
     let named =
         |name: &'static str| get(move || async move { format!(r#"{{"data":{{"version":"{name}"}}}}"#) });

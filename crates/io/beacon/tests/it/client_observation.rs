@@ -54,7 +54,7 @@ async fn blocks_are_read_blinded_also_after_an_empty_slot() {
 }
 
 #[tokio::test]
-async fn a_beacon_node_that_refuses_blinded_blocks_is_asked_for_full_ones() {
+async fn a_beacon_node_that_refuses_blinded_blocks_is_queried_for_full_ones() {
     for code in [400, 403, 404, 500, 501] {
         let status = StatusCode::from_u16(code).expect("a status");
         let rejection = Router::new().route(&format!("{BLINDED}/{{id}}"), get(status));

@@ -126,7 +126,7 @@ async fn a_limit_below_one_item_is_named_after_few_requests() {
 }
 
 #[tokio::test]
-async fn validators_are_asked_for_by_get_if_a_proxy_forbids_post() {
+async fn validators_are_requested_by_get_if_a_proxy_forbids_post() {
     let route = post(|| async { StatusCode::FORBIDDEN }).get(|| async { r#"{"data":[]}"# });
     let node = Node::start(Router::new().route("/eth/v1/beacon/states/head/validators", route)).await;
     client([node.url()]).validators_by_pubkey(&[PublicKeyBytes([1; 48])]).await.expect("an answer");

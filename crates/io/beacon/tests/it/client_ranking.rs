@@ -49,7 +49,7 @@ async fn the_ranking_sets_the_order_and_only_a_demotion_counts_as_using_a_fallba
 }
 
 #[tokio::test]
-async fn a_spare_is_asked_after_a_failure_and_not_after_a_404() {
+async fn a_spare_is_queried_after_a_failure_and_not_after_a_404() {
     for (status, is_requested) in [(404, false), (400, false), (401, true), (429, true), (500, true)] {
         let first = serving(VERSION, get(StatusCode::from_u16(status).expect("a status"))).await;
         let spare = named("spare").await;
@@ -63,7 +63,7 @@ async fn a_spare_is_asked_after_a_failure_and_not_after_a_404() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_flaps_moves_back_with_each_failure_and_forward_with_each_answer() {
+async fn an_endpoint_that_flaps_moves_back_with_each_failure_and_forward_with_each_response() {
     let synced = json!({ "data": { "head_slot": "5", "sync_distance": "0", "is_syncing": false } });
     let routes = Router::new()
         .route(VERSION, get(StatusCode::BAD_GATEWAY))
@@ -99,7 +99,7 @@ async fn a_heavy_request_is_at_two_endpoints_at_most_and_a_light_one_at_all() {
 }
 
 #[tokio::test]
-async fn attestation_data_may_take_longer_than_the_timeout_only_with_patience() {
+async fn attestation_data_may_take_longer_than_the_timeout_only_with_retries() {
     let timeout = Duration::from_millis(100);
     let slow = move || async move {
         tokio::time::sleep(10 * timeout).await;
@@ -194,7 +194,7 @@ async fn clients_are_named_by_the_second_version_of_the_request_or_else_by_the_f
 }
 
 #[tokio::test]
-async fn a_slow_answer_does_not_show_that_the_second_version_of_the_request_is_missing() {
+async fn a_slow_response_does_not_show_that_the_second_version_of_the_request_is_missing() {
     let first = get(Json(json!({ "data": { "version": "teku/v25" } })));
     let node = Node::start(Router::new().route(VERSION, first).fallback(pending::<()>)).await;
     let client = client_with(ClientConfig { timeout: Duration::from_secs(2), ..config([node.url()]) });

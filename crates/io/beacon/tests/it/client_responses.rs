@@ -124,7 +124,7 @@ async fn the_list_of_validators_may_take_longer_only_in_the_background() {
 }
 
 #[tokio::test]
-async fn a_node_without_the_post_endpoint_is_asked_by_short_gets() {
+async fn a_node_without_the_post_endpoint_is_queried_by_short_gets() {
     let keys: Vec<PublicKeyBytes> = (0..100).map(|byte| PublicKeyBytes([byte; 48])).collect();
     let path = "/eth/v1/beacon/states/head/validators";
     let response = json!({ "data": [entry(1, keys[0]), entry(2, keys[99])] });

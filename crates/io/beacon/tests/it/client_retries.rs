@@ -51,7 +51,7 @@ async fn the_first_request_still_counts_when_its_company_is_turned_away() {
 }
 
 #[tokio::test]
-async fn the_spare_is_asked_while_the_preferred_endpoint_is_overdue() {
+async fn the_spare_is_queried_while_the_preferred_endpoint_is_overdue() {
     let hung = silent().await;
     let spare = Node::start(Router::new().route(VERSION, get(RESPONSE))).await;
     let client = retrying(ClientConfig { spares: 1, ..config([hung.url(), spare.url()]) });
@@ -59,7 +59,7 @@ async fn the_spare_is_asked_while_the_preferred_endpoint_is_overdue() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_answers_nothing_gets_two_requests_until_the_deadline() {
+async fn an_endpoint_that_never_responds_gets_two_requests_until_the_deadline() {
     let hung = silent().await;
     let client = retrying(config([hung.url()])).until(Instant::now() + Duration::from_millis(600));
     let error = client.version().await.expect_err("the deadline ends the request");

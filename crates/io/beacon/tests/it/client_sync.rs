@@ -55,7 +55,7 @@ async fn the_requested_contribution_is_accepted() {
 }
 
 #[tokio::test]
-async fn another_contribution_is_refused_and_the_next_node_is_asked() {
+async fn another_contribution_is_refused_and_the_next_node_is_tried() {
     let expected = contribution(Slot(5), SubcommitteeIndex(3), BLOCK);
     let without_participants = SyncCommitteeContribution::new(
         Preset::Minimal,

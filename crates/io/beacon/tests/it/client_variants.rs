@@ -101,7 +101,7 @@ impl Lighthouse {
 }
 
 #[tokio::test]
-async fn lighthouse_asks_for_one_key_and_for_one_selection_at_a_time_and_polls() {
+async fn lighthouse_requests_one_key_and_one_selection_at_a_time_and_polls() {
     const SLOTS: u64 = 5;
     // The six selections of a slot are under way at once, and each is answered only when all are there.
     let script = script().responding_selections_in(6);

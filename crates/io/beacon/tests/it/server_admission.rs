@@ -24,7 +24,7 @@ async fn status(api: &Api, request: &str, headers: &[&str]) -> u16 {
 }
 
 #[tokio::test]
-async fn no_request_of_a_web_page_is_answered_or_forwarded() {
+async fn no_request_of_a_web_page_is_served_or_forwarded() {
     let node = agreeable().await;
     let api = Api::start(client([node.url()])).await;
     for request in [QUERY, SUBMISSION, "GET /eth/v1/node/syncing", "POST /eth/v1/validator/duties/sync/1"] {

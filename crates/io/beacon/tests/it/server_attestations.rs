@@ -65,7 +65,7 @@ async fn a_waiting_request_ends_with_an_error_at_its_deadline() {
 }
 
 #[tokio::test]
-async fn a_request_times_out_if_the_backend_never_answers() {
+async fn a_request_times_out_if_the_backend_never_responds() {
     let node = Node::start(Router::new()).await;
     let config = ServerConfig { request_timeout: Duration::from_millis(50), ..ServerConfig::default() };
     let api = Api::start_with(client([node.url()]), config).await;

@@ -26,7 +26,7 @@ async fn produced(api: &Api, slot: u64, accept: &str) -> reqwest::Response {
 }
 
 #[tokio::test]
-async fn a_block_is_answered_in_the_encoding_the_client_prefers() {
+async fn a_block_is_returned_in_the_encoding_the_client_prefers() {
     let (_node, api) = api().await;
     let ssz_first = "application/octet-stream;q=1.0,application/json;q=0.9";
     for (slot, blinded) in [(9, "false"), (10, "true")] {
@@ -180,7 +180,7 @@ async fn a_block_needs_its_fork_and_a_supported_encoding() {
 }
 
 #[tokio::test]
-async fn a_refusal_of_the_backend_is_returned_with_its_message() {
+async fn a_rejection_of_the_backend_is_returned_with_its_message() {
     let (_node, api) = api().await;
     let signed = proposal(Slot(404)).sign(SignatureBytes([3; 96]));
     let request = api.post("/eth/v2/beacon/blocks", "application/octet-stream").body(signed.to_ssz());

@@ -131,7 +131,7 @@ async fn idle_connections_do_not_keep_clients_out() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_its_answer_is_disconnected() {
+async fn a_client_that_does_not_read_its_response_is_disconnected() {
     let (open, closed) = tokio::sync::oneshot::channel::<()>();
     let open = Arc::new(Mutex::new(Some(open)));
     let endless = move || async move {

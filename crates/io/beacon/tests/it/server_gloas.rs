@@ -57,7 +57,7 @@ async fn block(response: reqwest::Response, included: bool) -> Proposal {
 }
 
 #[tokio::test]
-async fn a_block_is_answered_to_get_and_post_with_its_payload_or_without() {
+async fn a_block_is_returned_to_get_and_post_with_its_payload_or_without() {
     let (_node, api) = api().await;
     for (slot, include, expected) in [
         (1001, "&include_payload=true", proposal_with_payload(Slot(1001))),
@@ -150,7 +150,7 @@ async fn the_committees_duties_have_share_keys() {
 }
 
 #[tokio::test]
-async fn what_the_committee_votes_on_is_asked_by_query_and_path_and_may_be_nothing() {
+async fn what_the_committee_votes_on_is_requested_by_query_and_path_and_may_be_nothing() {
     let (_node, api) = api().await;
     let data = PayloadAttestationData { slot: Slot(1002), payload_present: true, ..Default::default() };
     let path = "/eth/v1/validator/payload_attestation_data";

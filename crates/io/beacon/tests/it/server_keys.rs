@@ -44,7 +44,7 @@ async fn json_of(response: reqwest::Response) -> Value {
 }
 
 #[tokio::test]
-async fn validators_are_asked_by_share_key_and_answered_with_it() {
+async fn validators_are_requested_by_share_key_and_returned_with_it() {
     let node = chain().await;
     let api = Api::start(client([node.url()])).await;
     let body = json!({ "ids": [SHARE, "8"], "statuses": ["active"] }).to_string();
@@ -61,7 +61,7 @@ async fn validators_are_asked_by_share_key_and_answered_with_it() {
 }
 
 #[tokio::test]
-async fn a_group_key_asked_for_as_such_stays() {
+async fn a_group_key_requested_as_such_stays() {
     let node = chain().await;
     let api = Api::start(client([node.url()])).await;
     let response = json_of(api.get(&format!("{VALIDATORS}?id={GROUP},{STRANGER}")).await).await;
@@ -125,7 +125,7 @@ async fn duties_carry_share_keys_and_everything_else_as_it_was() {
 }
 
 #[tokio::test]
-async fn a_refusal_of_the_beacon_node_is_returned_with_its_message() {
+async fn a_rejection_of_the_beacon_node_is_returned_with_its_message() {
     let rejection =
         || async { (axum::http::StatusCode::BAD_REQUEST, r#"{"code":400,"message":"epoch too far"}"#) };
     let node = Node::start(Router::new().route("/eth/v1/validator/duties/proposer/9", get(rejection))).await;

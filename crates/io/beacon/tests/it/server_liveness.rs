@@ -67,7 +67,7 @@ async fn own_validators_are_not_live_and_others_are_as_the_chain_reports() {
 }
 
 #[tokio::test]
-async fn for_own_validators_the_chain_is_asked_for_indices_but_not_for_liveness() {
+async fn for_own_validators_the_chain_is_queried_for_indices_but_not_for_liveness() {
     let node = Node::start(chain()).await;
     let api = api(&node).await;
     for _ in 0..3 {

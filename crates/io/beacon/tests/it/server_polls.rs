@@ -81,7 +81,7 @@ async fn only_a_verified_head_is_replaced_by_the_clusters() {
 }
 
 #[tokio::test]
-async fn clients_that_ask_for_the_head_at_the_same_time_share_an_answer() {
+async fn clients_that_request_the_head_at_the_same_time_share_a_response() {
     let node = chain().await;
     let api = api(&node).await;
     let responses = join_all((0..200).map(|_| api.get(HEAD_ROOT))).await;

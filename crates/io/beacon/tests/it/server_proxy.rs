@@ -23,7 +23,7 @@ use crate::node::{Node, client, client_with, config, unused_address};
 const REWARDS: &str = "/eth/v1/beacon/rewards/attestations/3";
 
 #[tokio::test]
-async fn requests_and_answers_are_forwarded_without_connection_headers() {
+async fn requests_and_responses_are_forwarded_without_connection_headers() {
     let echo = |request: Request| async move {
         let (head, body) = request.into_parts();
         let mut response = Response::new(body);
@@ -50,7 +50,7 @@ async fn requests_and_answers_are_forwarded_without_connection_headers() {
 }
 
 #[tokio::test]
-async fn a_compressed_answer_is_forwarded_unchanged() {
+async fn a_compressed_response_is_forwarded_unchanged() {
     let squeezed = || async {
         ([("content-encoding", "gzip"), ("content-type", "application/json")], "not really gzip")
     };
@@ -74,7 +74,7 @@ async fn large_bodies_are_streamed_in_both_directions() {
 }
 
 #[tokio::test]
-async fn an_answer_arrives_before_it_is_complete() {
+async fn a_response_arrives_before_it_is_complete() {
     let (sender, receiver) = mpsc::channel::<Result<Bytes, Infallible>>(1);
     let receiver = std::sync::Arc::new(std::sync::Mutex::new(Some(receiver)));
     let handler = move || async move {
@@ -96,7 +96,7 @@ async fn an_answer_arrives_before_it_is_complete() {
 }
 
 #[tokio::test]
-async fn a_stalled_answer_is_closed() {
+async fn a_stalled_response_is_closed() {
     let stalling = || async {
         let begin = stream::once(async { Ok::<_, Infallible>(Bytes::from("begin")) });
         Body::from_stream(begin.chain(stream::pending()))
@@ -181,7 +181,7 @@ async fn a_request_goes_to_the_next_node_when_the_first_one_fails() {
 }
 
 #[tokio::test]
-async fn an_unsupported_request_is_answered_by_the_beacon_node() {
+async fn an_unsupported_request_is_served_by_the_beacon_node() {
     let unsupported = || async {
         (StatusCode::NOT_IMPLEMENTED, "Only supported by distributed validator middleware clients")
     };
@@ -246,7 +246,7 @@ async fn the_event_stream_starts_without_a_reachable_node() {
 }
 
 #[tokio::test]
-async fn the_event_stream_starts_before_a_node_that_answers_with_its_first_event_only() {
+async fn the_event_stream_starts_before_a_node_that_responds_with_its_first_event_only() {
     let (release, held) = watch::channel(false);
     let late = move || {
         let mut held = held.clone();

@@ -63,7 +63,7 @@ async fn responded(api: &Api, path: &str, body: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn partial_proofs_are_answered_with_complete_ones() {
+async fn partial_proofs_are_exchanged_for_complete_ones() {
     let (_node, api) = api().await;
     let response = responded(&api, BEACON, &json!([beacon(2, PARTIAL), beacon(4, PARTIAL)])).await;
     assert_eq!(response, json!({ "data": [beacon(2, COMBINED), beacon(4, COMBINED)] }));
@@ -89,7 +89,7 @@ async fn is_aggregator_returns_a_boolean_for_each_item() {
 }
 
 #[tokio::test]
-async fn an_empty_list_gets_an_empty_answer() {
+async fn an_empty_list_gets_an_empty_response() {
     let (_node, api) = api().await;
     for path in [BEACON, SYNC] {
         assert_eq!(responded(&api, path, &json!([])).await, json!({ "data": [] }));

@@ -49,7 +49,7 @@ async fn every_beacon_node_gets_the_subscriptions() {
 }
 
 #[tokio::test]
-async fn only_a_refusal_by_all_beacon_nodes_is_an_error() {
+async fn only_a_rejection_by_all_beacon_nodes_is_an_error() {
     let refusing = node_responding(StatusCode::BAD_REQUEST).await;
     let api = Api::start(client([unused_address().await, refusing.url()])).await;
     let response = api.post(PATHS[0], "application/json").body(BODY).send().await.expect("an answer");

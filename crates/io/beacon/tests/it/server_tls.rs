@@ -206,7 +206,7 @@ async fn a_renewed_certificate_is_served_without_a_restart() {
 }
 
 #[test]
-fn errors_about_files_name_the_file_and_the_remedy() {
+fn errors_about_files_name_the_file_and_the_fix() {
     let authority = Authority::new();
     let files = Files::of(&authority.signs());
     let refused = |tls: TlsFiles| Tls::load(tls).expect_err("refused").to_string();

@@ -25,7 +25,7 @@ type Counts = BTreeMap<&'static str, usize>;
 
 #[tokio::test]
 #[ignore = "needs the recordings of validator clients"]
-async fn lodestar_in_its_default_mode_is_answered_as_it_expects() {
+async fn lodestar_in_its_default_mode_is_served_as_it_expects() {
     let counts = "12 aggregate, 12 aggregates, 13 attestation data, 13 attestations, 7 attester duties, \
         14 block, 14 blocks, 44 contribution, 44 contributions, 1 events, 1 genesis, \
         3 preparations, 17 proposer duties, 1 spec, 5 subscriptions, 12 sync committee messages, \
@@ -35,7 +35,7 @@ async fn lodestar_in_its_default_mode_is_answered_as_it_expects() {
 
 #[tokio::test]
 #[ignore = "needs the recordings of validator clients"]
-async fn lodestar_in_its_distributed_mode_is_answered_as_it_expects() {
+async fn lodestar_in_its_distributed_mode_is_served_as_it_expects() {
     let counts = "20 aggregate, 20 aggregates, 20 attestation data, 20 attestations, 17 attester duties, \
         8 block, 8 blocks, 190 contribution, 188 contributions, 1 events, 1 genesis, \
         8 preparations, 56 proposer duties, 17 selections, 1 spec, 10 subscriptions, \
@@ -46,7 +46,7 @@ async fn lodestar_in_its_distributed_mode_is_answered_as_it_expects() {
 
 #[tokio::test]
 #[ignore = "needs the recordings of validator clients"]
-async fn lodestar_with_a_builder_is_answered_as_it_expects() {
+async fn lodestar_with_a_builder_is_served_as_it_expects() {
     let counts = "10 aggregate, 9 aggregates, 10 attestation data, 10 attestations, 9 attester duties, \
         3 block, 3 blocks, 72 contribution, 69 contributions, 1 events, 1 genesis, \
         4 preparations, 22 proposer duties, 3 registrations, 1 spec, 6 subscriptions, \
@@ -57,7 +57,7 @@ async fn lodestar_with_a_builder_is_answered_as_it_expects() {
 
 #[tokio::test]
 #[ignore = "needs the recordings of validator clients"]
-async fn lodestar_with_key_shares_is_answered_as_it_expects() {
+async fn lodestar_with_key_shares_is_served_as_it_expects() {
     let counts = "34 aggregate, 34 aggregates, 34 attestation data, 34 attestations, 13 attester duties, \
         33 block, 33 blocks, 132 contribution, 132 contributions, 1 events, 1 genesis, \
         6 preparations, 39 proposer duties, 13 selections, 1 spec, 8 subscriptions, \
@@ -68,7 +68,7 @@ async fn lodestar_with_key_shares_is_answered_as_it_expects() {
 
 #[tokio::test]
 #[ignore = "needs the recordings of validator clients"]
-async fn lighthouse_in_its_distributed_mode_is_answered_as_it_expects() {
+async fn lighthouse_in_its_distributed_mode_is_served_as_it_expects() {
     let counts = "6 aggregate, 6 aggregates, 9 attestation data, 9 attestations, 42 attester duties, \
         7 block, 7 blocks, 80 contribution, 80 contributions, 1 events, 21 head root, \
         21 preparations, 21 proposer duties, 21 registrations, 2 selections, 63 spec, \
@@ -79,7 +79,7 @@ async fn lighthouse_in_its_distributed_mode_is_answered_as_it_expects() {
 
 #[tokio::test]
 #[ignore = "needs the recordings of validator clients"]
-async fn vero_is_answered_as_it_expects() {
+async fn vero_is_served_as_it_expects() {
     let counts = "9 aggregate, 9 aggregates, 19 attestation data, 9 attestations, 6 attester duties, \
         6 block, 6 blocks, 68 contribution, 68 contributions, 1 events, 1 genesis, \
         9 preparations, 6 proposer duties, 1 spec, 5 subscriptions, 18 sync committee messages, \

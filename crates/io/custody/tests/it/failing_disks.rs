@@ -160,7 +160,7 @@ impl Binding {
 }
 
 #[tokio::test]
-async fn what_a_custody_was_told_or_has_confirmed_holds_through_every_failure_of_its_disk() {
+async fn what_a_custody_was_given_or_has_confirmed_holds_through_every_failure_of_its_disk() {
     let mut empty = Ledger::open(MemoryStore::new(NETWORK)).expect("an empty store");
     empty.register((1..=5).map(key)).expect("it takes the keys");
     let empty = empty.into_store();

@@ -6,7 +6,7 @@ use custody::{Error, help};
 use rusqlite::ffi;
 
 #[test]
-fn each_reason_of_the_system_has_its_remedy() {
+fn each_reason_of_the_system_has_its_help() {
     for (kind, part) in [
         (ErrorKind::PermissionDenied, "change the owner or mode"),
         (ErrorKind::IsADirectory, "pass the path of the file inside it"),
@@ -24,7 +24,7 @@ fn each_reason_of_the_system_has_its_remedy() {
 }
 
 #[test]
-fn each_failure_of_sqlite_has_its_remedy() {
+fn each_failure_of_sqlite_has_its_help() {
     for (code, part) in [
         (ffi::SQLITE_FULL, "Free up disk space"),
         (ffi::SQLITE_CANTOPEN, "The current user needs write access to the file and its directory"),

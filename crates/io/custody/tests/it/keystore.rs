@@ -63,7 +63,7 @@ fn the_examples_of_the_eip_decrypt() {
 }
 
 #[test]
-fn a_wrong_password_is_told_from_a_wrong_file() {
+fn a_wrong_password_is_distinguished_from_a_wrong_file() {
     let json = light_keystore();
     assert_eq!(open(&json, "testpassword"), Err(KeystoreFault::WrongPassword));
     for (place, fault) in [("/crypto/cipher/message", "corrupt"), ("/pubkey", "public key")] {

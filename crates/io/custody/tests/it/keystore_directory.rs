@@ -111,7 +111,7 @@ fn the_file_at_fault_is_named() {
 }
 
 #[test]
-fn files_at_fault_are_told_and_the_others_decrypted() {
+fn files_at_fault_are_reported_and_the_others_decrypted() {
     let directory = fast_directory();
     let path = |name: &str| directory.path().join(name);
     write_directory(directory.path(), &secrets(3), Protection::Insecure).expect("writes");

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_latest_request_of_a_topic_is_answered() {
+    fn only_the_latest_request_of_a_topic_is_served() {
         let endorsement_requests = EndorsementRequests::default();
         let (old, mut pending) = endorsement_requests.take(PeerIndex(1), Topic::FrostKeys);
         let (new, mut receiver) = endorsement_requests.take(PeerIndex(1), Topic::FrostKeys);

@@ -316,7 +316,7 @@ fn a_private_outer_address_is_not_announced() {
 }
 
 #[test]
-fn no_answer_leads_to_another_host() {
+fn no_response_leads_to_another_host() {
     let other = TcpListener::bind("127.0.0.1:0").expect("a port");
     other.set_nonblocking(true).expect("it can be polled");
     let host = other.local_addr().expect("bound").to_string();
@@ -342,7 +342,7 @@ fn no_answer_leads_to_another_host() {
 
 #[test]
 #[ignore = "takes over five seconds"]
-fn a_router_that_hangs_or_answers_without_end_maps_nothing() {
+fn a_router_that_hangs_or_responds_without_end_maps_nothing() {
     const HEAD: &[u8] = b"HTTP/1.1 200 OK\r\n\r\n";
     let hangs: fn(&mut TcpStream) = |stream| drop(stream.read(&mut [0]));
     let never_ends = |stream: &mut TcpStream| while stream.write_all(&HEAD.repeat(1000)).is_ok() {};

@@ -170,7 +170,7 @@ mod tests {
 
     /// On QUIC, nothing else wakes the task of a quiet connection.
     #[tokio::test]
-    async fn a_connection_that_holds_its_own_pings_answers_every_ping() {
+    async fn a_connection_that_holds_its_own_pings_responds_to_every_ping() {
         let config = |interval| ping::Config::new().with_interval(interval).with_timeout(HOUR);
         let mut holder = quic_swarm(1, Behaviour::new(config(HOUR)));
         let mut pinger = quic_swarm(2, ping::Behaviour::new(config(Duration::from_millis(10))));

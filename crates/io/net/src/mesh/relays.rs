@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_where_someone_else_answers_does_not_hide_the_others() {
+    fn an_address_where_someone_else_responds_does_not_hide_the_others() {
         let (mut relays, now, id) = (Relays::new(1), Instant::now(), PeerId::random());
         relays.learn(0, relay(id, 1), now);
         relays.learn(1, relay(id, 2), now);
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn one_request_at_a_time_and_a_refused_one_is_repeated_with_pauses() {
+    fn one_request_at_a_time_and_a_refused_one_is_repeated_with_backoff() {
         let (mut relays, mut now, id) = (Relays::new(1), Instant::now(), PeerId::random());
         relays.reserve(id, now);
         let mut delays = Vec::new();

@@ -181,7 +181,7 @@ fn what_was_dropped_counts_no_longer_also_after_its_connection() {
 
 /// The multiplexer keeps a dropped stream, with its data, until it has written the stream's end.
 #[test]
-fn a_peer_that_reads_nothing_is_not_read_beyond_its_allowance_until_it_does() {
+fn a_peer_that_reads_nothing_is_not_read_beyond_its_quota_until_it_does() {
     let socket = Socket::default();
     socket.is_blocked.set(true);
     let mut connection = over(&socket, &Quota::of_its_own(QUOTA));
@@ -206,7 +206,7 @@ fn a_stream_with_the_number_of_a_dropped_one_is_counted_too() {
 }
 
 #[test]
-fn windows_leave_a_quarter_of_the_allowance_to_streams() {
+fn windows_leave_a_quarter_of_the_quota_to_streams() {
     let quota = Quota::of_its_own(QUOTA);
     let windows: Vec<Window> = (0..100).map_while(|_| quota.reserve(QUOTA / 8)).collect();
     assert_eq!(windows.len(), 6);

@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_answers_way_is_half_the_round_trip() {
+    fn the_responses_way_is_half_the_round_trip() {
         assert_eq!(clock_offset_ns(1_000, 1_300, Duration::from_nanos(400)), -100);
         assert_eq!(
             clock_offset_ns(i64::MIN, i64::MAX, Duration::MAX),

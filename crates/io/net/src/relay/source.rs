@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn other_answers_are_refused() {
+    fn other_responses_are_refused() {
         for response in
             [&b""[..], b"[]", b"{}", b"<html>", b"enr:x", b"[1]", b"\xff", b"[\"/ip4/10.0.0.1/tcp/1\"]"]
         {

@@ -197,7 +197,7 @@ async fn a_peer_that_misses_an_offer_gets_another_and_what_was_held_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_pause() {
+async fn a_broken_stream_is_replaced_and_its_messages_are_sent_again_after_a_delay() {
     let (node, mut peer) = host_and_raw_peer(Limits::default()).await;
     let (mut stream, sent) = (peer.speak("consensus", Some("2.0.0")).await, phalanx::encode_message(&skip()));
     node.host.send_message(To::All, &skip(), later());

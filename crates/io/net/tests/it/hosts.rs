@@ -260,7 +260,7 @@ async fn peer_information_is_requested_at_intervals() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_was_not_able_is_asked_again_before_the_interval_is_over() {
+async fn a_peer_that_was_not_able_is_queried_again_before_the_interval_is_over() {
     let limits = Limits { peer_info_interval: Duration::from_secs(3600), ..Limits::default() };
     let mut nodes = connected_with(2, limits).await;
     for is_able in [false, true] {
@@ -285,7 +285,7 @@ async fn every_change_of_a_peers_ability_arrives_without_a_query() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_cannot_know_whether_it_is_able_tells_nothing() {
+async fn a_peer_that_cannot_know_whether_it_is_able_reports_nothing() {
     let mut nodes = connected_with(2, Limits::default()).await;
     nodes[1].host.set_able(None);
     let reported = |event| matches!(event, Event::PeerInfo { info, .. } if info.is_able.is_none());

@@ -48,7 +48,7 @@ async fn nodes_find_out_what_they_have_in_common() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_does_not_answer_is_left_out() {
+async fn who_does_not_respond_is_left_out() {
     let nodes = connected(2).await;
     nodes[1].host.shutdown().await;
     let value = nodes[0].host.common_priorities(PRIORITY_SLOT, 2, Duration::from_millis(50)).await;
@@ -59,7 +59,7 @@ async fn who_does_not_answer_is_left_out() {
 
 /// Up to v1.11.0-rc1 Charon knows only a name without a slash in front.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_older_charon_is_understood_and_asked_by_the_former_name() {
+async fn an_older_charon_is_understood_and_queried_by_the_legacy_name() {
     let mut node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     node.wait_for_connected(1).await;

@@ -35,7 +35,7 @@ async fn read_request(stream: &mut SubstreamBox) -> PeerInfo {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_is_asked_a_second_time_and_again_after_each_kind_of_failure() {
+async fn a_peer_is_queried_a_second_time_and_again_after_each_kind_of_failure() {
     // A raw peer answers no ping, and a busy machine must not turn a success into a failure.
     let limits = Limits {
         peer_info_interval: Duration::from_millis(20),

@@ -227,7 +227,7 @@ async fn web_server(text: String, endless: bool) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn relays_tell_their_addresses_over_http() {
+async fn relays_report_their_addresses_over_http() {
     let relay = relay().await;
     let list = serde_json::to_string(&addresses(&relay)).expect("JSON");
     let relays = [web_server(list.clone(), true).await, web_server(list, false).await];

@@ -115,7 +115,7 @@ async fn a_subprotocol_opens_and_reopens_on_the_connection_that_is_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_of_an_earlier_release_leaves_a_question_unanswered_and_is_not_blamed() {
+async fn a_peer_of_an_earlier_release_ignores_a_query_and_is_not_blamed() {
     let node = start(config(0, 2)).await;
     let mut peer = RawPeer::connect(&key(1), &node.host.listening()[0]).await;
     let (requester, _queries) = open(subprotocol("changes", 0, &[0, 1], Some(&node))).await;
@@ -243,7 +243,7 @@ async fn nodes_that_restart_with_new_shares_find_the_last_one_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_visitor_is_answered_beside_the_running_peer_with_its_node_key() {
+async fn a_visitor_is_served_beside_the_running_peer_with_its_node_key() {
     let (mut nodes, visitor) = (connected(2).await, key(1).public_key().visitor());
     nodes[0].host.carrier().admit_visitor(net::peer_id(&visitor));
     let [served, mut visiting] = [(0, Some(&nodes[0])), (GUEST, None)].map(|(me, carrier)| {
@@ -262,7 +262,7 @@ async fn a_visitor_is_answered_beside_the_running_peer_with_its_node_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_with_other_shares_ask_each_other_in_one_subprotocol_although_only_one_can_dial() {
+async fn nodes_with_other_shares_query_each_other_in_one_subprotocol_although_only_one_can_dial() {
     let open_home = start(config(0, 2)).await;
     let hidden = knowing(config(1, 2), 0, open_home.host.listening());
     let hidden = with_host(hidden, |host| host.listen = Vec::new());

@@ -17,7 +17,7 @@ fn query() -> WatermarkQuery {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_query_is_answered_on_its_own_stream() {
+async fn a_query_is_served_on_its_own_stream() {
     let mut nodes = connected(2).await;
     let requester = nodes[0].host.clone();
     let response = tokio::spawn(async move { requester.query_watermarks(PeerIndex(1), &query()).await });
@@ -40,7 +40,7 @@ async fn a_query_is_answered_on_its_own_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disconnected_peer_does_not_answer() {
+async fn a_disconnected_peer_does_not_respond() {
     let node = start(config(0, 2)).await;
     assert_eq!(node.host.query_watermarks(PeerIndex(1), &query()).await, Err(WatermarkQueryError::Failed));
     assert_eq!(node.host.query_watermarks(PeerIndex(9), &query()).await, Err(WatermarkQueryError::Failed));

@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_latest_answer_of_each_kind_counts_unless_it_shows_nothing() {
+    fn the_latest_response_of_each_kind_counts_unless_it_shows_nothing() {
         let mut experience = Experience::default();
         for (kind, status) in
             [("blocks", 400), ("blocks", 200), ("payloads", 413), ("votes", 400), ("votes", 503)]

@@ -67,7 +67,7 @@ async fn signatures_come_as_json_or_text() {
 }
 
 #[tokio::test]
-async fn each_refusal_has_its_error_and_remedy() {
+async fn each_rejection_has_its_error_and_help() {
     let cases = [
         (404, "", "signer_unknown_key", "import the key share into the signer"),
         (412, "", "signer_slashing_protection", "(no reason given): make sure that nothing else is signing"),
@@ -174,7 +174,7 @@ async fn a_signer_that_does_not_listen_is_named() {
 
 /// As behind a firewall: whoever asks for a connection hears nothing.
 #[tokio::test]
-async fn a_signer_that_cannot_be_reached_is_told_from_one_that_is_slow() {
+async fn a_signer_that_cannot_be_reached_is_distinguished_from_one_that_is_slow() {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.1:0".parse().expect("an address")).expect("a port");
     let full = socket.listen(0).expect("a place for one");
@@ -311,7 +311,7 @@ async fn a_whole_key_is_noticed_and_not_used_whatever_else_is_listed() {
 }
 
 #[tokio::test]
-async fn a_wrong_path_is_told_from_a_missing_key() {
+async fn a_wrong_path_is_distinguished_from_a_missing_key() {
     let server = Server::start(|_| response(404, "")).await;
     let error = client(&server.url, 1).refresh().await.expect_err("no list");
     assert!(error.to_string().ends_with("check the path in the URL"), "{error}");

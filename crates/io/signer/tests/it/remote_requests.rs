@@ -212,7 +212,7 @@ async fn requests_to_builders_have_no_fork() {
 }
 
 #[tokio::test]
-async fn a_signer_that_lacks_the_newer_type_of_aggregates_is_asked_for_the_older() {
+async fn a_signer_that_lacks_the_newer_type_of_aggregates_is_sent_the_older() {
     let requests = requested(Signed::Aggregate(Arc::new(aggregate())), &[400, 200]).await;
     let (newer, older) = (&requests[0], &requests[1]);
     assert_eq!([&newer["type"], &older["type"]], ["AGGREGATE_AND_PROOF_V2", "AGGREGATE_AND_PROOF"]);

@@ -135,7 +135,7 @@ async fn a_signers_own_certificate_is_accepted_if_it_is_the_very_one() {
 }
 
 #[tokio::test]
-async fn a_signer_may_ask_for_the_nodes_certificate() {
+async fn a_signer_may_request_the_nodes_certificate() {
     let (authority, clients) = (authority(), authority());
     let server = authority.signs("127.0.0.1", 3000).serve(Some(&clients)).await;
     let node = clients.signs("node", 3000);

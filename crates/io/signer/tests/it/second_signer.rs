@@ -45,7 +45,7 @@ fn requests_for(server: &Server, validator: u8) -> usize {
 }
 
 #[tokio::test]
-async fn the_second_takes_over_however_the_first_fails_and_is_then_asked_first() {
+async fn the_second_takes_over_however_the_first_fails_and_is_then_tried_first() {
     let failures: [fn() -> Reply; 5] = [
         || Reply::Close,
         || Reply::Silence,
@@ -64,7 +64,7 @@ async fn the_second_takes_over_however_the_first_fails_and_is_then_asked_first()
 }
 
 #[tokio::test]
-async fn what_slashing_protection_refuses_is_asked_of_no_other_signer() {
+async fn what_slashing_protection_refuses_is_requested_of_no_other_signer() {
     let refuses_one = |request: &Received| match request.head.contains(&share(1).to_string()) {
         true => response(412, "double vote"),
         false => response(500, ""),
@@ -78,7 +78,7 @@ async fn what_slashing_protection_refuses_is_asked_of_no_other_signer() {
 }
 
 #[tokio::test]
-async fn a_slow_signer_is_asked_again_when_the_other_is_gone() {
+async fn a_slow_signer_is_tried_again_when_the_other_is_gone() {
     let is_warm = std::sync::atomic::AtomicBool::new(false);
     let slow_once = move |_: &Received| match is_warm.swap(true, std::sync::atomic::Ordering::Relaxed) {
         true => signature(1),

@@ -151,7 +151,7 @@ async fn is_signed_despite(message: Message, fault: TransientFault) -> bool {
 }
 
 #[tokio::test]
-async fn no_single_lapse_costs_a_signature() {
+async fn no_single_transient_fault_costs_a_signature() {
     assert!(messages().iter().map(row).eq(0..ROWS));
     let cells =
         messages().into_iter().flat_map(|message| TransientFault::ALL.map(|fault| (message.clone(), fault)));

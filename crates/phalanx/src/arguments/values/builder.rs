@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_the_remedy_and_repeats_no_secret() {
+    fn an_error_names_the_fix_and_repeats_no_secret() {
         for (text, words) in [
             ("relay.example".to_owned(), "write a builder as"),
             ("https://a.example,https://b.example".to_owned(), "Put spaces between builders"),

@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_told_the_right_one() {
+    fn a_wrong_line_is_shown_the_right_one() {
         for (line, help) in [
             ("exit", "`quit` to end"),
             ("stop", "`stop 2`"),

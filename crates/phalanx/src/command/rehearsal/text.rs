@@ -256,7 +256,7 @@ NOT CLEAN: 4 of 5 duties done, 0 slashable messages.";
     }
 
     #[test]
-    fn each_operator_is_told_a_beacon_node_of_its_own() {
+    fn each_operator_is_given_a_beacon_node_of_its_own() {
         let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let spec = mockchain::ChainConfig::rehearsal(at(24_000), 4000, 4, 0).spec();
         let expected = r#"The "rehearsal" chain is running at http://127.0.0.1:24000. An epoch has 4 slots and takes 16 seconds.
@@ -282,7 +282,7 @@ To see the on-chain results at any time:
     }
 
     #[test]
-    fn news_are_told_once_and_an_epoch_when_it_is_counted_in_full() {
+    fn updates_are_printed_once_and_an_epoch_when_it_is_counted_in_full() {
         let (partly, fully) = (Verdict { counted_until_slot: 39, ..sample() }, sample());
         assert_eq!(updates(&Verdict::default(), &partly, 4).len(), 4);
         assert_eq!(updates(&partly, &fully, 4), [epoch(&fully.epochs[0])]);

@@ -304,7 +304,7 @@ Dashboard     URL
     }
 
     #[test]
-    fn a_release_without_findings_keeps_its_troubles_approvals_and_backup() {
+    fn a_release_without_findings_keeps_its_problems_approvals_and_backup() {
         let screen = screen(json!({
             "verdict": { "title": "Not ready", "troubles": [{ "title": "A is silent", "remedy": "Ask." }] },
             "changes": [{ "id": "7f3a", "title": "exit 1 validator", "waits_for_me": true, "expires_s": 86_400 }],

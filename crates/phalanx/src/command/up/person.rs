@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn consent_in_advance_is_to_these_terms_or_to_this_number() {
+    fn consent_in_advance_is_to_these_params_or_to_this_number() {
         let names = ["0xAB01", "0xcd02", "12345 67890"];
         let to = |given: &str| decide(&Consent::To(given.to_owned()), &names);
         for good in ["0xab01", "AB01", " 0xcd02", "12345-67890", "1234567890"] {

@@ -31,7 +31,7 @@ fn an_approver_sees_each_builder_and_what_its_trust_can_cost() {
 }
 
 #[test]
-fn a_wrong_list_is_refused_with_its_remedy_and_without_its_secret() {
+fn a_wrong_list_is_refused_with_its_help_and_without_its_secret() {
     let scene = Scene::new();
     let nine: Vec<String> = (0..9).map(|number| format!("https://b{number}.example")).collect();
     for (list, words) in [

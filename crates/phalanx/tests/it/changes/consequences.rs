@@ -22,7 +22,7 @@ fn a_removal_names_who_holds_the_whole_keys_and_takes_no_habitual_yes() {
 }
 
 #[test]
-fn an_operator_is_removed_by_the_name_that_a_refusal_lists() {
+fn an_operator_is_removed_by_the_name_that_a_rejection_lists() {
     let scene = Scene::new();
     let said = scene.at(0, "suggest remove-operator anna").refused(&["Use the operator's number"]).stderr;
     let name = said.split("operator 2 (").nth(1).and_then(|rest| rest.split(')').next()).expect("its name");

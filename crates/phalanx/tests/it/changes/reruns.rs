@@ -48,7 +48,7 @@ fn a_repeated_command_approves_again_what_a_restored_node_has_got_back_from_its_
 }
 
 #[test]
-fn an_overtaken_suggestion_cannot_be_approved_and_its_repetition_is_a_new_one() {
+fn an_overtaken_suggestion_cannot_be_approved_and_its_repeat_is_a_new_one() {
     let scene = Scene::new();
     let words = "builders https://relay.example";
     let (id, _) = scene.suggest(0, words);

@@ -242,7 +242,7 @@ fn the_commands_of_the_page_lead_from_the_deposit_to_the_exit() {
 
 #[test]
 #[ignore = "waits for slots"]
-fn the_commands_of_the_page_on_gloas_cross_the_fork_and_tell_the_relays_apart() {
+fn the_commands_of_the_page_on_gloas_cross_the_fork_and_distinguish_the_relays() {
     let page = document("gloas.md");
     let (_, rehearsal) = page.split_once("\n## Rehearse").expect("the page has that section");
     let (rehearsal, _) = rehearsal.split_once("\n## ").expect("another section follows");

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_names_the_measurement_and_the_remedies_that_apply() {
+    fn the_line_names_the_measurement_and_the_fixes_that_apply() {
         let line = |setting, delay| find(setting, delay, &[(5, 57)]).expect("an overload").to_string();
         assert_eq!(
             line(SETTING, waited(1300)),

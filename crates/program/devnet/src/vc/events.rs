@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_heads_are_heard() {
+    fn only_heads_are_received() {
         let block = Root([0xAB; 32]);
         let event = |event: &str, slot: u64| {
             format!("event:{event}\ndata:{{\"slot\":\"{slot}\",\"block\":\"{block}\",\"state\":\"0x\"}}\n\n")

@@ -257,7 +257,7 @@ async fn the_signers_own_slashing_protection_refuses_a_second_vote() {
 }
 
 #[tokio::test]
-async fn a_signer_does_wrong_what_it_is_told_to() {
+async fn a_signer_does_wrong_what_it_is_configured_to() {
     let lock = Lock::of(1);
     let server = lock.serve().await;
     let reveal = Message::Duty(Signed::Randao { epoch: Epoch(2) });

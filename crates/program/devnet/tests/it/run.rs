@@ -51,7 +51,7 @@ async fn a_directory_in_use_is_not_touched() {
 }
 
 #[tokio::test]
-async fn a_beacon_node_that_does_not_answer_is_named() {
+async fn a_beacon_node_that_does_not_respond_is_named() {
     let url = "http://127.0.0.1:1/access-key/".parse().expect("a URL");
     let error = refused(Options { beacon_node: Some(url), ..options("false") }).await;
     assert!(error.to_string().contains("http://127.0.0.1:1/…: "), "{error}");

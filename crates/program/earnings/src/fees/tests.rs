@@ -141,7 +141,7 @@ fn an_unknown_outcome_says_what_is_lacking() {
 }
 
 #[test]
-fn an_empty_payload_is_judged_by_the_own_block() {
+fn an_empty_payload_is_checked_by_the_own_block() {
     for (named, own_block_gwei, expected) in [
         (OURS, Some(NOTABLE_GWEI), (Missing, None)),
         (OTHER, Some(NOTABLE_GWEI - 1), (Paid, None)),
@@ -182,7 +182,7 @@ fn no_withdrawal_and_no_transfer_counts_as_a_priority_fee_however_many_there_are
 }
 
 #[test]
-fn what_a_former_recipient_spends_does_not_hide_the_payment() {
+fn what_a_previous_recipient_spends_does_not_hide_the_payment() {
     let mut execution = shown(None, Some(GAIN));
     let previous = AccountChange { address: PREVIOUS, wei: -DEPOSIT, has_sent: true };
     execution.accounts.as_mut().expect("they are shown").push(previous);

@@ -66,7 +66,7 @@ async fn only_the_beacon_node_that_built_a_payload_has_it_and_takes_it_without_b
 }
 
 #[tokio::test]
-async fn all_answers_of_a_beacon_node_change_when_it_sees_the_block() {
+async fn all_responses_of_a_beacon_node_change_when_it_sees_the_block() {
     let mut driver = Driver::minimal().await;
     let node = BeaconNode { block_at_ms: 1000, head_spread_ms: 500, ..numbered(1) };
     driver.target = add(&driver, node).await;

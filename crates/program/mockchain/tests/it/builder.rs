@@ -108,7 +108,7 @@ async fn blinded_blocks_are_validated_like_full_ones() {
 }
 
 #[tokio::test]
-async fn blocks_carry_as_many_blobs_as_are_asked_for() {
+async fn blocks_carry_as_many_blobs_as_are_requested() {
     for preset in [Preset::Minimal, Preset::Mainnet] {
         let driver = Driver::with(preset, 8, Scenario { blobs: 21, ..Scenario::default() }).await;
         driver.at(1, 10);
@@ -149,7 +149,7 @@ async fn blobs_that_do_not_match_the_block_are_refused() {
 }
 
 #[tokio::test]
-async fn teku_answers_a_builders_block_with_202() {
+async fn teku_responds_to_a_builders_block_with_202() {
     let mut driver = with_builder(Preset::Minimal, 0).await;
     crate::habits::switch_to(&mut driver, "teku").await;
     let signed = driver.signed(made(&driver, "").await.0);

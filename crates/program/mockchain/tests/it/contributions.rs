@@ -23,7 +23,7 @@ async fn minimal() -> Driver {
 }
 
 #[tokio::test]
-async fn contributions_gather_every_seat_of_a_subcommittee() {
+async fn contributions_gather_every_position_of_a_subcommittee() {
     for (preset, size) in [(Preset::Minimal, 8), (Preset::Mainnet, 128)] {
         let driver = signed(preset, Scenario::default()).await;
         let head = driver.head().await;

@@ -83,7 +83,7 @@ async fn a_later_beacon_node_has_and_announces_a_block_that_much_later() {
 }
 
 #[tokio::test]
-async fn a_slow_beacon_node_answers_when_its_time_has_passed() {
+async fn a_slow_beacon_node_responds_when_its_time_has_passed() {
     let (driver, endpoint) = after_two_slots().await;
     endpoint.add(Fault::Slow(600));
     let mut request = pin!(driver.get(SYNCING));
@@ -93,7 +93,7 @@ async fn a_slow_beacon_node_answers_when_its_time_has_passed() {
 }
 
 #[tokio::test]
-async fn a_hung_beacon_node_answers_and_announces_nothing_until_it_is_healed() {
+async fn a_hung_beacon_node_returns_and_announces_nothing_until_it_is_healed() {
     let (mut driver, endpoint) = after_two_slots().await;
     let events = listen(&driver).await;
     endpoint.add(Fault::Hung);
@@ -259,7 +259,7 @@ async fn a_flood_repeats_the_head_or_invents_a_new_one_each_time() {
 }
 
 #[tokio::test]
-async fn an_endless_answer_or_event_goes_on_beyond_a_mebibyte_without_a_line_break() {
+async fn an_endless_response_or_event_goes_on_beyond_a_mebibyte_without_a_line_break() {
     let (driver, endpoint) = after_two_slots().await;
     endpoint.add(Fault::Endless);
     for path in [SYNCING, "eth/v1/events?topics=head"] {
@@ -351,7 +351,7 @@ async fn a_beacon_node_names_its_clients_in_both_forms_and_counts_its_requests()
 }
 
 #[tokio::test]
-async fn a_lapse_spoils_only_the_first_request_of_a_route() {
+async fn a_transient_fault_spoils_only_the_first_request_of_a_route() {
     const PROPOSERS: &str = "eth/v1/validator/duties/proposer/0";
     for fault in [
         TransientFault::Lost,

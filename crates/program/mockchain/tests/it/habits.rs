@@ -44,7 +44,7 @@ async fn each_client_refuses_what_the_real_one_does() {
 }
 
 #[tokio::test]
-async fn nimbus_answers_nothing_while_it_computes_rewards() {
+async fn nimbus_returns_nothing_while_it_computes_rewards() {
     let mut driver = Driver::minimal().await;
     driver.slot(1).await;
     let endpoint = switch_to(&mut driver, "nimbus").await;

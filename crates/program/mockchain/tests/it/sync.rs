@@ -18,7 +18,7 @@ fn member(driver: &Driver) -> ValidatorIndex {
 }
 
 #[tokio::test]
-async fn duties_name_the_seats_of_this_period_and_the_next() {
+async fn duties_name_the_positions_of_this_period_and_the_next() {
     let driver = Driver::minimal().await;
     let everybody: Vec<String> = (0..16).map(|index| index.to_string()).collect();
     for (epoch, slot) in [(0, 0), (7, 0), (8, 64), (15, 64)] {

@@ -350,7 +350,7 @@ mod tests {
 
     /// The budget is two requests for each poll, and one an epoch.
     #[test]
-    fn polls_and_surveys_stay_within_their_budget_at_any_slot_length() {
+    fn polls_and_checkpoint_requests_stay_within_their_budget_at_any_slot_length() {
         for slot in (1..=240).map(|tenths| Duration::from_millis(100 * tenths)) {
             let (epoch, poll) = (8 * slot, slot.min(BETWEEN_POLLS));
             let each = |delay: Duration| epoch.div_duration_f64(delay);

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repetition_asks_only_for_what_has_failed_and_the_next_slot_for_all_that_does_not_run() {
+    fn a_retry_requests_only_what_has_failed_and_the_next_slot_all_that_does_not_run() {
         let mut open = OpenEpochs::default();
         let first = open.begin(EPOCH, &KINDS, Slot(24), None);
         assert_eq!((first.kinds.as_slice(), first.is_repeated), (&KINDS[..], false));

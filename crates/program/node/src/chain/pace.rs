@@ -272,7 +272,7 @@ mod tests {
     use crate::chain::tests::{chain_of, changed, local_spec};
 
     #[test]
-    fn no_more_operators_ask_in_one_slot_than_may_fail_and_each_has_a_turn_in_every_epoch() {
+    fn no_more_operators_query_in_one_slot_than_may_fail_and_each_has_a_turn_in_every_epoch() {
         let spec = local_spec(Fork::Fulu);
         for (nodes, epoch) in (1..=13).flat_map(|nodes| (0..12).map(move |epoch| (nodes, epoch))) {
             let turns = || (0..).take(nodes).map(|me| Turn { me: PeerIndex(me), nodes });
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_runs_over_a_second_into_the_next_slot_begins_a_pause_that_doubles() {
+    async fn a_response_that_runs_over_a_second_into_the_next_slot_begins_a_backoff_that_doubles() {
         let (spec, mut pace) = (local_spec(Fork::Fulu), Pace::new(chain_of(Fork::Fulu, Router::new()).await));
         for (epoch, late_ms, until) in [
             (10, 1_000, None),
@@ -304,12 +304,12 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_grows_only_up_to_the_limit_of_its_task() {
+    fn a_backoff_grows_only_up_to_the_limit_of_its_task() {
         assert_eq!(BackoffWindow { epochs: 8, until: Epoch(20) }.next(Epoch(20), 10).until, Epoch(30));
     }
 
     #[tokio::test]
-    async fn a_slow_answer_counts_from_the_moment_in_which_a_probe_succeeds() {
+    async fn a_slow_response_counts_from_the_moment_in_which_a_probe_succeeds() {
         for (succeeds, served) in [(true, 0), (false, 9)] {
             let (now, probed) = (std::cell::Cell::new(0), tokio::sync::Notify::new());
             let request = async {
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_old_state_is_asked_for_only_with_consent() {
+    async fn an_old_state_is_requested_only_with_consent() {
         for (setting, expected) in [
             (OptionalRequests::Off, Err(Withheld::Off)),
             (OptionalRequests::Recent, Err(Withheld::OldState)),

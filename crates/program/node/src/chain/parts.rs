@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_refusal_loses_no_part_and_a_lasting_fault_only_its_own() {
+    async fn one_rejection_loses_no_part_and_a_lasting_fault_only_its_own() {
         assert_eq!(fetch(&["healthy"]).await, (Ok(vec!["healthy"]), 1));
         let mixed = fetch(&["healthy", "refused once", "missing", "refused and then lost"]).await;
         assert_eq!(mixed, (Ok(vec!["healthy", "refused once"]), 7));

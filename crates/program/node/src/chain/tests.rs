@@ -222,7 +222,7 @@ async fn a_refused_item_does_not_affect_the_others() {
 }
 
 #[tokio::test]
-async fn an_item_is_offered_again_if_its_refusal_can_end() {
+async fn an_item_is_offered_again_if_its_rejection_can_end() {
     let (_, mut unknown) = refused(0);
     unknown["failures"][0]["message"] = json!("UnknownHeadBlock");
     for (rejection, expected) in [((400, unknown), vec![KEYS[1], KEYS[0]]), (refused(0), vec![KEYS[1]])] {
@@ -331,7 +331,7 @@ async fn a_head_with_two_events_is_passed_on_once() {
 }
 
 #[tokio::test]
-async fn the_engine_learns_that_a_beacon_node_does_not_answer() {
+async fn the_engine_learns_that_a_beacon_node_does_not_respond() {
     let silent = chain(vec![(503, json!({}))]).await;
     assert!(matches!(silent.clone().resolved(Epoch(3)).await, Input::ResolveFailed(Epoch(3))));
     let what = Fetch::Attestation(Vec::new());
@@ -451,7 +451,7 @@ async fn nothing_is_signed_for_a_slashed_validator() {
 }
 
 #[tokio::test]
-async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
+async fn one_response_that_a_validator_is_slashed_counts_only_until_the_next() {
     let status = Arc::new(std::sync::Mutex::new("active_slashed"));
     let reported = Arc::clone(&status);
     let chain = chain_responding(move |path| match path {
@@ -480,7 +480,7 @@ async fn one_answer_that_a_validator_is_slashed_counts_only_until_the_next() {
 }
 
 #[tokio::test]
-async fn attesters_that_vanish_are_believed_only_after_a_second_answer() {
+async fn attesters_that_vanish_are_believed_only_after_a_second_response() {
     let duty = json!({ "pubkey": KEYS[1].0, "validator_index": "1", "committee_index": "0", "committee_length": "1",
                        "committees_at_slot": "1", "validator_committee_index": "0", "slot": "5" });
     let counts = Arc::new(Mutex::new([1, 0, 1, 0, 0, 0].into_iter()));

@@ -330,7 +330,7 @@ async fn a_hung_main_beacon_node_does_not_hold_up_the_start() {
 }
 
 #[tokio::test]
-async fn a_new_schedule_survives_the_restart_although_its_beacon_node_is_not_heard_then() {
+async fn a_new_schedule_survives_the_restart_although_its_beacon_node_is_not_reachable_then() {
     let scene = Scene::new(Some(truth()), Some(truth()), 1).await;
     let node = scene.start().await;
     scene.first.report(Some(gloas_at(ahead())));

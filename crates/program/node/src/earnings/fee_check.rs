@@ -353,7 +353,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_execution_node_shows_a_payment_through_a_contract_and_a_former_recipient_counts_for_a_time() {
+    async fn an_execution_node_shows_a_payment_through_a_contract_and_a_previous_recipient_counts_for_a_time()
+    {
         let place = tempfile::tempdir().expect("a directory");
         let check = FeeCheck { execution_node: execution_node().await, ..fee_check(place.path()).await };
         let mut recipients = ValidatorConfig::paying(OURS);

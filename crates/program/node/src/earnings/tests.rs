@@ -204,7 +204,7 @@ async fn an_epoch_that_a_reorganisation_has_changed_is_counted_anew() {
 }
 
 #[tokio::test]
-async fn a_missing_route_leaves_a_gap_with_a_note_and_only_it_is_asked_again() {
+async fn a_missing_route_leaves_a_gap_with_a_note_and_only_it_is_retried() {
     let scene = Scene::new().await;
     scene.beacon_node.lock().lacks_attestation_rewards = true;
     assert_eq!(scene.catch_up(&mut scene.started(1).await).await, TRIES);
@@ -256,7 +256,7 @@ async fn a_damaged_file_is_set_aside_and_one_that_cannot_be_written_only_leaves_
 }
 
 #[tokio::test]
-async fn a_spare_is_never_asked_and_a_failure_does_not_count_against_a_beacon_node() {
+async fn a_spare_is_never_queried_and_a_failure_does_not_count_against_a_beacon_node() {
     let failing = Router::new()
         .route("/eth/v1/beacon/genesis", axum::routing::get(Json(json!({ "data": genesis() }))))
         .fallback(async || StatusCode::INTERNAL_SERVER_ERROR);
@@ -276,7 +276,7 @@ async fn a_spare_is_never_asked_and_a_failure_does_not_count_against_a_beacon_no
 }
 
 #[tokio::test]
-async fn finalized_epochs_stay_gaps_by_default_and_nothing_is_asked_if_the_operator_says_so() {
+async fn finalized_epochs_stay_gaps_by_default_and_nothing_is_requested_if_the_operator_says_so() {
     let scene = Scene::with(OptionalRequests::Recent).await;
     let (mut collector, mut ages) = (scene.started(20).await, Vec::new());
     while let Some(epoch) = collector.wanted(Slot(scene.now.0 * 8 + 1)) {

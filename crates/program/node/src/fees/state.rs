@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_in_the_file_count_at_once_and_former_recipients_outlast_a_restart() {
+    fn changes_in_the_file_count_at_once_and_previous_recipients_outlast_a_restart() {
         let scene = Scene::new();
         let mut state = scene.start();
         state.take_from_peer(vec![scene.paying(7)], at(LATER));

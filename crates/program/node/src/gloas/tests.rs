@@ -124,7 +124,7 @@ async fn a_route_that_a_duty_has_missed_is_tested_until_it_is_there() {
 }
 
 #[tokio::test]
-async fn a_builder_needs_a_registered_key_and_has_to_answer() {
+async fn a_builder_needs_a_registered_key_and_has_to_respond() {
     let scene = Scene::scheduling(Fork::Gloas).await;
     let listing = |status, key| {
         json!({ "data": [{ "index": "0", "status": status, "builder": { "pubkey": key } }] }).to_string()
@@ -149,7 +149,7 @@ async fn a_builder_needs_a_registered_key_and_has_to_answer() {
 }
 
 #[tokio::test]
-async fn trust_needs_an_execution_client_that_tells_balances() {
+async fn trust_needs_an_execution_client_that_reports_balances() {
     let scene = Scene::scheduling(Fork::Gloas).await;
     let spec = scene.chain.spec();
     let list = scene.chain.config.builders.list();

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_cluster_asks_for_a_whole_epoch_at_once() {
+    fn a_small_cluster_requests_a_whole_epoch_at_once() {
         for validators in [0, 1, 512] {
             let all = Batch { slots: Slot(64)..Slot(96), begin_ns: 7 };
             assert_eq!(batches(&spec(), Epoch(2), validators, 7), [all]);

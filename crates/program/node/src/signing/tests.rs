@@ -130,7 +130,7 @@ async fn each_validator_is_signed_for_by_a_signer_that_has_its_share() {
 }
 
 #[tokio::test]
-async fn the_worker_is_told_what_the_keystores_sign() {
+async fn the_worker_is_informed_what_the_keystores_sign() {
     let world = world();
     let keystores = world.read(&[world.own(0)]).expect("it is right");
     // The worker of this test has other keys, so it accepts nothing that it has to verify.

@@ -323,7 +323,7 @@ fn an_older_recording_that_is_recorded_again_replays_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_node_leaves_what_it_was_told_until_a_moment_ago() {
+async fn a_killed_node_leaves_what_it_was_given_until_a_moment_ago() {
     let place = tempfile::tempdir().expect("a directory");
     let mut recorder = Recorder::start(recorder_config(place.path(), lock())).expect("it records");
     for (at, input) in inputs() {

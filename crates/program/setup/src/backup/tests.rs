@@ -181,7 +181,7 @@ async fn before_the_first_start_the_declared_history_takes_the_place_of_the_ledg
 }
 
 #[tokio::test]
-async fn what_the_backup_lacks_is_told() {
+async fn what_the_backup_lacks_is_reported() {
     let mut node = Node::new(Some(&passphrase()));
     let gaps = async |sources: &Sources| {
         let collected = collect(sources).await.expect("a backup");

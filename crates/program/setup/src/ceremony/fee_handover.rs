@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_that_do_not_answer_are_named_also_if_others_know_a_change() {
+    fn peers_that_do_not_respond_are_named_also_if_others_know_a_change() {
         let (place, lock) = (tempfile::tempdir().expect("a directory"), cluster().lock);
         let handover = FeeHandover::begin(Some(&lock), Some(&files_in(&place))).expect("there is no file");
         let known = registration(0, 7, store::clock::unix_now(), lock.definition.fork_version);

@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn others_are_told_the_addresses_that_they_can_use() {
+    fn others_are_sent_the_addresses_that_they_can_use() {
         assert_eq!(reported("0.0.0.0:3610", &[], None), "10.0.0.5:3610 172.18.0.2:3610");
         assert_eq!(
             reported("0.0.0.0:3610", &[], Some([198, 51, 100, 7])),

@@ -169,7 +169,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Also when all are stopped before they have confirmed.
 #[tokio::test(flavor = "multi_thread")]
-async fn all_operators_are_asked_about_the_same_definition() {
+async fn all_operators_are_prompted_with_the_same_definition() {
     let place = tempfile::tempdir().expect("a directory");
     let mut creator = Running::creator(begin(&place, DAY), None);
     let invitations = creator.invitations().await;
@@ -224,7 +224,7 @@ async fn an_expired_invitation_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn terms_that_differ_at_one_operator_end_the_set_up_for_all() {
+async fn params_that_differ_at_one_operator_end_the_set_up_for_all() {
     let place = tempfile::tempdir().expect("a directory");
     let mut creator = Running::creator(begin(&place, DAY), None);
     let mut invitations: Vec<Invitation> = creator.invitations().await.into_values().collect();

@@ -8,7 +8,7 @@ use super::*;
 const NOW: u64 = 1_800_000_000;
 
 #[test]
-fn an_approval_reaches_the_node_and_outlasts_it_but_a_copy_of_the_statements_is_no_consent() {
+fn an_approval_reaches_the_node_and_outlasts_it_but_a_copy_of_the_messages_is_no_consent() {
     let (place, cluster) = (tempfile::tempdir().expect("a directory"), fixtures::cluster());
     let (data, lock) = (DataDirectory::at(place.path()), Arc::new(cluster.lock));
     let open = |node: usize| {

@@ -16,7 +16,7 @@ fn test_chain(genesis_fork_version: Version) -> KnownChain {
 }
 
 #[test]
-fn the_format_is_pinned_and_damage_is_refused_with_a_remedy() {
+fn the_format_is_pinned_and_damage_is_refused_with_help() {
     let place = tempfile::tempdir().expect("a directory");
     let file = ChainFile::of(&DataDirectory::at(place.path()));
     assert_eq!(file.known(OTHER).expect("no file is no error"), None);

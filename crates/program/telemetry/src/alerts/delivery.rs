@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_demanded_pause_is_kept_up_to_a_day_and_a_bad_request_is_not_repeated() {
+    fn a_demanded_delay_is_kept_up_to_a_day_and_a_bad_request_is_not_repeated() {
         let delay = |status, header, body| {
             let status = StatusCode::from_u16(status).expect("a status");
             failure(Service::Json, status, header, &body).retry_after.map(|delay| delay.as_secs())
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_explained_by_the_cause_that_it_names_and_never_quoted() {
+    fn a_rejection_is_explained_by_the_cause_that_it_names_and_never_quoted() {
         for (service, body, part) in [
             (Service::Telegram, json!({ "parameters": { "migrate_to_chat_id": -1009 } }), "chat_id=-1009"),
             (

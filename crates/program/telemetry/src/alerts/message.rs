@@ -131,7 +131,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_message_begins_with_the_worst_and_names_each_remedy_once() {
+    fn a_message_begins_with_the_worst_and_names_each_fix_once() {
         let alerts = vec![alert("a", Level::Poor, "A is down"), alert("b", Level::Wrong, "It stands still")];
         let message = Message::new(0, alerts, Some("2 of 4 nodes".to_owned()));
         assert_eq!((message.title(), message.level()), ("It stands still", Level::Wrong));
@@ -139,7 +139,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_waits_for_a_receiver_is_one_bounded_message_with_the_latest_word_on_each_trouble() {
+    fn what_waits_for_a_receiver_is_one_bounded_message_with_the_latest_word_on_each_problem() {
         let of = |key: &str, level| Message::new(0, vec![alert(key, level, key)], None);
         let both = of("a", Level::Wrong).followed_by(of("a", Level::Good));
         assert_eq!(both, of("a", Level::Good));

@@ -541,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_promise_is_an_alert_that_names_the_builder_and_the_remedy() {
+    fn a_broken_promise_is_an_alert_that_names_the_builder_and_the_fix() {
         for (outcome, paid_gwei, level) in [
             (FeeOutcome::Underpaid, 29, Level::Wrong),
             (FeeOutcome::Underpaid, 30, Level::Poor),

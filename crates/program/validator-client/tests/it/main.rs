@@ -262,7 +262,7 @@ async fn the_selection_proofs_of_many_attesters_are_all_requested() {
 }
 
 #[tokio::test]
-async fn a_batch_asks_only_for_the_proofs_that_its_slots_lack() {
+async fn a_batch_requests_only_the_proofs_that_its_slots_lack() {
     let world = World::new(false);
     world.attest_in(9);
     let mut attesters = world.client.duties().attesters(Epoch(1)).expect("known");

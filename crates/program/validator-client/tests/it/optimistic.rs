@@ -143,7 +143,7 @@ async fn members_sign_and_contribute_for_the_head_that_the_node_names() {
 }
 
 #[tokio::test]
-async fn selection_proofs_that_peers_send_only_at_the_due_time_are_asked_for_again() {
+async fn selection_proofs_that_peers_send_only_at_the_due_time_are_requested_again() {
     let world = member(false);
     world.announce(false);
     world.node.seen().lacks_sync_selections = true;

@@ -6,7 +6,7 @@ use super::*;
 use crate::probes::chain_views::{ChainViews, View};
 
 #[test]
-fn a_beacon_node_is_graded_by_its_health_and_a_broken_one_is_not_asked_for_proposals() {
+fn a_beacon_node_is_graded_by_its_health_and_a_broken_one_is_not_queried_for_proposals() {
     let health = Health::default;
     for (health, level, part) in [
         (Health { sync_distance: 32, peers: Some(1), latency: ms(250), ..health() }, GOOD, "1 peer"),

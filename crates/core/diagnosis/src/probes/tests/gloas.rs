@@ -17,7 +17,7 @@ fn run_ready_node(probes: &mut Probes) {
 }
 
 #[test]
-fn each_party_counts_for_the_readiness() {
+fn each_component_counts_for_the_readiness() {
     scheduled(|_| ()).assert(READINESS, GOOD, "checks passed");
     after(|probes| probes.member().signers.all.clear()).assert(READINESS, GOOD, "not scheduled");
     after(|probes| probes.beacon_nodes.spec = None).assert(READINESS, POOR, "no beacon node reported");

@@ -122,7 +122,7 @@ fn a_peer_counts_only_if_the_running_node_is_connected_to_it() {
 }
 
 #[test]
-fn a_round_trip_counts_only_while_the_peer_answers() {
+fn a_round_trip_counts_only_while_the_peer_responds() {
     let mut node = RunningNode::default();
     for (is_responding, expected) in [(true, Some(ms(7))), (false, None)] {
         node.metrics.pings.insert("bob".to_owned(), Pings { is_responding, round_trip: Some(ms(7)) });
@@ -167,7 +167,7 @@ fn only_a_starting_node_that_cannot_work_has_that_subject() {
 }
 
 #[test]
-fn the_running_nodes_margin_troubles_and_tasks_are_passed_on() {
+fn the_running_nodes_margin_problems_and_tasks_are_passed_on() {
     let with_margin = |text: &str, able: u8| {
         let margin = json!({ "text": text, "nodes": 4, "able": able, "starting": 1 });
         with_status(json!({ "verdict": { "is_working": true, "title": "Title", "margin": margin } }))

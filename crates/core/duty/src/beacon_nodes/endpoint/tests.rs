@@ -75,7 +75,7 @@ fn the_votes_of_the_latest_slots_count_in_every_order_of_the_responses() {
 }
 
 #[test]
-fn a_spare_knows_no_head_from_before_its_pause() {
+fn a_spare_knows_no_head_from_before_its_idle_time() {
     let window = window();
     for calls in [&[false][..], &[false, true], &[true]] {
         let (mut spare, now) = (Endpoint::new(Role::Spare), window.slot_start(Slot(7)));

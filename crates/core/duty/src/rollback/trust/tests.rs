@@ -164,7 +164,7 @@ fn peers_that_have_just_started_themselves_vouch_for_what_came_later() {
 }
 
 #[test]
-fn who_can_ask_nobody_signs_above_all_that_can_have_been_signed() {
+fn who_can_query_nobody_signs_above_all_that_can_have_been_signed() {
     let mut node = Starting::in_time(3, 1);
     (1..=3).for_each(|peer| node.trust.mark_unsupported(PeerIndex(peer)));
     assert_eq!(node.settle(0), None);
@@ -232,7 +232,7 @@ fn a_cluster_that_tolerates_no_faulty_node_waits_two_epochs() {
 }
 
 #[test]
-fn a_mute_peer_that_comes_again_is_asked_again() {
+fn a_mute_peer_that_comes_again_is_queried_again() {
     let mut trust = Starting::among(6, 2).trust;
     trust.mark_unsupported(PeerIndex(2));
     trust.note_disconnect(PeerIndex(2));
@@ -310,7 +310,7 @@ fn a_source_is_raised_to_what_an_honest_peer_must_have_seen() {
 }
 
 #[test]
-fn a_claim_ends_where_a_former_process_can_have_signed_and_is_taken_once() {
+fn a_claim_ends_where_a_previous_process_can_have_signed_and_is_taken_once() {
     let mut trust = Starting::among(6, 2).trust;
     let claim = |target| Watermarks::from([(KEY, up_to(target, target, 1 << 40))]);
     assert!(trust.take_claims(PeerIndex(1), claim(1 << 50), &Watermarks::new(), present(), START));
@@ -322,7 +322,7 @@ fn a_claim_ends_where_a_former_process_can_have_signed_and_is_taken_once() {
 }
 
 #[test]
-fn a_ledger_that_cannot_write_is_asked_again() {
+fn a_ledger_that_cannot_write_is_retried() {
     let mut node = Starting::among(6, 2);
     (1..=6).for_each(|peer| node.receive(peer, LONG_AGO, Some(up_to(8, 9, 70))));
     assert!(node.settle(1).is_some());
@@ -337,7 +337,7 @@ fn a_ledger_that_cannot_write_is_asked_again() {
 }
 
 #[test]
-fn what_is_told_while_the_ledger_writes_is_not_lost() {
+fn what_is_reported_while_the_ledger_writes_is_not_lost() {
     let mut node = Starting::among(6, 2);
     node.receive(1, LONG_AGO, Some(up_to(8, 9, 70)));
     assert!(floor(&mut node.trust, 1).is_some());
@@ -358,7 +358,7 @@ fn doubt_begins_everything_anew() {
 }
 
 #[test]
-fn the_operator_is_told_from_when_on_the_node_signs() {
+fn the_operator_is_shown_from_when_on_the_node_signs() {
     let reported = |others, faults, slot: i64| {
         let trust = Trust::new(ClusterSize { others, faults }, Time(slot * SLOT_NS), None);
         let check = trust.progress(&Clocks::default(), &window()).expect("it does not trust its ledger");
@@ -417,7 +417,7 @@ fn what_lies_after_the_start_is_believed_only_of_more_peers_than_may_lie() {
 }
 
 #[test]
-fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_answered() {
+fn a_peer_vouches_only_for_the_time_of_its_link_unless_all_have_responded() {
     let mut node = Starting::in_time(3, 1);
     for (peer, linked) in [(1, LONG_AGO), (2, START)] {
         node.receive(peer, LONG_AGO, None);

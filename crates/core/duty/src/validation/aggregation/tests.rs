@@ -71,7 +71,7 @@ fn outcome(set: &Aggregates, own: Option<&Aggregates>, is_late: bool) -> Validit
 }
 
 #[test]
-fn aggregates_are_judged_field_by_field() {
+fn aggregates_are_validated_field_by_field() {
     type Change = fn(&mut Aggregates);
     let every: [(Change, Validity); 13] = [
         (|_| {}, Validity::Accept),
@@ -262,7 +262,7 @@ fn blocks() -> BTreeMap<GroupKey, Root> {
 }
 
 #[test]
-fn contributions_are_judged_field_by_field() {
+fn contributions_are_validated_field_by_field() {
     type Change = fn(&mut Contributions);
     let every: [(Change, Validity); 16] = [
         (|_| {}, Validity::Accept),

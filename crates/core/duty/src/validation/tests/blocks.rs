@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_block_is_judged_field_by_field() {
+fn a_block_is_validated_field_by_field() {
     type Change = fn(&mut BlockContents);
     let every: [(Change, Validity); 5] = [
         (|_| {}, Validity::Accept),
@@ -42,7 +42,7 @@ fn a_builders_block_is_taken_only_where_it_is_wanted() {
 }
 
 #[test]
-fn a_block_of_gloas_is_judged_by_its_bid_and_its_payload() {
+fn a_block_of_gloas_is_validated_by_its_bid_and_its_payload() {
     let mut contents = gloas::BlockContents::default();
     contents.block.slot = SLOT;
     contents.block.proposer_index = ValidatorIndex(1);
@@ -276,7 +276,7 @@ fn a_block_on_another_payload_than_the_own_is_refused_unless_the_own_block_is_th
 }
 
 #[test]
-fn without_an_own_block_the_parents_payload_is_judged_by_what_the_beacon_node_has_told() {
+fn without_an_own_block_the_parents_payload_is_validated_by_what_the_beacon_node_has_reported() {
     let mut block =
         gloas::BeaconBlock { slot: SLOT, proposer_index: ValidatorIndex(1), ..Default::default() };
     block.body.randao_reveal = REVEAL;

@@ -41,7 +41,7 @@ fn retention(last: Holder, now: u64) -> Retention {
 }
 
 #[test]
-fn one_missing_report_keeps_the_former_shares_for_ever() {
+fn one_missing_report_keeps_the_old_shares_for_ever() {
     for (holder, lack) in [
         (Holder { lock: Unknown, ..SAFE }, Lack::Lock),
         (Holder { lock: Other, ..SAFE }, Lack::Lock),
@@ -55,7 +55,7 @@ fn one_missing_report_keeps_the_former_shares_for_ever() {
 }
 
 #[test]
-fn former_shares_go_after_256_whole_epochs_also_if_no_validator_is_active() {
+fn old_shares_go_after_256_whole_epochs_also_if_no_validator_is_active() {
     for holder in [SAFE, Holder { has_attested: None, ..SAFE }] {
         assert_eq!(retention(holder, 266), Retention::WaitUntil(Epoch(267)));
         assert_eq!(retention(holder, 267), Retention::Delete);
@@ -63,7 +63,7 @@ fn former_shares_go_after_256_whole_epochs_also_if_no_validator_is_active() {
 }
 
 #[test]
-fn another_lock_is_trouble_unless_a_switch_may_explain_it_and_no_switch_takes_for_ever() {
+fn another_lock_is_a_problem_unless_a_switch_may_explain_it_and_no_switch_takes_for_ever() {
     for (lock, follows_peer, peer_follows, first_slot) in [
         (Same, false, Some(false), None),
         (Unknown, false, None, None),

@@ -71,7 +71,7 @@ fn a_router_with_any_known_habit_has_opened_the_port_when_the_set_up_goes_on() {
 }
 
 #[test]
-fn a_router_behind_a_provider_is_told_apart_from_one_that_refuses() {
+fn a_router_behind_a_provider_is_distinguished_from_one_that_refuses() {
     let of_ds_lite = Ipv4Addr::new(192, 0, 0, 2);
     for (outer, expected) in
         [(Ipv4Addr::UNSPECIFIED, Mapping::NoAddress), (of_ds_lite, Mapping::Translated(of_ds_lite))]

@@ -72,7 +72,7 @@ async fn indices_may_have_gaps_but_no_duplicates() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_hands_over_its_registrations_but_not_more_than_were_asked_for() {
+async fn a_peer_hands_over_its_registrations_but_not_more_than_were_requested() {
     let (first, second) = two().await;
     let two = [eth::SignedValidatorRegistration::default(); 2];
     first.host.offer_registrations(&two);
@@ -92,7 +92,7 @@ async fn steps_are_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_endorsement_returns_to_the_operator_that_asked_for_it() {
+async fn an_endorsement_returns_to_the_operator_that_requested_it() {
     let (mut requester, mut requested) = two().await;
     for (of, by) in [(SECOND, FIRST), (FIRST, SECOND)] {
         let announcement = requester.host.codec().encode(&Announcement::NodeSignature(vec![3; 65]));

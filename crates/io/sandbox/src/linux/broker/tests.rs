@@ -92,7 +92,7 @@ fn has_response(socket: &OwnedFd) -> bool {
 }
 
 #[test]
-fn neither_a_slow_file_nor_a_lost_answer_holds_up_another_request() {
+fn neither_a_slow_file_nor_a_lost_response_holds_up_another_request() {
     let (served, broker) = crate::broker_pair().expect("two sockets");
     let slow_file = std::sync::Barrier::new(2);
     let right = |path: &Path| {

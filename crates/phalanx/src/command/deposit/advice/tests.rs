@@ -47,7 +47,7 @@ fn unpaid_text(lock: &Lock, nodes: &[NodeState], reader: Reader, data: &Path) ->
 }
 
 #[test]
-fn the_first_operator_is_told_one_file_and_the_others_none() {
+fn the_first_operator_is_shown_one_file_and_the_others_none() {
     let (lock, data) = cluster(&[]);
     assert_eq!(
         unpaid_text(&lock, &READY, Reader::FirstOperator, data.path()),
@@ -144,7 +144,7 @@ fn a_deposit_file_that_differs_from_the_lock_is_not_named() {
 }
 
 #[test]
-fn nodes_that_are_missing_or_do_not_tell_are_named_before_the_payment() {
+fn nodes_that_are_missing_or_do_not_report_are_named_before_the_payment() {
     let (lock, data) = cluster(&[]);
     let nodes = [NodeState::Able, NodeState::Unreported, NodeState::OtherLock, NodeState::Able];
     let text = unpaid_text(&lock, &nodes, Reader::Requester, data.path());
@@ -207,7 +207,7 @@ fn assert_requests_no_payment(text: &str) {
 }
 
 #[test]
-fn nobody_is_asked_to_pay_for_a_lido_validator() {
+fn nobody_is_advised_to_pay_for_a_lido_validator() {
     let nodes = [NodeState::Able, NodeState::Unreported, NodeState::Able, NodeState::Able];
     for (network, amounts, compounding, expected) in [
         ("hoodi", &[][..], false, "should upload this file to Lido:\n  ./deposit-data.json"),

@@ -130,7 +130,7 @@ fn a_reorganisation_replaces_an_epochs_attesters_and_no_duty_of_another_epoch_is
 }
 
 #[test]
-fn exited_members_are_sent_apart_and_their_refusal_is_final() {
+fn exited_members_are_sent_apart_and_their_rejection_is_final() {
     let mut endpoint = Endpoint::subscribed();
     endpoint.wanted.set_sync_members(Epoch(8), [3, 4].map(member).into_iter());
     endpoint.wanted.exited.insert(ValidatorIndex(4));

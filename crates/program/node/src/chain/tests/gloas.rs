@@ -80,7 +80,7 @@ async fn a_block_is_proposed_with_its_payload_and_sent_without_its_blobs() {
 
 /// The beacon node sees no block first, then says that it is too early to tell, then has the block without the payload.
 #[tokio::test]
-async fn each_answer_about_a_payload_goes_to_the_engine_as_it_is() {
+async fn each_response_about_a_payload_goes_to_the_engine_as_it_is() {
     let (chain, requests) = chain_of_gloas(|query, number| {
         let slot = query.strip_prefix("slot=").and_then(|slot| slot.parse().ok()).expect("a slot");
         let seen = |payload_present, blob_data_available| {
@@ -155,7 +155,7 @@ async fn preferences_replace_fee_recipients_which_are_sent_only_before_a_proposa
 }
 
 #[tokio::test]
-async fn attestation_data_is_asked_for_without_a_committee() {
+async fn attestation_data_is_requested_without_a_committee() {
     let (reported, queries) = std::sync::mpsc::channel();
     let (chain, _) = chain_of_gloas(move |query, _| {
         reported.send(query.to_owned()).expect("the test waits");

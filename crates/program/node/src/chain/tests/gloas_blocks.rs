@@ -144,7 +144,7 @@ async fn a_beacon_node_that_uses_the_builders_whole_second_keeps_its_bid() {
 }
 
 #[tokio::test]
-async fn a_late_answer_shows_lost_bids_only_if_it_is_another_block() {
+async fn a_late_response_shows_lost_bids_only_if_it_is_another_block() {
     let routes = Router::new()
         .route("/eth/v1/beacon/genesis", get(async || axum::Json(json!({ "data": genesis() }))))
         .route("/eth/v4/validator/blocks/5", post(async || block_with_bid(PUBLIC, 1, 0)));
@@ -161,7 +161,7 @@ async fn a_late_answer_shows_lost_bids_only_if_it_is_another_block() {
 }
 
 #[tokio::test]
-async fn the_engine_hears_of_the_heads_payload_while_the_block_is_still_being_built() {
+async fn the_engine_learns_of_the_heads_payload_while_the_block_is_still_being_built() {
     let hash = eth::Hash32([4; 32]);
     let mut parent = BeaconBlock::default();
     parent.body.signed_execution_payload_bid.message.block_hash = hash;

@@ -165,7 +165,7 @@ async fn a_hung_a_flooding_and_an_endless_beacon_node_keep_nothing_of_a_sound_on
 }
 
 #[tokio::test]
-async fn a_stream_that_flaps_reconnects_by_itself_and_its_names_are_asked_for_again() {
+async fn a_stream_that_flaps_reconnects_by_itself_and_its_names_are_requested_again() {
     let streams = AtomicUsize::new(0);
     let flapping = Endpoint::start(move |path| match path {
         EVENTS => match streams.fetch_add(1, Ordering::SeqCst) as u64 {
@@ -230,7 +230,7 @@ async fn a_spare_is_listened_to_and_polled_only_while_it_is_needed() {
 }
 
 #[tokio::test]
-async fn a_named_beacon_node_is_the_only_one_asked_and_is_named_in_the_answer() {
+async fn a_named_beacon_node_is_the_only_one_queried_and_is_named_in_the_response() {
     let good = Endpoint::start(sound).await;
     let optimistic = Endpoint::start(|path| match path.contains("/headers/") {
         true => {

@@ -121,7 +121,7 @@ async fn the_status_learns_of_the_next_sync_committee_once_all_validators_leave(
 }
 
 #[tokio::test]
-async fn a_validator_that_an_answer_omits_keeps_its_index_and_its_status() {
+async fn a_validator_that_a_response_omits_keeps_its_index_and_its_status() {
     let queries = AtomicUsize::new(0);
     let chain = chain_responding(move |path| match path {
         VALIDATORS if queries.fetch_add(1, Ordering::SeqCst) == 0 => {
@@ -138,7 +138,7 @@ async fn a_validator_that_an_answer_omits_keeps_its_index_and_its_status() {
 }
 
 #[tokio::test]
-async fn validators_that_were_not_asked_for_are_nowhere() {
+async fn validators_that_were_not_requested_are_nowhere() {
     let stranger = |index: usize| entry(index, GroupKey(PublicKeyBytes([index as u8; 48])), "active_slashed");
     let own_again = |index: usize| entry(index, KEYS[1], "active_slashed");
     let own = [entry(0, KEYS[0], "active_ongoing"), entry(1, KEYS[1], "active_ongoing")];
@@ -199,7 +199,7 @@ impl Subscribed {
 }
 
 #[tokio::test]
-async fn a_beacon_node_is_subscribed_early_and_again_after_refusals_and_a_restart() {
+async fn a_beacon_node_is_subscribed_early_and_again_after_rejections_and_a_restart() {
     let node = Arc::new(Subscribed::default());
     let (taking, streaming) = (Arc::clone(&node), Arc::clone(&node));
     let take = move |Json(list): Json<Vec<Value>>| async move { taking.take(&list) };

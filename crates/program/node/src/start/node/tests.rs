@@ -118,7 +118,7 @@ async fn the_end_of_any_part_stops_the_node_with_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_keeper_deletes_former_shares_only_if_all_are_old_and_the_latest_backup_has_the_present_ones() {
+async fn the_keeper_deletes_old_shares_only_if_all_are_old_and_the_latest_backup_has_the_present_ones() {
     use std::fs;
 
     use store::names;

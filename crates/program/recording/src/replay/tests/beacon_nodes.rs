@@ -90,7 +90,7 @@ fn record_with_rules(place: &Path, inputs: &[(i64, Input)]) -> PathBuf {
 }
 
 #[test]
-fn a_replay_judges_the_beacon_nodes_as_the_node_did_and_watches_none_if_the_header_names_none() {
+fn a_replay_assesses_the_beacon_nodes_as_the_node_did_and_watches_none_if_the_header_names_none() {
     let place = tempfile::tempdir().expect("a directory");
     let file = record_with_rules(place.path(), &five_slots());
     let config = Config {
@@ -158,7 +158,7 @@ fn a_later_file_begins_with_the_clients_and_the_reports_of_connected_peers() {
 }
 
 #[test]
-fn the_blocks_of_three_beacon_nodes_fit_into_the_allowance_with_their_values() {
+fn the_blocks_of_three_beacon_nodes_fit_into_the_quota_with_their_values() {
     let (spec, mut contents) = (spec(Preset::Mainnet), BlockContents::default());
     contents.block.body.blob_kzg_commitments = vec![Default::default(); 21].try_into().expect("they fit");
     contents.kzg_proofs = vec![eth::KzgProof([7; 48]); 21 * 128].try_into().expect("they fit");

@@ -120,7 +120,7 @@ fn a_vote_is_recorded_with_exactly_the_values_that_came_with_it() {
 }
 
 #[test]
-fn a_blinded_block_and_a_question_for_the_head_keep_their_lines() {
+fn a_blinded_block_and_a_query_for_the_head_keep_their_lines() {
     let (value, whole) = held_block();
     let info = FetchInfo { whole_block: Some(Arc::clone(&whole)), ..FetchInfo::default() };
     let line = r#"{"fetched":{"duty":["0",1],"value":BYTES,"whole_block":[BYTES,0]}}"#;

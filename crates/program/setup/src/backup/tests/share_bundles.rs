@@ -11,7 +11,7 @@ use crate::backup::share_bundle::{Content, Recovering};
 
 #[tokio::test]
 #[ignore = "takes over five seconds"]
-async fn a_foreign_old_or_damaged_parcel_is_refused_with_its_cause() {
+async fn a_foreign_old_or_damaged_bundle_is_refused_with_its_cause() {
     let (node, mut keys) = (Node::new(None), RecoveryKeys::default());
     let (next, nodes) = (&node.cluster.lock, &node.cluster.nodes);
     let mut backup = node.backup().await;

@@ -97,7 +97,7 @@ impl Node {
 }
 
 #[test]
-fn a_dead_peer_is_told_once_with_the_margin_and_once_more_when_it_is_back() {
+fn a_dead_peer_is_reported_once_with_the_margin_and_once_more_when_it_is_back() {
     let mut node = Node::new();
     node.facts.nodes[2].operator = "operator 2 (@all)".to_owned();
     node.connect(&[2], false);
@@ -147,7 +147,7 @@ fn a_peer_that_could_not_sign_is_not_back_just_because_either_node_has_restarted
 }
 
 #[test]
-fn the_brake_is_told_at_once_ends_no_other_trouble_and_hides_no_dead_peer() {
+fn the_brake_is_reported_at_once_ends_no_other_problem_and_hides_no_dead_peer() {
     let mut node = Node::new();
     node.facts.nodes[1].says_unable = true;
     assert_eq!(node.run(60), ["Operator 1 is online but unable to sign"]);
@@ -198,7 +198,7 @@ fn a_standstill_is_one_short_message_and_ends_only_when_the_restarted_nodes_sign
 }
 
 #[test]
-fn a_start_is_told_only_if_it_does_not_end() {
+fn a_start_is_reported_only_if_it_does_not_end() {
     for (nodes, title) in [
         (&[0][..], "This node cannot perform its duties"),
         (&[2, 3], "The cluster is still waiting for nodes to start"),
@@ -232,7 +232,7 @@ fn a_restart_of_all_nodes_causes_no_alarm_but_crashing_again_and_again_does() {
 }
 
 #[test]
-fn a_restart_repeats_nothing_and_still_tells_the_end() {
+fn a_restart_repeats_nothing_and_still_reports_the_end() {
     let mut node = Node::new();
     node.facts.is_split = true;
     node.earnings.proposals = vec![Proposal { slot: 1_001, time: START + 12, ..Proposal::default() }];
@@ -249,7 +249,7 @@ fn a_restart_repeats_nothing_and_still_tells_the_end() {
 }
 
 #[test]
-fn a_peer_that_did_not_sign_has_to_sign_before_that_trouble_is_over() {
+fn a_peer_that_did_not_sign_has_to_sign_before_that_problem_is_over() {
     let mut node = Node::new();
     node.facts.nodes[1].signed = vec![(Slot(9), false), (Slot(1), false)];
     assert_eq!(node.run(2 * 96), NOTHING, "it may have just started");
@@ -290,7 +290,7 @@ fn flapping_at_any_pace_causes_few_messages() {
 }
 
 #[test]
-fn a_storm_of_news_stays_within_the_daily_limit_loses_nothing_and_delays_no_standstill() {
+fn a_storm_of_events_stays_within_the_daily_limit_loses_nothing_and_delays_no_standstill() {
     let mut node = Node::new();
     for slot in 1_001..1_301 {
         node.earnings.proposals.insert(0, Proposal { slot, time: node.now, ..Proposal::default() });
@@ -356,7 +356,7 @@ fn a_node_whose_beacon_node_lags_does_not_call_the_duties_of_its_peers_missed() 
 }
 
 #[test]
-fn a_block_is_told_once_with_its_reason_or_its_reward() {
+fn a_block_is_reported_once_with_its_reason_or_its_reward() {
     let mut node = Node::new();
     node.facts.blocks = vec![tally(1_001, 1), missed_block()];
     assert_eq!(node.run(100), ["Block missed in slot 1000"]);
@@ -375,7 +375,7 @@ fn a_block_is_told_once_with_its_reason_or_its_reward() {
 }
 
 #[test]
-fn a_filling_disk_is_told_again_when_it_is_nearly_full() {
+fn a_filling_disk_is_reported_again_when_it_is_nearly_full() {
     let mut node = Node::new();
     let mut with = |megabytes: u64| {
         node.facts.free_bytes = Some(megabytes * 1_000_000);
@@ -394,7 +394,7 @@ fn a_filling_disk_is_told_again_when_it_is_nearly_full() {
 }
 
 #[test]
-fn a_change_and_a_backup_are_told_when_they_wait_and_not_when_the_operator_has_acted() {
+fn a_change_and_a_backup_are_reported_when_they_wait_and_not_when_the_operator_has_acted() {
     let mut node = Node::new();
     node.facts.changes.push(Change {
         kind: Default::default(),
@@ -438,7 +438,7 @@ fn with_stages(node: &mut Node, stages: &[Stage]) -> String {
 }
 
 #[test]
-fn new_stages_are_told_together_also_across_a_restart_and_a_gap() {
+fn new_stages_are_reported_together_also_across_a_restart_and_a_gap() {
     let (mut node, with) = (Node::new(), with_stages);
     assert_eq!(with(&mut node, &[Stage::Queued, Stage::Queued, Stage::Active]), "");
     node.restart();
@@ -450,7 +450,7 @@ fn new_stages_are_told_together_also_across_a_restart_and_a_gap() {
 }
 
 #[test]
-fn a_payment_and_the_operators_own_exit_are_no_news_and_no_title_has_a_whole_key() {
+fn a_payment_and_the_operators_own_exit_are_no_event_and_no_title_has_a_whole_key() {
     let mut node = Node::new();
     node.own_exits.insert(GroupKey(eth::PublicKeyBytes([0; 48])));
     let summary = [
@@ -484,7 +484,7 @@ fn the_stored_memory_keeps_its_format() {
 }
 
 #[test]
-fn the_alert_for_gloas_comes_once_for_each_party_and_ends_with_the_last_gap() {
+fn the_alert_for_gloas_comes_once_for_each_component_and_ends_with_the_last_gap() {
     let mut node = Node::new();
     node.facts.gloas_begins = Some(0);
     for (component, messages) in
