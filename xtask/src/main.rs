@@ -17,6 +17,7 @@ mod coverage;
 mod crash_sweep;
 mod cycles;
 mod dist;
+mod error_types;
 mod external_names;
 mod flags;
 mod keys;
@@ -62,6 +63,7 @@ fn main() -> ExitCode {
 fn tidy(root: &Path) -> ExitCode {
     let mut complaints = Vec::new();
     layers::check(root, &mut complaints);
+    error_types::check(root, &mut complaints);
     external_names::check(root, &mut complaints);
     keys::check(root, &mut complaints);
     cycles::check(root, &mut complaints);

@@ -37,7 +37,7 @@ pub(crate) fn explain(error: &anyhow::Error) -> Explanation {
     explanation
 }
 
-/// The standard `Error` has no place for remedies, so each type that has them is named here.
+/// The standard `Error` trait has no place for help text, so each type that has some is listed here. `cargo xtask tidy` checks the list.
 fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
     fn of<T: Explain + Error + 'static>(error: &(dyn Error + 'static)) -> Option<Explanation> {
         error.downcast_ref().map(T::explain)
@@ -55,6 +55,7 @@ fn explain_alone(error: &(dyn Error + 'static)) -> Explanation {
 
     of::<node::Error>(error)
         .or_else(|| of::<cluster::Error>(error))
+        .or_else(|| of::<cluster::EnrError>(error))
         .or_else(|| of::<cluster::text::NotText>(error))
         .or_else(|| of::<dkg::ChangeError>(error))
         .or_else(|| of::<reconfiguration::Rejection>(error))
