@@ -2,7 +2,7 @@
 
     home.py HOME_CHAIN PHALANX [EPOCHS]
 
-HOME_CHAIN is the program `home_chain` of testing/tools, and PHALANX is a release build. The run settles for three minutes, and then
+HOME_CHAIN is the program `home_chain` of testing/tools, and PHALANX is a release build. The run settles for seven minutes, and then
 measures EPOCHS epochs of 6.4 minutes (default: 2). It needs root, iproute2, and a temporary directory on a real disk. It runs in
 a network namespace of its own, where the nodes get a non-loopback address: only then do they use QUIC, as real nodes do.
 """
@@ -24,8 +24,9 @@ from pathlib import Path
 NODES = range(4)
 FIRST_PORT = 23610
 ADDRESS = "0x" + "12" * 20
-SETTLING_S = 180
 EPOCH_S = 384
+# A duty that the nodes miss while they start keeps its consensus rounds going for an epoch.
+SETTLING_S = EPOCH_S + 36
 DAY_S = 86_400
 P2P_HOST = "192.168.77.1"
 IPV4 = 0x800
