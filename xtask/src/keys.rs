@@ -11,7 +11,7 @@ struct Rule {
     /// What a file does that uses one of the names.
     deed: &'static str,
     names: &'static [&'static str],
-    /// Paths below `crates` or `testing`, each with its reason. One that ends with a slash stands for all below it.
+    /// Paths that start with a crate's name, each with its reason. One that ends with a slash stands for all below it.
     places: &'static [(&'static str, &'static str)],
 }
 

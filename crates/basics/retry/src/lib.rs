@@ -1,4 +1,4 @@
-//! The rule for repeating a request to a signer or a beacon node (docs/protocol/repetitions.md).
+//! The rule for repeating a request to a signer or a beacon node (docs/protocol/retries.md).
 //!
 //! - A *pending* request may just be queued, so it is never cancelled. If it seems lost, it is hedged: a copy (its *companion*) is sent
 //!   on another connection. A copy can supply the response, but never a failure.
