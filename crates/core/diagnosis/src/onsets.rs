@@ -1,4 +1,4 @@
-//! Remembers when each current problem was first seen, so that screens can say since when it has lasted.
+//! Remembers when each current problem was first seen, so that the status can show its start time.
 
 use std::mem::{Discriminant, discriminant};
 
@@ -9,7 +9,8 @@ use crate::step::Step;
 #[derive(Debug, Default)]
 pub struct Onsets(Vec<(Problem, u64)>);
 
-/// The next step tells different problems of one subject apart, such as a peer that was offline and is now unable to sign.
+/// Identifies a problem over time. The kind of next step distinguishes problems with the same subject, such as a peer that was offline and
+/// is now unable to sign.
 type Problem = (Subject, Option<Discriminant<Step>>);
 
 fn problem(finding: &Finding) -> Problem {

@@ -1,7 +1,7 @@
-//! What `phalanx check` finds out by trying, and the findings that follow from it. The crate `setup` makes the probes.
+//! The results of the probes that `phalanx check` runs, and the findings derived from them. The `setup` crate runs the probes.
 //!
-//! Unlike a running node's diagnosis, this one also lists what is good. A finding's title names what was examined, and its remedy is
-//! the whole text.
+//! Unlike a running node's diagnosis, these findings also list what is healthy. A finding's title names what was examined, and its `help`
+//! holds the full text.
 
 pub mod beacon_nodes;
 mod blocks;
@@ -32,34 +32,34 @@ use crate::nicknames::nicknames_first;
 use crate::status::{Finding, Level, Subject, Topic};
 use crate::words::sentence;
 
-/// The results of all probes.
+/// The results of all probes in one run of `phalanx check`.
 pub struct Probes {
-    /// When they were made, in Unix seconds.
+    /// When the probes ran, in Unix seconds.
     pub now: u64,
     /// The clock, the disk and the proxy.
     pub machine: Machine,
     /// This node's beacon nodes.
     pub beacon_nodes: BeaconNodes,
-    /// The builders that it asks.
+    /// The builders that this node requests bids from.
     pub builders: Builders,
-    /// Its port for peers.
+    /// This node's P2P port.
     pub port: Port,
-    /// What only a member of a cluster has.
+    /// The node's cluster membership, with the probes that only apply to members.
     pub cluster: Cluster,
 }
 
-/// What the node's files say of its cluster.
+/// The node's cluster membership, according to the files in its data directory.
 pub enum Cluster {
-    /// The node has yet to join one, and its lock would have this path.
+    /// The node has not joined a cluster yet. Holds the path where its cluster lock is expected.
     NotJoined(String),
-    /// The files cannot be used, for this reason.
+    /// The cluster files cannot be used. Holds the reason.
     Unusable(String),
-    /// The node is a member.
+    /// The node is a member of a cluster.
     Joined(Box<Member>),
 }
 
 impl Probes {
-    /// One finding for each thing that was examined.
+    /// Returns one finding for each thing that was examined.
     pub fn findings(&self) -> Vec<Finding> {
         let mut findings = match &self.cluster {
             Cluster::Joined(member) => self.of_member(member),
@@ -120,7 +120,8 @@ impl Probes {
     }
 }
 
-/// The probes and the running node find the same gaps, and the summary only counts them.
+/// Marks redundant Gloas findings as symptoms. The probes and the running node report the same readiness gaps, and the summary only counts
+/// them.
 fn mark_gloas_duplicates(findings: &mut [Finding]) {
     let (summaries, gaps): (Vec<_>, Vec<_>) =
         findings.iter_mut().filter(|it| it.topic == Topic::Gloas).partition(|it| it.title == gloas::SUMMARY);
@@ -135,12 +136,12 @@ fn mark_gloas_duplicates(findings: &mut [Finding]) {
     }
 }
 
-/// Puts the findings into a row of the screen. Those about Gloas keep their own.
+/// Assigns the findings to the `topic` row of `phalanx check`. Findings about Gloas stay in their own row.
 fn under(topic: Topic, findings: Vec<Finding>) -> impl Iterator<Item = Finding> {
     findings.into_iter().map(move |it| if it.key == Subject::Gloas { it } else { it.under(topic) })
 }
 
-/// The finding for cluster files with which no node can start.
+/// Returns the finding for cluster files that prevent the node from starting.
 pub fn unusable_files(why: &str) -> Finding {
     Finding::probed("cluster files", Level::Wrong, why).under(Topic::Cluster)
 }

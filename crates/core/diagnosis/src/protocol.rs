@@ -1,4 +1,4 @@
-//! The cluster's protocol in words, and what it means for the leader of a round.
+//! Describes the protocol that the cluster uses, and determines whether a consensus round has a leader under it.
 
 use duty::{ClusterProtocol, Duty};
 use qbft::{PeerIndex, Round};
@@ -8,12 +8,12 @@ pub fn is_fast(protocol: &ClusterProtocol) -> bool {
     protocol.old_peers.is_empty()
 }
 
-/// The protocol's name within a sentence.
+/// Returns the protocol's name for use within a sentence.
 pub fn title(protocol: &ClusterProtocol) -> &'static str {
     if is_fast(protocol) { "the fast protocol" } else { "Charon's protocol" }
 }
 
-/// Who keeps the cluster on Charon's protocol or on full blocks, and what to do about it.
+/// Returns sentences that say which nodes keep the cluster on Charon's protocol or on full blocks, and how to fix that.
 pub fn fixes(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> Vec<String> {
     let names = |nodes: &[PeerIndex]| {
         (!nodes.is_empty()).then(|| nodes.iter().map(|node| name(*node)).collect::<Vec<_>>().join(", "))
@@ -32,8 +32,8 @@ pub fn fixes(protocol: &ClusterProtocol, name: impl Fn(PeerIndex) -> String) -> 
     old.into_iter().chain(full).collect()
 }
 
-/// The leader that a notice names, unless the round has none. In such a round each node votes for its own value, so the node whose turn it
-/// would be deserves neither credit nor blame.
+/// Returns `leader`, as reported in an engine event, or `None` if the round is leaderless. In a leaderless round each node votes for its
+/// own value, so the nominal leader deserves neither credit nor blame.
 pub fn leader_of(duty: Duty, round: Round, leader: PeerIndex, is_fast: bool) -> Option<PeerIndex> {
     let is_leaderless = is_fast && round == Round::FIRST && duty.kind.is_leaderless_at_first();
     (!is_leaderless).then_some(leader)

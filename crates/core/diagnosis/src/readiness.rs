@@ -1,20 +1,20 @@
-//! The codes of readiness that operators' alerts use, and their texts.
+//! The readiness codes that operators' alerts rely on, and the message for each code.
 
-/// Whether the node is ready, and why not. The numbers are the values of `app_monitoring_readyz`.
+/// Whether the node is ready, and if not, why. The discriminants are the values of the `app_monitoring_readyz` metric.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Readiness {
     /// The node can do all duties.
     #[default]
     Ready = 1,
-    /// No beacon node answers.
+    /// No beacon node is responding.
     BeaconNodeDown = 2,
     /// The beacon node is syncing.
     BeaconNodeSyncing = 3,
-    /// A quorum of peers has not been connected for some slots.
+    /// Too few peers for a quorum have been connected for several slots.
     TooFewPeers = 4,
     /// No validator client has sent a request for two epochs.
     ValidatorClientSilent = 5,
-    /// Nothing signs for some validators.
+    /// Some validators have no signer.
     KeysMissing = 6,
     /// The beacon node has no peers.
     BeaconNodeAlone = 7,
@@ -22,7 +22,7 @@ pub enum Readiness {
     BeaconNodeFarBehind = 8,
     /// Another node runs with this node's key and was started earlier.
     RunsTwice = 9,
-    /// The slashing ledger may be outdated: no peer has answered yet.
+    /// The slashing ledger may be outdated, because too few peers have confirmed it yet.
     LedgerUnwitnessed = 10,
     /// The key shares of this node have expired after a change of the cluster.
     SharesExpired = 11,
@@ -36,9 +36,9 @@ pub enum Readiness {
     ClockWrong = 15,
     /// The node is ready, but this release cannot sign the blocks of a scheduled fork.
     ForkAhead = 16,
-    /// The keys were split, and the node still watches whether another client signs with them.
+    /// The keys were split, and the node is still checking whether another client signs with them.
     DoppelgangerCheck = 17,
-    /// The operator has joined a running cluster, and its key shares have not begun yet.
+    /// The operator has joined a running cluster, and their key shares are not active yet.
     SharesPending = 18,
     /// A validator of the cluster is slashed, and the operator has not acknowledged that.
     Brake = 19,
@@ -58,7 +58,7 @@ impl Readiness {
         )
     }
 
-    /// The reason, for screens and alerts.
+    /// Describes this state for the status output and alerts.
     pub(crate) fn cause(self) -> &'static str {
         match self {
             Readiness::Ready => "this node is ready",
@@ -99,7 +99,7 @@ impl Readiness {
         }
     }
 
-    /// What the operator does next.
+    /// Returns the operator's next step in this state.
     pub(crate) fn step(self) -> &'static str {
         match self {
             Readiness::Ready

@@ -1,4 +1,4 @@
-//! Judges the parties of the duties that are over, so that the results outlast the history of the last epochs.
+//! Reviews finished duties and records how each component performed, so that the results outlive the short duty history.
 
 use duty::{Duty, DutyKind, Reason, Time};
 use eth::{Slot, Spec};
@@ -13,10 +13,11 @@ use crate::nodes::Nodes;
 use crate::observations::Observations;
 use crate::status::NodeState;
 
-/// No beacon node is slow within this time, however short a test chain's slots are.
+/// A block built within this time never counts as slow, however short a test chain's slots are.
 const SLOW_BUILD_MS: i64 = 2_000;
 
-/// The node looks for a duty in the next two blocks, and takes two more slots to notice that its beacon nodes have failed.
+/// How many slots a duty must stay observable. The node looks for the duty in the next two blocks, and needs two more slots to detect that
+/// its beacon nodes have failed.
 const OBSERVED_SLOTS: u64 = 4;
 
 const BLOCK: Work = Work::Duty(DutyKind::Proposer);
@@ -30,7 +31,7 @@ struct Review<'a> {
     spec: &'a Spec,
 }
 
-/// Brings the attempts of the node at position `me` up to date. It is called in the last third of each slot.
+/// Updates each component's latest attempts in the observations of the node at position `me`. Called in the last third of each slot.
 pub fn review(identity: &Identity, me: usize, observed: &mut Observations, now: Time, spec: &Spec) {
     let facts = Facts::gather(identity, me, observed, now, spec);
     let mut review = Review { observed, identity, facts: &facts, nodes: Nodes::assess(&facts), now, spec };
@@ -49,7 +50,8 @@ impl Review<'_> {
         self.nodes.all.get(position).is_some_and(|node| node.state == NodeState::Able)
     }
 
-    /// The connections alone miss both ends of an outage.
+    /// Records the current slot as part of an outage if enough nodes are connected but too few can sign. Connection state alone would miss
+    /// the start and the end of an outage.
     fn note_outage(&mut self) {
         let Nodes { able, starting, has_quorum, .. } = self.nodes;
         let needed = self.facts.needed;
@@ -60,7 +62,8 @@ impl Review<'_> {
         }
     }
 
-    /// A duty that this node has not published is missed only if the node could have seen its peers do it.
+    /// Marks the recent duties that this node could not observe. A duty that it did not publish counts as missed only if it could have seen
+    /// its peers perform it.
     fn note_unobserved_duties(&mut self) {
         let own = &self.facts.nodes[self.facts.me];
         let sees_chain = !self.facts.readiness.blames_beacon_node()
@@ -76,14 +79,15 @@ impl Review<'_> {
         }
     }
 
-    /// The accounts show a loss only after the history has dropped the duty.
+    /// Remembers the latest missed attestation, because the reward accounts show the loss only after the duty has left the history.
     fn note_missed_attestation(&mut self) {
         if let Some(missed) = self.facts.attestations.iter().find(|tally| is_missed(tally)) {
             self.observed.latest_missed_attestation = Some(missed.slot);
         }
     }
 
-    /// Each duty is judged once, because the nodes' states are known only for the present.
+    /// Assesses the beacon nodes and signers of each duty that has just ended. This happens only once per duty, because only the nodes'
+    /// current states are known.
     fn assess_components(&mut self) {
         let is_witness = self.is_able(self.facts.me) && self.nodes.has_quorum;
         let mut ended = Vec::new();
@@ -162,7 +166,8 @@ impl Review<'_> {
         }
     }
 
-    /// A node that was down, starting or in other trouble has had a finding of its own, which has ended with its cause.
+    /// Returns true if `peer` was expected to sign the duty. A node that was down, starting or otherwise impaired is excused, because a
+    /// separate finding covered that problem while it lasted.
     fn had_to_sign(&self, peer: PeerIndex, duty: Duty, steps: &Steps) -> bool {
         let position = usize::from(peer.0);
         let was_signable = steps.complete.is_some()
@@ -193,7 +198,8 @@ impl Review<'_> {
         has_begun && linked.is_some_and(|since| since.0 < self.spec.slot_start_ns(duty.slot))
     }
 
-    /// The results are noted again in each review, because the chain may leave out what was published.
+    /// Records the cluster's result for each duty other than attestations. Every review records them again, because a published message may
+    /// still be left out of the chain.
     fn assess_cluster(&mut self) {
         for kind in KINDS.into_iter().filter(|kind| *kind != DutyKind::Attester) {
             for tally in self.facts.tallies(kind).iter().rev().filter(|tally| !tally.is_awaited) {
@@ -211,7 +217,7 @@ impl Review<'_> {
         }
     }
 
-    /// `None` if the peers may have done the duty, or if another finding has told of its cause.
+    /// Returns why a duty was missed. `None` if the peers may have performed it, or if another finding has already reported the cause.
     fn certain_miss(&self, kind: DutyKind, tally: &Tally) -> Option<Miss> {
         let steps = self.observed.history.duties.get(&Duty::new(tally.slot, kind))?;
         if steps.is_witnessed != Some(true) || tally.is_unknown || tally.is_in_outage || is_consequence(tally)
@@ -235,7 +241,7 @@ impl Review<'_> {
         }
     }
 
-    /// The chain has the last word on whether a block was missed.
+    /// Updates the latest block's result from the reward accounts, because the chain is authoritative on whether a block was missed.
     fn follow_accounts(&mut self) {
         let Some(block) = self.observed.latest_booked_block.clone() else { return };
         let attempts = &mut self.observed.attempts;
@@ -268,7 +274,8 @@ impl Review<'_> {
         });
     }
 
-    /// A peer's word ends only its missing signatures. It must not be able to hide fees that it has kept.
+    /// Dismisses the missing signatures that a peer reports as fixed. Other faults remain, so that a peer cannot hide fees that it has
+    /// kept.
     fn follow_peers(&mut self) {
         for (peer, name) in (0..=u8::MAX).map(PeerIndex).zip(&self.identity.peers) {
             let Some(slot) = self.observed.peers.get(peer).and_then(|report| report.repaired_slot) else {
@@ -284,13 +291,14 @@ impl Review<'_> {
     }
 }
 
-/// Whether no further signature can count.
+/// Returns true once it is too late for any further signature to count towards the duty.
 fn is_over(duty: Duty, now: Time, spec: &Spec) -> bool {
     let half_slots = if duty.kind == DutyKind::Proposer { 1 } else { 3 };
     now.0 >= spec.slot_start_ns(duty.slot).saturating_add(half_slots * spec.slot_duration_ns() / 2)
 }
 
-/// A block needs about the last quarter of the time before the attestations to reach the attesters.
+/// Returns the offset into the slot after which a block is late. A block needs about the last quarter of the time until the attestation
+/// deadline to reach the attesters.
 fn late_from_ms(slot: Slot, spec: &Spec) -> i64 {
     spec.attestation_due_ns(slot) / 1_000_000 * 3 / 4
 }

@@ -1,69 +1,70 @@
-//! Judges the share that the latest attestations have earned. It counts duties, so one rule serves one validator and a thousand.
+//! Detects when recent attestations earn too little of their possible reward. It counts duties, so the same rule works for one validator
+//! and for a thousand.
 //!
-//! The rule is a cumulative sum (Page, 1954). A *stretch* begins with an epoch that loses more than is usual, and adds up the losses
-//! beyond the usual share. So a large loss shows within a few duties, and a small one within a day.
+//! The rule is a cumulative sum (Page, 1954). A *stretch* starts with an epoch that loses more than usual, and accumulates the losses above
+//! the usual rate. A large loss therefore shows within a few duties, and a small one within a day.
 
 use eth::Epoch;
 
-/// The latest epochs that are judged: two days on mainnet.
+/// The number of recent epochs that are assessed: two days on mainnet.
 pub const ASSESSED_EPOCHS: u64 = 450;
 
-/// Losses are counted in thousandths of one attestation's reward. With its penalties, a missed attestation loses 1,740.
+/// One attestation's full reward, in the unit of losses: thousandths. With its penalties, a missed attestation loses 1,740.
 const WHOLE: i64 = 1_000;
 
-/// What an attestation may lose on average.
+/// The average loss per attestation that counts as normal, in thousandths of its reward.
 const USUAL_LOSS: i64 = 40;
 
-/// A stretch is poor once it has lost so much beyond that, without its two worst epochs. One incident can touch two epochs, whatever the
-/// number of validators. So it takes five missed attestations of one validator.
+/// A run of losses is reported once it exceeds the usual loss by this much, not counting its two worst epochs. One incident can span two
+/// epochs, whatever the number of validators. For a single validator, this takes five missed attestations.
 const POOR_EXCESS: i64 = 4 * WHOLE;
 
-/// A stretch ends only after a pause in its losses that is so many times as long as usual.
+/// A run of losses counts as recovered only after a gap this many times as long as the usual gap between its losses.
 const GAP_FACTOR: usize = 3;
 
-/// A stretch has ended once the attestations have been spared so much of what they would have lost at its rate.
+/// A run of losses counts as recovered once later attestations have lost this much less than they would have at the run's rate.
 const RECOVERY: i64 = 10 * WHOLE;
 
-/// The attestations of one slot share their fate, so an epoch counts for at most so many.
+/// The most attestations that count per epoch, because those in the same slot succeed or fail together.
 const MOST_DUTIES: i64 = 32;
 
-/// What the attestations have earned that the chain has paid in one epoch.
+/// The attestation rewards that the chain paid in one epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EpochRewards {
     /// The epoch.
     pub epoch: Epoch,
-    /// How many they are.
+    /// The number of attestations.
     pub attestations: i64,
-    /// Their rewards without any loss.
+    /// The reward that the attestations would have earned without any loss.
     pub possible_gwei: i64,
-    /// What they have lost, without the losses that the whole network shares.
+    /// The reward that the attestations lost, excluding losses shared by the whole network.
     pub lost_gwei: i64,
 }
 
 impl EpochRewards {
-    /// The loss of an average attestation.
+    /// Returns the average loss per attestation, in thousandths of its reward.
     fn loss(&self) -> i64 {
         (self.lost_gwei.saturating_mul(WHOLE) / self.possible_gwei.max(1)).clamp(0, 2 * WHOLE)
     }
 }
 
-/// What the accounts say of the latest attestations.
+/// An assessment of recent attestation rewards, based on the reward accounts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Earning {
-    /// How many epochs were judged.
+    /// The number of epochs that were assessed.
     pub epochs: usize,
     /// Set while the attestations keep earning too little.
     pub shortfall: Option<Shortfall>,
-    /// The same, if a stop in the latest epochs has ended since.
+    /// Like `shortfall`, but assuming that an outage in the latest epochs has since ended.
     pub shortfall_after_stop: Option<Shortfall>,
 }
 
 /// A lasting loss of rewards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shortfall {
-    /// The attestations since it began.
+    /// The number of attestations since the shortfall started.
     pub attestations: u64,
-    /// The share of their rewards that is lost, up to 100. Penalties beyond that are left out.
+    /// The percentage of the rewards that was lost, capped at 100 even if penalties exceed that.
     pub lost_percent: i64,
 }
 
@@ -75,7 +76,7 @@ struct Stretch {
     epochs: usize,
     poor_epochs: usize,
     good_epochs_in_a_row: usize,
-    /// The smaller one comes first.
+    /// The two largest losses above the usual rate in a single epoch, smaller first.
     worst_excesses: [i64; 2],
     spared: i64,
     is_poor: bool,
@@ -102,7 +103,7 @@ impl Stretch {
         }
 
         let excess = self.lost - self.duties * USUAL_LOSS;
-        // A loss that comes in bursts has not ended in one of its usual pauses.
+        // A loss that comes in bursts has not ended just because it is in one of its usual gaps.
         let usual_delay = (self.epochs - self.good_epochs_in_a_row) / self.poor_epochs.max(1);
         let has_recovered =
             self.is_poor && self.spared >= RECOVERY && self.good_epochs_in_a_row >= GAP_FACTOR * usual_delay;
@@ -115,7 +116,7 @@ impl Stretch {
 }
 
 impl Earning {
-    /// Judges these epochs, the oldest first.
+    /// Assesses the rewards of `epochs`, which must be ordered oldest first.
     pub fn of(epochs: &[EpochRewards]) -> Earning {
         let paid: Vec<_> = epochs.iter().filter(|it| it.attestations > 0 && it.possible_gwei > 0).collect();
         Earning {

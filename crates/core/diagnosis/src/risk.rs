@@ -1,29 +1,31 @@
-//! What goes wrong without a missed duty. The part of the node that meets such a fault reports it, since nothing else would show it.
+//! Faults that do not show up as a missed duty. The part of the node that encounters such a fault reports it, because nothing else would
+//! reveal it.
 
-/// Less free space than this is worth a warning, in bytes. A ledger and the recordings need a few hundred megabytes.
+/// Free disk space below this many bytes causes a warning. The ledger and the recordings need a few hundred megabytes.
 pub const LITTLE_SPACE: u64 = 2 << 30;
-/// With less free space than this the ledger is about to fail.
+/// With fewer free bytes than this, writes to the ledger are about to fail.
 pub const TOO_LITTLE_SPACE: u64 = 200 << 20;
 
-/// Something that a beacon node fails to do, although it is healthy otherwise. Beacon nodes go by their positions.
+/// Something that an otherwise healthy beacon node fails to do. Beacon nodes are identified by their index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Degradation {
-    /// It has not acknowledged the fee recipients, or the proposer preferences.
+    /// The beacon node has not acknowledged the fee recipients or the proposer preferences.
     FeeRecipients(usize),
-    /// None of them has accepted the builder registrations.
+    /// No beacon node has accepted the builder registrations.
     Registrations,
-    /// It gets blocks, and their events do not arrive.
+    /// The beacon node imports blocks, but its events for them do not arrive.
     Events(usize),
-    /// All that are synced reject the liveness requests of the doppelganger check.
+    /// All synced beacon nodes reject the doppelganger check's liveness requests.
     Liveness,
 }
 
-/// A lasting risk. The costliest comes first. Peers, signers and receivers go by their positions.
+/// An ongoing risk that no missed duty would reveal, ordered costliest first. Peers, signers and alert receivers are identified by their
+/// index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Risk {
-    /// The doppelganger check has found another client that attests with the validators' whole keys.
+    /// The doppelganger check found another client attesting with the validators' full, unsplit keys.
     OtherClient,
-    /// The chain has a block of one of the validators on which the cluster has not decided.
+    /// The chain contains a block from one of the validators that the cluster never agreed on.
     ForeignBlock,
     /// A second node with this node's key was started later than this one.
     SecondNode,
@@ -31,9 +33,9 @@ pub enum Risk {
     PeerRunsTwice(usize),
     /// This peer has sent partial signatures that do not verify.
     WrongSignatures(usize),
-    /// The file of changed fee recipients cannot be read, or has a change that does not count.
+    /// The file of fee recipient changes cannot be read, or contains an invalid change.
     FeeChangeIgnored,
-    /// The keymanager lacks keystores that the node tries to give it.
+    /// The keymanager is missing keystores that the node is trying to import into it.
     Keymanager,
     /// This remote signer does not list its keys.
     RemoteSigner(usize),
@@ -43,14 +45,14 @@ pub enum Risk {
     AlertUndelivered(usize),
 }
 
-/// What a running node keeps on disk beside the slashing ledger.
+/// A file that a running node maintains in addition to the slashing ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoredFile {
-    /// The slashed validators that hold the brake.
+    /// The record of the slashed validators that engaged the brake.
     Brake,
-    /// What the peers have signed. The node writes this file in every epoch, so it also shows a directory that takes no writes.
+    /// The record of what the peers have signed. It is written every epoch, so it also reveals an unwritable directory.
     Watermarks,
-    /// The suggested changes and their answers.
+    /// The suggested changes, and the operators' responses to them.
     Suggestions,
     /// The changed fee recipients.
     FeeRecipients,

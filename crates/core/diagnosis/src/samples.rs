@@ -1,4 +1,4 @@
-//! Facts of made-up clusters, for the tests of this crate and of those that show its results.
+//! Sample `Facts` for made-up clusters, used by the tests of this crate and of the crates that display its results.
 
 use duty::BeaconNodeId;
 use duty::beacon_nodes::{
@@ -23,7 +23,7 @@ pub fn spec() -> Spec {
     Spec::local(Preset::Minimal, genesis, 12_000, Fork::Fulu)
 }
 
-/// A cluster of so many nodes in which all is well, seen from the first.
+/// Returns the facts of a healthy cluster of `nodes` nodes, as seen by node 0.
 pub fn healthy(nodes: usize) -> Facts {
     let node = |position| NodeFacts {
         operator: format!("operator {position}"),
@@ -45,7 +45,7 @@ pub fn healthy(nodes: usize) -> Facts {
     }
 }
 
-/// Lets these nodes wait after their start, as the first one sees it.
+/// Marks `nodes` as just restarted and still waiting to sign, as seen by node 0.
 pub fn restart(facts: &mut Facts, nodes: &[usize]) {
     for position in nodes {
         let node = &mut facts.nodes[*position];
@@ -59,12 +59,12 @@ pub fn restart(facts: &mut Facts, nodes: &[usize]) {
     }
 }
 
-/// A duty of one validator.
+/// Returns the tally of a duty with one expected signature.
 pub fn tally(slot: u64, succeeded: usize) -> Tally {
     Tally { slot: Slot(slot), succeeded, expected: 1, ..Tally::default() }
 }
 
-/// Adds a failure at the block of slot 9.
+/// Adds `fault` as a failure of the block proposal in slot 9.
 pub fn fail(facts: &mut Facts, fault: Fault) {
     let work = Work::Duty(duty::DutyKind::Proposer);
     facts.failures.push(Failure {
@@ -77,12 +77,13 @@ pub fn fail(facts: &mut Facts, fault: Fault) {
     });
 }
 
-/// A letter for each node.
+/// Returns a one-letter name for a node: `a`, `b`, and so on.
 pub fn name(node: PeerIndex) -> String {
     char::from(b'a' + node.0).to_string()
 }
 
-/// A cluster whose nodes each have one beacon node with these clients, such as `LHGE`. A node with an empty text sends no report.
+/// Returns a cluster with one beacon node per node. Each string holds the consensus and execution client codes, such as `LHGE`. A node with
+/// an empty string sends no report.
 pub fn cluster(nodes: &[&str], two_clients: bool) -> Overview {
     let report = |letters: &&str| {
         let &[a, b, c, d] = letters.as_bytes() else { return None };
@@ -100,7 +101,7 @@ pub fn cluster(nodes: &[&str], two_clients: bool) -> Overview {
     Overview { exposure: Exposure::of(&reports, qbft::quorum(nodes.len())), reports, ..Overview::default() }
 }
 
-/// Three nodes with Lighthouse against one with Teku, as the first one sees it. Its beacon node is behind.
+/// Returns a chain split between three Lighthouse nodes and one Teku node, as seen by node 0, whose beacon node is behind.
 pub fn degraded() -> Overview {
     let mut overview = cluster(&["LHGE", "LHNM", "LHBU", "TKRH"], false);
     let side = |root: u8, nodes: &[u8]| {

@@ -1,4 +1,4 @@
-//! Describes each state of the key shares, with its next step. The status, the log and the alerts all show these texts.
+//! Describes each state of the key shares, with its next step. The status, the log and the alerts all use these messages.
 
 use cluster::utc_time;
 use eth::Epoch;
@@ -7,7 +7,7 @@ use reconfiguration::lifecycle::{Fix, SharesState};
 
 use crate::words::{Advice, listed};
 
-/// For how many seconds a restored node may look for its new key shares before its operator has to act.
+/// How many seconds a restored node may spend fetching its new key shares before the operator has to act.
 const FETCH_TIMEOUT_S: u64 = 300;
 
 const GIVE_UP: &str = "`phalanx slashing resume --no-new-shares`";
@@ -17,34 +17,34 @@ const RESTORE: &str = "stop this node, move its data directory aside, and run `p
 const BE_REPLACED: &str =
     "If you have no such backup, ask the other operators to run `phalanx suggest replace-operator` for you";
 
-/// The state of the node's key shares, and what its next step depends on.
+/// The state of the node's key shares, and the facts that determine the operator's next step.
 #[derive(Clone, Debug, Default)]
 pub struct SharesFacts {
-    /// The state.
+    /// Whether the key shares are current, or are affected by a cluster change.
     pub state: SharesState,
-    /// When the last epoch of the key shares ends, in Unix seconds.
+    /// When the key shares' last valid epoch ends, in Unix seconds.
     pub end_s: u64,
     /// The path to which the operator can copy another operator's new lock.
     pub finished_lock: String,
-    /// For how many seconds a restored node has run that can open the parcel of its new key shares.
+    /// The node's uptime in seconds, if it was restored from a backup and can decrypt the bundle with its new key shares.
     pub fetching_for_s: Option<u64>,
-    /// Whether this operator has ever given up a ceremony.
+    /// Whether this operator has ever abandoned a ceremony.
     pub has_abandoned: bool,
     /// Set if the node could not start with its next lock.
     pub next_lock_failure: Option<NextLockFailure>,
 }
 
-/// A next lock that cannot be read or verified.
+/// A failure to read or verify the cluster lock that the node should switch to.
 #[derive(Clone, Debug)]
 pub struct NextLockFailure {
-    /// The error.
+    /// Why the lock could not be read or verified.
     pub error: String,
-    /// The directory of that lock.
+    /// The directory that holds the new lock.
     pub directory: String,
 }
 
 impl NextLockFailure {
-    /// What has happened, and how the node gets on.
+    /// Describes the failure, and how the operator can fix it.
     pub fn advice(&self) -> Advice {
         let NextLockFailure { error, directory } = self;
         Advice::new(
@@ -58,23 +58,23 @@ impl NextLockFailure {
     }
 }
 
-/// The state of the key shares in words.
+/// A message for the operator about the state of the key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharesMessage {
     /// What has happened, with the deadline, and what to do.
     pub advice: Advice,
-    /// How much the notice matters while the shares still sign.
+    /// How urgent the message is while the key shares are still valid.
     pub urgency: Urgency,
 }
 
-/// How much a [`SharesMessage`] matters.
+/// How urgent a [`SharesMessage`] is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
-    /// The node gets on by itself.
+    /// The node needs no action from the operator.
     None,
-    /// The operator has probably planned the stop, and has to be ready for it.
+    /// The node will stop. The operator probably planned that, but has to be ready for it.
     Reminder,
-    /// The node stops unless the operator acts.
+    /// The node will stop unless the operator acts.
     Alarm,
 }
 
@@ -85,14 +85,14 @@ impl SharesFacts {
         is_outdated && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_TIMEOUT_S)
     }
 
-    /// Whether such a node has got its new key shares, and is about to restart with them.
+    /// Whether a restored node has received its new key shares, and is about to restart with them.
     pub(crate) fn has_just_fetched(&self) -> bool {
         let can_switch =
             matches!(self.state, SharesState::HandingOver(_)) && self.next_lock_failure.is_none();
         can_switch && self.fetching_for_s.is_some_and(|seconds| seconds < FETCH_TIMEOUT_S)
     }
 
-    /// The notice for the operator, or `None` if the key shares are current.
+    /// Returns the message for the operator, or `None` if the key shares are current.
     pub fn message(&self, now: Epoch, name: impl Fn(PeerIndex) -> String) -> Option<SharesMessage> {
         let mut cause = self.cause(now, name)?;
         let (urgency, step) = match (&self.state, &self.next_lock_failure, self.state.fix(now)) {
@@ -148,7 +148,8 @@ impl SharesFacts {
         ))
     }
 
-    /// `GIVE_UP` keeps the old key shares, which is safe only while the cluster uses them. So only a failed change leads to it.
+    /// Returns the instructions for `fix`. `GIVE_UP` keeps the old key shares, which is safe only while the cluster still uses them, so it
+    /// is advised only after a failed change.
     fn step(&self, fix: Fix) -> String {
         let finished_lock = &self.finished_lock;
         let backup = if self.fetching_for_s.is_some() { "a newer backup" } else { "your latest backup" };

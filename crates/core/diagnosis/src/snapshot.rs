@@ -1,4 +1,4 @@
-//! Makes `/status.json` from a node's observations.
+//! Builds `/status.json` from a node's observations.
 
 mod beacon_nodes;
 mod outlook;
@@ -21,14 +21,14 @@ use crate::status::{
 };
 use crate::verdict::diagnose;
 
-/// The part of a slot by which a signature may come after the others without being late: a second on mainnet.
+/// A signature is late if it trails the others by more than one twelfth of a slot, which is one second on mainnet.
 const LATE_PART: u64 = 12;
 
 const LEFT_OUT: &str = "Published but not included on chain. If it was published late, check its timeline and look for slow operators. Otherwise check \
      that the beacon node is synced and has enough peers.";
 
 impl NodeStatus {
-    /// The status of the node at position `me`, without the list of its validators.
+    /// Builds the status of the node at position `me`, without the validator list.
     pub fn of(identity: &Identity, me: usize, observed: &Observations, now: Time, spec: &Spec) -> NodeStatus {
         let facts = Facts::gather(identity, me, observed, now, spec);
         let mut verdict = diagnose(&facts);
@@ -105,7 +105,7 @@ impl NodeStatus {
         }
     }
 
-    /// Adds the list of the validators on the chain, which is all that grows with their number.
+    /// Adds the list of on-chain validators. It is the only part of the status that grows with the validator count.
     pub fn list_validators(&mut self, validators: &[ChainValidator]) {
         let listed = |validator: &ChainValidator| {
             let status =

@@ -1,6 +1,6 @@
-//! The format of `/status.json`, which a node writes and the commands read.
+//! The format of `/status.json`, which a node serves and the commands read.
 //!
-//! The node may be of another release than the command. So every field has a default, and every enum takes names that it does not know.
+//! The node and the command may be from different releases, so every field has a default and every enum accepts unknown names.
 
 mod subject;
 mod topic;
@@ -17,62 +17,62 @@ pub(crate) use self::verdict::node_count;
 pub use self::verdict::{ClusterState, Finding, Level, Margin, NodeState, NodeVerdict, Verdict};
 pub use crate::step::ChangeKind;
 
-/// A node that waits for its key shares to begin has no status yet, and serves only its title at this path.
+/// A node that is waiting for its key shares to become active has no status yet, and serves only a headline at this path.
 pub const STARTING_PATH: &str = "/starting";
 
-/// The state of a running node.
+/// The status of a running node, as served at `/status.json`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeStatus {
-    /// Which node it is.
+    /// The identity and version of the reporting node.
     pub node: Node,
-    /// Whether it can do its duties.
+    /// Whether the node can do its duties.
     pub ready: Ready,
-    /// How the cluster stands, and what to do.
+    /// The cluster's health, and what the operator should do.
     pub verdict: Verdict,
-    /// The present slot.
+    /// The current slot.
     pub slot: Slot,
-    /// The present epoch.
+    /// The current epoch.
     pub epoch: u64,
-    /// The length of an epoch. Zero if an earlier release does not tell it.
+    /// The number of slots in an epoch. Zero if the node runs an earlier release that does not report it.
     pub slots_per_epoch: u64,
     /// The length of a slot.
     pub slot_ms: u64,
-    /// When the chain began, in Unix seconds.
+    /// The chain's genesis time, in Unix seconds.
     pub genesis_time: u64,
     /// The validators on the chain, unless a brief status was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validators: Option<Vec<Validator>>,
-    /// The suggested changes of the cluster, the oldest first.
+    /// The suggested cluster changes, oldest first.
     pub changes: Vec<Change>,
     /// Why the operator should make a backup now, and how.
     pub backup_due: Option<String>,
-    /// What becomes of the key shares from before a change.
+    /// A message about what happens to the old key shares after a cluster change.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "former_shares")]
     pub old_shares: Option<String>,
-    /// Who keeps the parcel of this node, or how far a restored one is with it.
+    /// A message about which peers store this node's share bundle, or about a restored node's progress in fetching it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<String>,
-    /// The latest builder that has broken a promise, and is still trusted.
+    /// The builder that most recently missed a promised payment and is still trusted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promise_broken_by: Option<String>,
-    /// All nodes, in the operators' order.
+    /// All nodes, including this one, in operator order.
     pub peers: Vec<Peer>,
-    /// Missing until a peer has connected and shown what it speaks.
+    /// The protocol that the cluster uses. `None` until a peer has connected and revealed which protocols it supports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<Protocol>,
-    /// Missing in the node's first slot.
+    /// The cluster's beacon nodes. `None` during the node's first slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub beacon_nodes: Option<BeaconNodes>,
-    /// The coming duties.
+    /// The upcoming duties.
     pub next: Outlook,
-    /// The duties of the last epochs, the latest first.
+    /// The duties of recent epochs, latest first.
     pub duties: Vec<DutyStatus>,
 }
 
 impl NodeStatus {
-    /// Whether the node is ready, and has enough peers. The first release tells only whether it is ready.
+    /// Whether the node is ready and has enough peers. The first release reports only whether it is ready.
     pub fn is_working(&self) -> bool {
         self.verdict.is_working.unwrap_or(self.ready.is_ready)
     }
@@ -82,33 +82,33 @@ impl NodeStatus {
         self.peers.iter().map_while(|peer| peer.operator.clone()).collect()
     }
 
-    /// Whether the node runs this lock. The node of another cluster may answer at a monitoring address.
+    /// Whether the node runs the given cluster lock. A monitoring address may turn out to belong to another cluster's node.
     pub fn runs_lock(&self, lock_hash: Root) -> bool {
         self.peers.iter().any(|peer| peer.is_me && peer.lock_hash == Some(lock_hash))
     }
 }
 
-/// Which node it is.
+/// The identity and version of the node that reports the status.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Node {
-    /// Its name in the labels of metrics.
+    /// The node's name in metric labels.
     pub name: String,
-    /// Its operator's number, its nickname and that name. The first release lacks this.
+    /// The operator's number and nickname, with the node's name. `None` for the first release.
     pub operator: Option<String>,
-    /// Its release.
+    /// The node's Phalanx version.
     pub version: String,
-    /// The commit of its program.
+    /// The Git commit that the node was built from.
     pub commit: String,
     /// The chain's name.
     pub network: String,
     /// The cluster's name, if it has one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub cluster: String,
-    /// Whether commands need the node's directory.
+    /// Whether the node is part of a fleet, in which case commands need to be given its directory.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_in_fleet: bool,
-    /// How many partial signatures make a signature.
+    /// The number of partial signatures needed for a full signature.
     pub threshold: usize,
 }
 
@@ -116,11 +116,11 @@ pub struct Node {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ready {
-    /// The number of its [`Readiness`](crate::Readiness).
+    /// The numeric code of the node's [`Readiness`](crate::Readiness).
     pub code: i64,
-    /// Whether it can.
+    /// Whether the node can do its duties.
     pub is_ready: bool,
-    /// Why not, and what to do.
+    /// Why the node is not ready, and what to do.
     pub text: String,
 }
 
@@ -128,49 +128,49 @@ pub struct Ready {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Validator {
-    /// Its index.
+    /// The validator's index.
     pub index: ValidatorIndex,
-    /// Its public key.
+    /// The validator's public key.
     pub key: String,
-    /// Its status, as the Beacon API names it.
+    /// The validator's status, as named by the Beacon API.
     pub status: String,
-    /// Its balance.
+    /// The validator's balance.
     pub balance_gwei: u64,
-    /// Whether it is slashed.
+    /// Whether the validator is slashed.
     pub is_slashed: bool,
 }
 
-/// A suggestion that waits, is being carried out, or has ended lately.
+/// A suggested cluster change that is pending, in progress or recently closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Change {
-    /// The short name by which commands take it.
+    /// The short ID that commands accept for this suggestion.
     pub id: String,
-    /// What it changes.
+    /// The kind of change.
     pub kind: ChangeKind,
-    /// What it changes, in a few words.
+    /// A short description of the change.
     pub title: String,
-    /// Its whole hash. An answer that is given without a question on the screen names the suggestion by it.
+    /// The suggestion's full hash. A response that is given without an interactive prompt identifies the suggestion by this hash.
     pub hash: String,
-    /// All that it changes. It is empty once the suggestion is closed.
+    /// A full description of the change. Empty once the suggestion is closed.
     pub details: Vec<String>,
-    /// The operator that suggested it.
+    /// The operator who suggested the change.
     pub author: String,
-    /// Where it stands, in words that can follow the title.
+    /// The suggestion's progress, as a phrase that can follow the title.
     pub state: String,
-    /// The same for programs.
+    /// What the suggestion is waiting for, in machine-readable form.
     pub stage: ChangeStage,
-    /// Whether it is being carried out, and each node restarts for that.
+    /// Whether the change is in progress and requires each node to restart.
     pub restarts_nodes: bool,
-    /// Whether nothing more will happen.
+    /// Whether the suggestion has reached a final state.
     pub is_closed: bool,
-    /// Whether this node's operator has to answer, with `phalanx approve` or `phalanx decline`.
+    /// Whether this node's operator still has to respond, with `phalanx approve` or `phalanx decline`.
     pub waits_for_me: bool,
     /// The operators that have approved.
     pub approved: Vec<String>,
-    /// The operators that have not answered.
+    /// The operators that have not responded.
     pub missing: Vec<String>,
-    /// When it expires, in Unix seconds.
+    /// When the suggestion expires, in Unix seconds.
     pub expires_s: u64,
 }
 
@@ -178,68 +178,68 @@ pub struct Change {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeStage {
-    /// Further approvals.
+    /// The suggestion needs more approvals.
     Approvals,
-    /// Its author, who has to collect the exit files.
+    /// The suggestion's author still has to collect the exit files.
     Collection,
-    /// Nobody, or the node is of release 0.6.0 or earlier and does not tell.
+    /// The suggestion is not waiting for anyone, or the node runs release 0.6.0 or earlier, which does not report the stage.
     #[default]
     #[serde(other)]
     Other,
 }
 
-/// An operator's node, which may be this one.
+/// The status of one node in the cluster, which may be the reporting node itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Peer {
-    /// Its name in the labels of metrics.
+    /// The node's name in metric labels.
     pub name: String,
-    /// Its operator's number, its nickname and that name. The first release lacks this.
+    /// The operator's number and nickname, with the node's name. `None` for the first release.
     pub operator: Option<String>,
-    /// Its program and version, once it has reported them.
+    /// The peer's software and version, once it has reported them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// Whether it is the node that reports.
+    /// Whether this entry is the reporting node.
     pub is_me: bool,
-    /// Whether the node that reports has a connection to it.
+    /// Whether the reporting node is connected to the peer.
     pub is_connected: bool,
-    /// Whether it still runs the former lock, and waits for its turn to take this node's.
+    /// Whether the peer still runs the previous lock, and is waiting for its turn to switch to this node's lock.
     pub is_switching: bool,
-    /// How many duties of the last epochs it has signed.
+    /// The number of recent duties that the peer signed.
     pub signed: usize,
-    /// How many of them any node has signed.
+    /// The number of recent duties that any node signed.
     pub expected: usize,
-    /// How many it has signed late.
+    /// The number of recent duties that the peer signed late.
     pub late: usize,
-    /// Set if it is disconnected, or has missed or signed late more than a quarter of the duties.
+    /// Set if the peer is disconnected, or if it missed or was late for more than a quarter of the duties.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "trouble")]
     pub problem: Option<String>,
-    /// The recent round trip to it, while it is connected. `None` up to release 0.7.0.
+    /// The recent round-trip time to the peer, while it is connected. `None` up to release 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ping_ms: Option<u64>,
-    /// The hash of its lock, once it has reported one.
+    /// The hash of the peer's cluster lock, once it has reported one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock_hash: Option<Root>,
-    /// Whether it can do the duties of all validators of that lock, if it tells.
+    /// Whether the peer can do the duties of all validators in its lock. `None` if it does not report this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_able: Option<bool>,
-    /// Whether it has a backup of all its key shares of that lock, if it tells.
+    /// Whether the peer has a backup of all its key shares for its lock. `None` if it does not report this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_backup: Option<bool>,
 }
 
-/// The protocol between the nodes.
+/// The protocol that the cluster's nodes use with each other, and the nodes that limit it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protocol {
     /// Either `fast` or `charon`.
     pub name: String,
-    /// The nodes that speak only Charon's protocol.
+    /// The nodes that support only Charon's protocol.
     pub old_peers: Vec<String>,
     /// The nodes whose validator clients sign only full blocks.
     pub full_block_nodes: Vec<String>,
-    /// The same in sentences, with what to do.
+    /// A human-readable description of the protocol in use, with advice.
     pub lines: Vec<String>,
 }
 
@@ -247,13 +247,13 @@ pub struct Protocol {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BeaconNodes {
-    /// This node's, in the configured order.
+    /// This node's beacon nodes, in the configured order.
     pub own: Vec<OwnBeaconNode>,
     /// The clients of each operator.
     pub operators: Vec<OperatorClients>,
-    /// Who is on which side, in sentences. Empty if there is no split.
+    /// Sentences that describe which nodes are on each side of a chain split. Empty if there is no split.
     pub split: Vec<String>,
-    /// What a bug in one client can do.
+    /// The cluster's exposure to a bug in a single consensus or execution client.
     pub exposure: Exposure,
 }
 
@@ -261,30 +261,30 @@ pub struct BeaconNodes {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OwnBeaconNode {
-    /// Its address without secrets.
+    /// The beacon node's URL, with secrets removed.
     pub name: String,
-    /// Whether it is a main one, a fallback or a spare.
+    /// The beacon node's role: main, fallback or spare.
     pub role: String,
-    /// Its consensus client and its execution client.
+    /// The names of the consensus client and the execution client.
     pub clients: String,
-    /// Its condition, as the metrics name it.
+    /// The beacon node's condition, as named in the metrics.
     pub condition: String,
-    /// The condition in words.
+    /// A human-readable description of the condition.
     pub text: String,
-    /// What to do, if it is not healthy.
+    /// What to do, if the beacon node is unhealthy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "remedy")]
     pub help: Option<String>,
-    /// Missing while its head is not known.
+    /// How many slots the beacon node is behind. `None` while its head is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots_behind: Option<u64>,
-    /// How long it takes to answer.
+    /// The beacon node's response time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<i64>,
-    /// The slot for which it has last been asked for a block, if it has built a good one.
+    /// The slot of the last block requested from the beacon node, if it was built successfully.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub built_slot: Option<Slot>,
-    /// All but the name in one line, for `status` and `check`.
+    /// A one-line summary of the beacon node without its name, for `phalanx status` and `phalanx check`.
     pub line: String,
 }
 
@@ -292,13 +292,13 @@ pub struct OwnBeaconNode {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OperatorClients {
-    /// The operator.
+    /// The operator's name.
     pub name: String,
-    /// One entry for each of its beacon nodes. Empty until it has sent a report.
+    /// One entry for each of the operator's beacon nodes. Empty until the operator's node has sent a report.
     pub clients: Vec<String>,
 }
 
-/// What a bug in one client can do.
+/// The cluster's exposure to a bug in a single consensus or execution client.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Exposure {
@@ -308,35 +308,35 @@ pub struct Exposure {
     pub unknown: Vec<String>,
     /// Whether the two-client rule keeps a node from attesting.
     pub lacks_second_client: bool,
-    /// The same in sentences, with what to do.
+    /// A human-readable description of the exposure, with advice.
     pub lines: Vec<String>,
 }
 
-/// What a bug in one client can do to the cluster.
+/// What a bug in a single consensus or execution client can do to the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Harm {
-    /// The cluster goes on.
+    /// The cluster keeps working.
     Nothing,
     /// The cluster stops.
     Stop,
-    /// The validators are bound to a wrong fork.
+    /// The validators get locked onto an invalid fork.
     WrongFork,
-    /// A harm that only another release knows.
+    /// A value from another release that this one does not recognise.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
-/// What comes next, and for how long a restart costs nothing.
+/// The upcoming duties, and how long the node can restart without missing one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outlook {
-    /// The known proposals.
+    /// The known upcoming block proposals.
     pub proposals: Vec<(Slot, ValidatorIndex)>,
     /// How many validators are in the sync committee.
     pub sync_members: usize,
-    /// Full slots without a duty from the next slot on, if none is under way.
+    /// The number of full slots without a duty, starting at the next slot. Zero while a duty is in progress.
     pub quiet_slots: u64,
     /// The slot of the next known attestation. `None` up to release 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -344,7 +344,7 @@ pub struct Outlook {
     /// What restarting this node would do. `None` while the node is not working, and up to release 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
-    /// All this in sentences, for the page and the terminal.
+    /// A human-readable version of the outlook, for the dashboard and the terminal.
     pub lines: Vec<String>,
 }
 
@@ -356,28 +356,28 @@ pub enum Restart {
     Survived,
     /// The cluster always needs this node, so there is no better time than between two duties.
     AlwaysStops,
-    /// It stops the cluster, because other nodes are missing. A value from another release is read as this one.
+    /// The restart stops the cluster, because other nodes are missing. Unknown values from other releases are read as this variant.
     #[serde(other)]
     Stops,
 }
 
-/// A duty of the last epochs. Its times are in milliseconds from the start of its slot.
+/// The status of a recent duty. Times are in milliseconds from the start of the duty's slot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DutyStatus {
-    /// Its slot.
+    /// The duty's slot.
     pub slot: Slot,
-    /// Its kind, as [`duty::DutyKind::name`] has it.
+    /// The duty's kind, as returned by [`duty::DutyKind::name`].
     pub kind: String,
-    /// How it stands.
+    /// The duty's outcome so far.
     pub outcome: Outcome,
-    /// When the beacon node delivered what to agree on.
+    /// When the beacon node returned the data to agree on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fetched: Option<i64>,
-    /// When the cluster agreed.
+    /// When the cluster reached consensus.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decided: Option<i64>,
-    /// The round in which it agreed.
+    /// The round in which the cluster reached consensus.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round: Option<u64>,
     /// When this node signed.
@@ -386,14 +386,14 @@ pub struct DutyStatus {
     /// When enough nodes had signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub complete: Option<i64>,
-    /// When a beacon node accepted it, or showed that peers have published it.
+    /// When a beacon node accepted the signed message, or showed that peers had published it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub published: Option<i64>,
-    /// How many signatures it needs.
+    /// The number of validator signatures that the duty requires.
     pub expected: usize,
-    /// How many of them a beacon node has accepted.
+    /// The number of validator signatures that a beacon node has accepted.
     pub done: usize,
-    /// The codes of the reasons why others were missed.
+    /// The reason codes for the signatures that were missed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub missed: BTreeSet<String>,
     /// The nodes that have signed.
@@ -402,42 +402,42 @@ pub struct DutyStatus {
     pub signed_by: BTreeMap<u8, i64>,
     /// How many signatures the chain includes.
     pub included: Option<usize>,
-    /// The first block with any of them.
+    /// The slot of the first block that includes any of the duty's signatures.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub included_in: Option<Slot>,
-    /// How many the chain should include by now, and does not.
+    /// The number of published signatures that the chain should have included by now, but has not.
     pub left_out: Option<usize>,
-    /// What to do if the chain lacks what was published.
+    /// What to do if published signatures were not included on chain.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "left_out_remedy")]
     pub left_out_help: Option<String>,
-    /// What explains a missed duty better than its reasons, which only name the step where it stopped.
+    /// The root cause of a missed duty, if known. The reason codes only name the step at which the duty stopped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// Remedies by reason code.
+    /// The help text for each reason code.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub reasons: BTreeMap<String, String>,
-    /// The name of the leader, if the duty was missed because it did not publish.
+    /// The consensus leader's node name, if the duty was missed because the leader did not publish.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_leader: Option<String>,
-    /// The same as people read it.
+    /// The operator of `failed_leader`, formatted for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_operator: Option<String>,
 }
 
-/// How a duty stands.
+/// The outcome of a duty so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// It is under way.
+    /// The duty is in progress.
     Open,
-    /// All its signatures were published.
+    /// All of the duty's signatures were published.
     Done,
-    /// Some were.
+    /// Only some of the duty's signatures were published.
     Part,
-    /// None was.
+    /// None of the duty's signatures were published.
     Missed,
-    /// This node has not published all, and could not see whether its peers did. If `complete` is set, the cluster has signed.
+    /// This node did not publish all signatures, and could not see whether its peers did. If `complete` is set, the cluster has signed.
     Unknown,
     /// No validator is known to have this duty.
     #[default]

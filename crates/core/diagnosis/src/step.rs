@@ -1,4 +1,4 @@
-//! What an operator does next. Code matches on the variants, and only screens use the words.
+//! The next steps that findings advise. Code matches on the variants, and the text is only for display.
 
 use std::fmt;
 
@@ -8,102 +8,102 @@ use serde::{Deserialize, Serialize};
 
 use crate::readiness::Readiness;
 
-/// What a split asks of an operator.
+/// The advice for an operator during a chain split.
 pub const SPLIT_ADVICE: &str = "Read docs/operate/chain-splits.md before changing anything.";
 
 /// The kinds of suggestions that a finding can advise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
-    /// A list of builders.
+    /// A change of the cluster's builder list.
     Builders,
     /// The replacement of an operator.
     ReplaceOperator,
-    /// Any other kind, or one that the node does not tell.
+    /// Any other kind, or the node does not report the kind.
     #[default]
     #[serde(other)]
     Other,
 }
 
-/// The next step of a finding. Operators go by their names.
+/// What the operator should do next about a finding. Operators are identified by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Step {
-    /// Get a beacon node to answer.
+    /// Check that the beacon node is running and reachable.
     StartBeaconNode,
     /// Wait for a beacon node that is syncing.
     AwaitSync,
-    /// Find out why a beacon node imports no blocks.
+    /// Find out why a beacon node is not importing blocks.
     CatchUp,
-    /// The same while the beacon nodes have split.
+    /// Find out why a beacon node is not importing blocks, during a chain split.
     CatchUpInSplit,
-    /// The same if no beacon node of the cluster imports blocks.
+    /// Check a block explorer, because none of the cluster's beacon nodes is importing blocks.
     CompareWithExplorer,
-    /// Get peers to a beacon node that is stuck without any.
+    /// Restore the P2P connectivity of a beacon node that is stuck without peers.
     ReconnectBeaconNode {
-        /// Whether the node has no other main beacon node to go on with.
+        /// Whether the node has no other main beacon node to continue with.
         needs_second_main: bool,
     },
-    /// Find out why a beacon node gives no usable answers.
+    /// Find out why a beacon node returns no usable responses.
     RelieveBeaconNode,
     /// Get an execution client to verify blocks.
     RepairExecutionClient,
-    /// Find out which side of a split is right.
+    /// Find out which side of a chain split is right.
     SettleSplit,
-    /// Get blocks to a beacon node sooner.
+    /// Find out why a beacon node imports blocks late.
     SpeedUpHeads,
-    /// Get a beacon node to pass on what it accepts.
+    /// Find out why a beacon node does not broadcast the messages that it accepts.
     ConnectBeaconNode,
     /// Get a beacon node to serve liveness requests.
     EnableLiveness,
-    /// Find out why a beacon node builds no block.
+    /// Find out why a beacon node fails to build blocks.
     RepairBuilding,
-    /// Get a beacon node to build faster.
+    /// Find out why a beacon node builds blocks slowly.
     SpeedUpBuilding,
-    /// Get transactions to an execution client.
+    /// Find out why an execution client has no transactions to put in blocks.
     FillTransactionPool,
-    /// Get a beacon node to build for the cluster's fee recipient.
+    /// Make sure that a beacon node builds blocks for the cluster's fee recipient.
     CorrectFeeRecipient,
-    /// Get whatever signs for this node to run, with all key shares.
+    /// Check that this node's signer is running and has all key shares.
     StartSigner,
-    /// Find out why a signer that runs leaves out one kind of duty.
+    /// Find out why a running signer skips one kind of duty.
     ReadSignerLog,
-    /// Connect this node.
+    /// Check this node's network connection.
     CheckOwnNetwork,
-    /// Call the operators of all failed nodes.
+    /// Contact the operators of all failed nodes.
     CallOperators,
-    /// Have this operator start and connect its node.
+    /// Ask this operator to check that their node is running and online.
     StartPeer(String),
-    /// Have this operator follow its own finding.
+    /// Ask this operator to run `phalanx status` and follow its advice.
     CheckPeerStatus(String),
-    /// The same while the beacon nodes have split.
+    /// Ask this operator to run `phalanx status`, during a chain split.
     CheckPeerStatusInSplit(String),
-    /// The same for a node that does not sign.
+    /// Ask this operator to run `phalanx status` and check their signer, because their node is not signing.
     FixPeerSigning(String),
-    /// Stop a second node with the key of this node, or of that operator.
+    /// Stop one of two nodes that run with the same key: this node's key if `None`, otherwise the named operator's.
     StopSecondNode(Option<String>),
-    /// Give the two-client rule a second client, or remove it.
+    /// Add a beacon node with different clients to satisfy the two-client rule, or turn the rule off.
     SettleTwoClientRule,
     /// Change nothing until the chain finalizes.
     AwaitFinality,
     /// Acknowledge the slashing of these validators.
     ReleaseBrake(String),
-    /// Read the losses in the report.
+    /// Run `phalanx report` to see the cause of each loss.
     ReadReport,
-    /// End what keeps the node from being ready.
+    /// Fix whatever keeps the node from being ready.
     BecomeReady(Readiness),
-    /// End the reason for which a duty of this kind was missed.
+    /// Fix the reason why a duty of this kind was missed.
     EndReason(Reason, DutyKind),
-    /// Suggest a change of this kind, as these words describe.
+    /// Suggest a cluster change of this kind. The string holds the instructions.
     Suggest(ChangeKind, String),
-    /// A step on which no code depends.
+    /// A free-text step that no code matches on.
     Described(String),
-    /// The finding has come as JSON, which has only the words.
+    /// The finding was read from JSON, which contains only the step's text.
     #[default]
     Unreported,
 }
 
 impl Step {
-    /// What ends a beacon node's condition. `None` if nothing is wrong.
+    /// Returns the step that fixes a beacon node's condition, or `None` if nothing is wrong.
     pub const fn of_condition(condition: Condition) -> Option<Step> {
         Some(match condition {
             Condition::Healthy | Condition::Idle => return None,

@@ -1,9 +1,9 @@
-//! What a cluster of a size tolerates. Every choice of a size is worded here.
+//! Describes the fault tolerance of a cluster of a given size. This wording is used wherever an operator chooses a size.
 
 use cluster::Definition;
 use cluster::words::count;
 
-/// Says how many nodes may fail, and how many may lie. The sentences have no last full stop.
+/// Describes how many offline and malicious nodes a cluster tolerates. The text has no final full stop.
 pub fn tolerance(nodes: usize, threshold: usize) -> String {
     // The nodes first agree on what to sign, so they need a quorum even if fewer can make a signature.
     let offline = nodes.saturating_sub(threshold.max(qbft::quorum(nodes)));
@@ -25,7 +25,7 @@ pub fn tolerance(nodes: usize, threshold: usize) -> String {
     }
 }
 
-/// The same for the cluster of a definition.
+/// Describes the fault tolerance of the cluster in `definition`.
 pub fn tolerance_of(definition: &Definition) -> String {
     tolerance(definition.operators.len(), definition.threshold as usize)
 }

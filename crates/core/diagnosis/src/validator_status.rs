@@ -1,38 +1,38 @@
-//! Where each validator stands in its life, from its deposit to its withdrawal. `staking::validator_status` computes it.
+//! Each validator's lifecycle stage, from deposit to withdrawal. `staking::validator_status` computes it.
 
 use cluster::GroupKey;
 use cluster::words::duration;
 use eth::{Address, Hash32, ValidatorIndex};
 use serde::{Deserialize, Serialize};
 
-/// A stage of a validator's life. They are ordered as a validator passes them.
+/// A stage in a validator's lifecycle. The variants are in chronological order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// It has too little on the chain or nothing, and no beacon node has told whether a deposit waits in the queue.
+    /// The validator has too little stake on chain, or none, and no beacon node has reported whether a deposit is queued.
     Unknown,
-    /// It has no valid deposit.
+    /// The validator has no valid deposit.
     Unpaid,
-    /// Its deposits are too small to activate it.
+    /// The validator's deposits are too small to activate it.
     Underpaid,
-    /// Its deposits wait in the chain's queue.
+    /// The validator's deposits are waiting in the chain's deposit queue.
     Queued,
-    /// It is paid, and waits for its first epoch.
+    /// The validator is fully funded, and is waiting for its activation epoch.
     Activating,
-    /// It has duties and earns.
+    /// The validator has duties and earns rewards.
     Active,
-    /// Its last epoch is set. It has duties until then.
+    /// The validator's exit epoch is set. It has duties until then.
     Exiting,
-    /// It was slashed, and what is left of its stake is still on the chain.
+    /// The validator was slashed, and its remaining stake has not been withdrawn yet.
     Slashed,
-    /// Its last epoch is over, and its stake is still on the chain.
+    /// The validator has exited, but its stake has not been withdrawn yet.
     Exited,
-    /// Its stake has gone to the withdrawal address, or to another validator by a consolidation.
+    /// The validator's stake was sent to the withdrawal address, or consolidated into another validator.
     Withdrawn,
 }
 
 impl Stage {
-    /// The words for screens and alerts, which can follow "is" or a number.
+    /// Returns the label for the status output and alerts. It can follow "is" or a number.
     pub fn label(self) -> &'static str {
         match self {
             Stage::Unknown => "in an unknown state",
@@ -61,19 +61,19 @@ impl Stage {
     }
 }
 
-/// The stage that a validator reaches without anybody's doing.
+/// The next stage that a validator will reach without intervention, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextStage {
-    /// The stage.
+    /// The stage that the validator will reach.
     pub stage: Stage,
-    /// The expected Unix time, in seconds; `None` if it cannot be told.
+    /// When the stage is expected, in Unix seconds. `None` if unknown.
     pub time: Option<u64>,
     /// Whether the chain has fixed the time. Otherwise it is an estimate.
     pub is_fixed: bool,
 }
 
 impl NextStage {
-    /// As in `active in about 2 hours`. `now` is in Unix seconds.
+    /// Describes the next stage, for example as `active in about 2 hours`. `now` is in Unix seconds.
     pub fn text(&self, now: u64) -> String {
         let stage = self.stage.label();
         match self.time.map(|time| time.saturating_sub(now)) {
@@ -89,9 +89,9 @@ impl NextStage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CredentialKind {
-    /// No address is set, so nothing is paid out: 0x00, or a kind that the chain does not know.
+    /// 0x00, or a prefix that the chain does not know: no address is set, so nothing is paid out.
     Bls,
-    /// 0x01: all above 32 ETH is paid out.
+    /// 0x01: any balance above 32 ETH is paid out.
     Execution,
     /// 0x02: the stake grows up to 2048 ETH.
     Compounding,
@@ -108,30 +108,30 @@ impl CredentialKind {
     }
 }
 
-/// One validator of the lock.
+/// A summary of the on-chain state of one validator in the cluster lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidatorSummary {
-    /// Its public key.
+    /// The validator's public key.
     #[serde(rename = "public_key")]
     pub key: GroupKey,
-    /// Its index, once it is on the chain.
+    /// The validator's index, once it is on chain.
     pub index: Option<ValidatorIndex>,
-    /// Where it stands.
+    /// The validator's current lifecycle stage.
     pub stage: Stage,
-    /// What comes next, if anything comes by itself.
+    /// The next stage, if the validator will reach one without intervention.
     pub next: Option<NextStage>,
-    /// Its balance on the chain, in Gwei.
+    /// The validator's on-chain balance, in Gwei.
     #[serde(rename = "balance_gwei")]
     pub balance: u64,
-    /// Its deposits that wait in the chain's queue, in Gwei, if the queue was read.
+    /// The validator's total in the chain's deposit queue, in Gwei, if the queue was read.
     #[serde(rename = "queued_gwei")]
     pub queued: u64,
-    /// Where its stake goes: by the chain, or by the lock while it has no deposit.
+    /// The withdrawal address, taken from the chain, or from the cluster lock while the validator has no deposit.
     pub withdrawal_address: Option<Address>,
-    /// The kind of its withdrawal credentials, from the same source.
+    /// The kind of withdrawal credentials, from the same source as `withdrawal_address`.
     pub credentials: CredentialKind,
-    /// The validator that gets its stake by a consolidation, in place of the withdrawal address.
+    /// The consolidation target, which receives the stake instead of the withdrawal address.
     pub consolidates_into: Option<ValidatorIndex>,
-    /// Where the fees of its blocks go now.
+    /// The address that currently receives the validator's block fees.
     pub fee_recipient: Address,
 }

@@ -1,4 +1,4 @@
-//! Whether the validators are safe and earning, and how many more failures the cluster survives.
+//! Computes the verdict: whether the validators are safe and earning, and how many more failures the cluster tolerates.
 
 #[cfg(test)]
 mod consistency;
@@ -22,7 +22,7 @@ use crate::readiness::Readiness;
 use crate::status::{ClusterState, Finding, Level, Margin, NodeState, Subject, Verdict, node_count};
 use crate::validator_status::Stage;
 
-/// Makes the diagnosis. The dashboard, the alerts and all commands show its result.
+/// Computes the verdict from `facts`. The dashboard, the alerts and all commands show this result.
 pub fn diagnose(facts: &Facts) -> Verdict {
     let nodes = Nodes::assess(facts);
     let mut problems = findings::problems(facts, &nodes);
@@ -92,7 +92,7 @@ pub fn diagnose(facts: &Facts) -> Verdict {
     }
 }
 
-/// `None` if this node cannot tell.
+/// Returns whether the validators are earning, or `None` if this node cannot know.
 fn is_earning(facts: &Facts, nodes: &Nodes) -> Option<bool> {
     if facts.active == 0 {
         return facts.stages.are_known().then_some(false);
@@ -112,7 +112,7 @@ fn is_earning(facts: &Facts, nodes: &Nodes) -> Option<bool> {
     }
 }
 
-/// The operator reads each step once, with the costliest finding that it ends.
+/// Marks findings that repeat an earlier step as symptoms, so that each step is shown once, with the costliest finding that it resolves.
 fn mark_repeated_steps<'a>(findings: impl Iterator<Item = &'a mut Finding>) {
     let mut earlier: Vec<&Finding> = Vec::new();
     for finding in findings {
@@ -199,7 +199,7 @@ fn wait_text(wait: Wait, now: u64) -> String {
     }
 }
 
-/// The facts of the screens: the nodes, the other troubles, the validators, and their attestations.
+/// Returns the lines shown under the title: the nodes, the other problems, the validators, and their attestations.
 fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, problems: &[Finding]) -> Vec<String> {
     let mut lines = vec![margin.text.clone()];
     lines.extend(own_wait(facts, nodes).map(|wait| wait_text(wait, facts.now)));
@@ -208,7 +208,7 @@ fn lines(facts: &Facts, margin: &Margin, nodes: &Nodes, problems: &[Finding]) ->
             lines.push(in_words(node));
         }
     }
-    // The stages and the attestations tell of slashings and of missed duties.
+    // The lines on stages and attestations already report slashings and missed duties.
     let others = problems.iter().filter(|finding| !matches!(finding.key, Subject::Slashed | Subject::Duties));
     lines.extend(others.map(|finding| finding.title.clone()));
     lines.dedup();

@@ -3,16 +3,16 @@
 //!
 //! Our own announcement takes four steps:
 //!
-//! 1. The ceremony asks its caller to serialize the announcement (output `Encode`), and gets the bytes back (input `Encoded`).
-//! 2. The ceremony asks each peer to sign (output `RequestEndorsement`).
+//! 1. The ceremony has its caller serialize the announcement (output `Encode`), and gets the bytes back (input `Encoded`).
+//! 2. The ceremony requests a signature from each peer (output `RequestEndorsement`).
 //! 3. Each peer returns its signature (input `Endorsement`).
 //! 4. The ceremony sends the announcement with all signatures to each peer (output `Announce`).
 //!
-//! A peer's announcement arrives twice. First we are asked to sign it (input `Endorse`). Later it comes with all signatures (input
-//! `Announced`), and we check and accept it.
+//! A peer's announcement arrives twice: first as a request for our signature (input `Endorse`), and later with all signatures (input
+//! `Announced`), when we check and accept it.
 //!
 //! An operator endorses only one announcement per peer and topic, so two different announcements cannot both collect all signatures. A peer
-//! therefore cannot tell different things to different operators.
+//! therefore cannot announce different things to different operators.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::{
     Topic,
 };
 
-/// Our announcements and those of our peers.
+/// The state of the ceremony's consistent broadcast, for our announcements and our peers'.
 #[derive(Debug, Default)]
 pub(crate) struct Announcements {
     /// For each peer and topic: the digest that we have endorsed, with our signature.
@@ -37,7 +37,7 @@ pub(crate) struct Announcements {
     own: BTreeMap<Topic, OwnAnnouncement>,
 }
 
-/// One of our announcements.
+/// One of our announcements, with the signatures collected for it so far.
 #[derive(Debug)]
 struct OwnAnnouncement {
     announcement: EncodedAnnouncement,
@@ -47,7 +47,7 @@ struct OwnAnnouncement {
 }
 
 impl Announcements {
-    /// Asks the caller to encode one of our announcements. The caller then passes the encoding to [`Self::begin`], which collects
+    /// Requests that the caller encode one of our announcements. The caller then passes the encoding to [`Self::begin`], which collects
     /// endorsements.
     pub(crate) fn begin_broadcast(&mut self, content: Announcement, out: &mut Vec<Output>) {
         self.drafts.insert(content.topic(), content.clone());
@@ -59,7 +59,7 @@ impl Announcements {
         self.drafts.values()
     }
 
-    /// Signs our encoded announcement, and asks all peers to sign (*endorse*) it too.
+    /// Signs our encoded announcement, and requests a signature (an *endorsement*) from every peer.
     pub(crate) fn begin(&mut self, plan: &Plan, announcement: EncodedAnnouncement, out: &mut Vec<Output>) {
         let topic = announcement.content.topic();
         self.drafts.remove(&topic);
@@ -71,7 +71,7 @@ impl Announcements {
         self.send_if_endorsed(plan, topic, out);
     }
 
-    /// Signs a peer's announcement. Fails if the peer has already asked us to sign a different announcement on the same topic.
+    /// Signs a peer's announcement. Fails if the peer has already requested our signature for a different announcement on the same topic.
     pub(crate) fn endorse(
         &mut self,
         plan: &Plan,
@@ -179,7 +179,7 @@ impl Announcements {
 }
 
 impl OwnAnnouncement {
-    /// Returns the request that `endorser` sign this announcement.
+    /// Returns the output that requests `endorser`'s signature for this announcement.
     fn endorsement_request(&self, endorser: PeerIndex) -> Output {
         Output::RequestEndorsement { of: endorser, announcement: self.announcement.clone() }
     }

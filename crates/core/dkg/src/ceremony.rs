@@ -21,7 +21,7 @@ use draft::LockDraft;
 use peers::Peers;
 pub use stage::{Stage, Waiting};
 
-/// Whether the output belongs to the end of a ceremony, be it a success or a failure.
+/// Returns true if the output is part of ending the ceremony, whether in success or failure.
 ///
 /// A journal replay keeps only these outputs. [`Ceremony::resume`] then recreates whatever else is still due.
 pub fn is_final_output(output: &Output) -> bool {
@@ -119,11 +119,11 @@ impl Ceremony {
     /// Prepares the outputs after a restart. On entry, `out` holds the outputs of the replayed journal. On return, `out` holds the outputs
     /// that are still due.
     ///
-    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). If the caller has not answered a request, that
-    /// request is added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
+    /// A replayed output is kept only if it ends the ceremony (see [`is_final_output`]). Any request that the caller has not responded to
+    /// is added again. Messages for peers are dropped, because the ceremony resends them when a peer reconnects.
     pub fn resume(&self, out: &mut Vec<Output>) {
         out.retain(is_final_output);
-        // Tell the peers which stage this node has reached. Even if this node has finished, a peer may still be waiting to hear that.
+        // Report this node's stage to the peers. Even if this node has finished, a peer may still be waiting for that report.
         out.insert(0, Output::Step(self.plan.step(self.stage)));
         if self.is_over {
             return;
@@ -389,8 +389,8 @@ impl Ceremony {
         }
     }
 
-    /// Continues to generate the keys and to agree on the last epoch of the old shares. Once both tasks are complete, starts to draft the
-    /// cluster lock and returns true.
+    /// Advances key generation and the agreement on the old shares' last epoch. Once both are complete, starts the draft of the cluster
+    /// lock and returns true.
     fn try_finish_keys(&mut self, out: &mut Vec<Output>) -> Result<bool, Failure> {
         let has_keys = self.key_generation.advance(&self.plan, &self.seed, &mut self.announcements, out)?;
         if let Some(session) = self.key_generation.session() {
@@ -486,7 +486,7 @@ impl Ceremony {
         Some(CeremonyResult { lock, shares, last_old_epoch: self.last_old_epoch() })
     }
 
-    /// Whether this operator is leaving the cluster. A leaving operator helps to make the new shares, but receives no share.
+    /// Whether this operator is leaving the cluster. A departing operator helps to create the new shares, but receives none.
     pub fn is_leaving(&self) -> bool {
         self.plan.share_of(self.plan.me()).is_none()
     }

@@ -1,4 +1,4 @@
-//! Decodes the commitments of dealers.
+//! Decodes and checks the dealers' polynomial commitments.
 
 use bls::{Commitment, PublicKey};
 

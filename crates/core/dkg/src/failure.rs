@@ -12,7 +12,7 @@ use crate::{SignedObject, Topic};
 pub struct Failure {
     /// The operators at fault, in ascending order. The list is empty if the fault cannot be attributed.
     pub culprits: Vec<PeerIndex>,
-    /// The cause.
+    /// What went wrong.
     pub cause: Cause,
 }
 
@@ -30,7 +30,7 @@ impl Failure {
 /// The cause of a failure. Each error message is printed after the culprits' names, so "it" in a message means the culprit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Cause {
-    /// The operator asked for endorsements of two different announcements of one topic. It has either lied or lost its journal. In both
+    /// The operator requested endorsements for two different announcements on one topic. It has either lied or lost its journal. In both
     /// cases, all operators have to start over.
     #[error(
         "it announced different {0} than before: it is malicious, or it restarted without its journal, in which case all operators \
@@ -40,7 +40,7 @@ pub enum Cause {
     /// The operator's signature of our announcement is invalid.
     #[error("its endorsement of our {0} has an invalid signature")]
     Endorsement(Topic),
-    /// An announcement without the signatures of all operators.
+    /// The operator sent an announcement that not all operators have signed.
     #[error("it announced {0} that not all operators endorsed")]
     NotEndorsed(Topic),
     /// An announcement carries this node's endorsement, but this node does not remember giving it. Either the sender is lying, or this node
@@ -56,12 +56,12 @@ pub enum Cause {
     /// A commitment of the wrong length, or with invalid points.
     #[error("its commitment for validator {validator} is invalid: {problem}")]
     Commitment {
-        /// The validator's position.
+        /// The validator's position in the ceremony.
         validator: u32,
-        /// What is wrong.
+        /// What is wrong with the commitment.
         problem: String,
     },
-    /// A wrong proof of knowledge of the committed secret.
+    /// The dealer's proof of knowledge of its committed secret is invalid.
     #[error("its commitment proof for validator {0} is invalid")]
     Proof(u32),
     /// The dealer has sent us a share that does not match the dealer's commitment. The field is the validator's position.
@@ -73,16 +73,16 @@ pub enum Cause {
     /// The operator's ephemeral key for the ceremony is invalid.
     #[error("its DKG key is invalid: {0}")]
     CeremonyKey(String),
-    /// Two operators announced the same ephemeral key. The ceremony cannot tell which operator copied the key.
+    /// Two operators announced the same ephemeral key. The ceremony cannot determine which operator copied the key.
     #[error("operators {} and {} announced the same DKG key: one copied the other's", .0.0, .1.0)]
     SameKey(PeerIndex, PeerIndex),
     /// The operator announced its public key shares, but they differ from those in the running cluster's lock.
     #[error("its key shares do not match the cluster lock")]
     OldShares,
-    /// A message of another ceremony.
+    /// The operator sent a message that belongs to another ceremony.
     #[error("its message belongs to a different key ceremony")]
     Session,
-    /// The message lacks a valid signature from the key that the operator uses in this ceremony.
+    /// The message is not validly signed with the operator's ephemeral key for this ceremony.
     #[error("its message is not signed with its DKG key")]
     Unsigned,
     /// The operator sent a forbidden message. Usually the message claims a different sender, or names an operator that does not take part.
@@ -101,7 +101,7 @@ pub enum Cause {
         "it did not send valid key shares for validator {0}, according to so many operators that they cannot all be lying"
     )]
     TooManyComplaints(u32),
-    /// A dealer answered a complaint by revealing the share, but the revealed share is also wrong.
+    /// A dealer responded to a complaint by revealing the share, but the revealed share is also wrong.
     #[error(
         "after a complaint, it revealed a key share for validator {0} that does not match its commitment"
     )]
@@ -110,7 +110,7 @@ pub enum Cause {
     /// or a dealer sent different commitments to the operator and to us.
     #[error("the public key shares of operator {} do not match the commitments that this node received", .0.0)]
     ShareKeys(PeerIndex),
-    /// A dealer (the first field) has not answered the complaint of a member (the second field). Either the dealer withheld the share, or
+    /// A dealer (the first field) did not respond to the complaint of a member (the second field). Either the dealer withheld the share, or
     /// the member did not send the complaint to the dealer.
     #[error(
         "operator {} complained about its key share from operator {}, who did not reveal it: one of the two is lying", .1.0, .0.0
@@ -120,7 +120,7 @@ pub enum Cause {
     /// the other polynomials.
     #[error("operator {}'s key share for validator {} would be zero, which cannot happen by chance: start over", .0.0, .1)]
     ZeroShare(PeerIndex, u32),
-    /// Keys that do not follow from the commitments.
+    /// The operator announced public keys that do not follow from the dealers' commitments.
     #[error("its keys for validator {0} do not match the commitments")]
     Keys(u32),
     /// The operator's partial signatures do not verify against its public key shares.
@@ -140,10 +140,10 @@ pub enum Cause {
         /// The latest epoch in which the old shares have signed.
         signed: Epoch,
     },
-    /// A message that cannot be decoded.
+    /// The operator sent a message that cannot be decoded.
     #[error("it sent a malformed message: {0}")]
     Unreadable(String),
-    /// A peer ended the ceremony.
+    /// A peer aborted the ceremony, with this reason.
     #[error("it aborted the key ceremony: {0}")]
     GaveUp(String),
     /// The result is invalid, and no operator is known to be at fault.

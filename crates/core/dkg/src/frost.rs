@@ -17,7 +17,7 @@ use crate::per_operator::PerOperator;
 use crate::plan::share_index;
 use crate::{Announcement, Cause, Failure, FrostCommitment, FrostKey, Plan, Seed, Share};
 
-/// The key generation of one node.
+/// One node's state in the FROST key generation.
 #[derive(Debug)]
 pub(crate) struct Frost {
     me: PeerIndex,
@@ -49,7 +49,7 @@ impl Frost {
         }
     }
 
-    /// Draws our polynomials and returns their commitments with proofs.
+    /// Generates our secret polynomials, and returns their commitments with proofs.
     pub(crate) fn deal(&mut self, seed: &Seed) -> Result<Announcement, bls::Error> {
         let me = share_index(self.me);
         let mut announced = Vec::new();

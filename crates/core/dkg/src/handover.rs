@@ -32,7 +32,7 @@ pub(crate) struct HandoverAgreement {
 }
 
 impl HandoverAgreement {
-    /// If this node has old key shares that will expire, asks the ledger for the last epoch in which they signed.
+    /// If this node has old key shares that will expire, queries the ledger for the last epoch in which they signed.
     pub(crate) fn begin(&mut self, plan: &Plan, out: &mut Vec<Output>) {
         if plan.has_handover() && plan.is_dealer(plan.me()) {
             self.is_requested = true;
@@ -40,16 +40,16 @@ impl HandoverAgreement {
         }
     }
 
-    /// Stores our ledger's answer: the latest epoch in which our old shares may have signed. Does nothing if we have not asked the ledger,
-    /// or already have its answer.
+    /// Stores our ledger's response: the latest epoch in which our old shares may have signed. Does nothing if we have not queried the
+    /// ledger, or already have its response.
     pub(crate) fn set_own_epoch(&mut self, epoch: Epoch) {
         if self.is_requested && self.own_signed_epoch.is_none() {
             self.own_signed_epoch = Some(epoch);
         }
     }
 
-    /// Returns our *report*. It tells the peers the latest epoch in which our old shares may have signed. Returns `None` if our ledger has
-    /// not answered yet, or if we have already made a report.
+    /// Returns our *report*, which announces the latest epoch in which our old shares may have signed. Returns `None` if our ledger has not
+    /// responded yet, or if we have already reported.
     pub(crate) fn report(&mut self, plan: &Plan, ceremony_session: Digest) -> Option<Announcement> {
         // The peers compute the old shares' expiry from these reports. A second, different report could make them disagree, so report only
         // once.
@@ -142,7 +142,7 @@ impl HandoverAgreement {
         Failure { culprits: Vec::new(), cause: Cause::HandoverTooLate { last, signed } }
     }
 
-    /// Asks our ledger again for its last signed epoch, if the earlier request is unanswered. Call this after a restart.
+    /// Queries our ledger again for its last signed epoch, if the earlier request got no response. Call this after a restart.
     pub(crate) fn resume(&self, out: &mut Vec<Output>) {
         if self.is_requested && self.own_signed_epoch.is_none() {
             out.push(Output::RequestSignedUpTo);

@@ -1,4 +1,4 @@
-//! The inputs of a ceremony.
+//! The events that drive the ceremony's state machine.
 
 use eth::Epoch;
 use qbft::PeerIndex;
@@ -16,9 +16,9 @@ pub enum Input {
     Left(PeerIndex),
     /// This node was killed and has restarted: no peer is connected, and some peers may be waiting for this node.
     Restarted,
-    /// A peer has reached a step.
+    /// A peer reports that it has reached a stage of the ceremony.
     Reached {
-        /// The peer.
+        /// The peer that reported its progress.
         peer: PeerIndex,
         /// The number of the peer's [`Stage`](crate::Stage).
         step: u64,
@@ -27,7 +27,7 @@ pub enum Input {
     Encoded(EncodedAnnouncement),
     /// A peer requests an endorsement of its announcement.
     Endorse {
-        /// The peer.
+        /// The peer that requests the endorsement.
         from: PeerIndex,
         /// The peer's announcement.
         announcement: EncodedAnnouncement,
@@ -36,51 +36,51 @@ pub enum Input {
     },
     /// A peer has endorsed this node's announcement.
     Endorsement {
-        /// The peer.
+        /// The peer that signed the announcement.
         by: PeerIndex,
         /// The topic of the announcement.
         topic: Topic,
-        /// The peer's signature of the digest.
+        /// The peer's signature of the announcement's digest.
         signature: Vec<u8>,
     },
     /// A peer's announcement with the endorsements of all operators.
     Announced {
-        /// The peer.
+        /// The peer that sent the announcement.
         from: PeerIndex,
         /// The peer's announcement.
         announcement: EndorsedAnnouncement,
     },
     /// A dealer's shares for this node.
     Shares {
-        /// The dealer.
+        /// The dealer that sent the shares.
         from: PeerIndex,
         /// One share for each validator.
         shares: Vec<Share>,
     },
-    /// A message of Pedersen's algorithm.
+    /// A peer sent a message of the Pedersen DKG protocol.
     Pedersen {
-        /// The peer.
+        /// The peer that sent the message.
         from: PeerIndex,
         /// The message, which is the same for all peers.
         message: PedersenMessage,
     },
-    /// The signatures of a peer's shares.
+    /// A peer sent the partial signatures from its key shares.
     Signatures {
-        /// The peer.
+        /// The peer that sent the signatures.
         from: PeerIndex,
-        /// The signatures.
+        /// The peer's partial signatures, one for each validator.
         set: SignatureSet,
     },
     /// A peer sent a message that cannot be decoded.
     Unreadable {
-        /// The peer.
+        /// The peer that sent the message.
         from: PeerIndex,
         /// The decoding error.
         why: String,
     },
-    /// A peer has ended the ceremony.
+    /// A peer has aborted the ceremony.
     GaveUp {
-        /// The peer.
+        /// The peer that aborted the ceremony.
         peer: PeerIndex,
         /// The reason that the peer gave.
         why: String,
@@ -88,12 +88,12 @@ pub enum Input {
     /// The response to [`Output::RequestSignedUpTo`](crate::Output::RequestSignedUpTo). The value is the higher of two epochs: the current epoch,
     /// and the latest epoch in the old shares' ledger.
     SignedUpTo(Epoch),
-    /// The ledger has durably stored the last epoch in which the old key shares may sign. This input answers
+    /// The ledger has durably stored the last epoch in which the old key shares may sign. This is the response to
     /// [`Output::PromiseHandover`](crate::Output::PromiseHandover).
     HandoverPromised,
     /// The ledger refuses the agreed last epoch of the old shares, because they have already signed in a later epoch. The field is that
     /// later epoch.
     HandoverTooLate(Epoch),
-    /// The result is on disk.
+    /// The caller has written the ceremony's result to disk.
     Stored,
 }

@@ -1,4 +1,4 @@
-//! The keys of one validator.
+//! The key material that a ceremony produces for one validator.
 
 use bls::{GroupPublicKey, SecretKey, SharePublicKey};
 use cluster::GroupKey;

@@ -8,22 +8,22 @@
 //! The same ceremony adds validators to a running cluster. Resharing uses Pedersen's algorithm, and keeps the deposits and registrations.
 //! Each node's *ledger*, its slashing protection database, ensures that old and new shares never sign in the same epoch (`handover.rs`).
 //!
-//! [`Ceremony::step`] takes an [`Input`] and returns [`Output`]s. All randomness comes from a seed, so the same inputs lead to
-//! the same state. A node writes its inputs to a journal and resumes from it after a crash.
+//! [`Ceremony::step`] takes an [`Input`] and returns [`Output`]s. All randomness comes from a seed, so the same inputs lead to the same
+//! state. A node writes its inputs to a journal and resumes from it after a crash.
 //!
-//! **Never here:** a clock, a socket, a disk or a source of randomness. The crate `net` encodes the messages and computes the digests of
-//! announcements. The crate `custody` writes the keystores.
+//! **Never here:** a clock, a socket, a disk or a source of randomness. The `wire` crate encodes the messages and computes the digests of
+//! announcements. The `custody` crate writes the keystores.
 //!
 //! **Terms.** A *dealer* distributes shares of its secret polynomial to the *members*. Most operators are both. An operator that joins a
-//! running cluster is only a member. A leaving operator is only a dealer, if it takes part in the ceremony at all.
+//! running cluster is only a member. A departing operator is only a dealer, if it takes part in the ceremony at all.
 //!
-//! An *announcement* is one message to all operators. An announcement counts once every operator has *endorsed* it with a signature. So no
-//! operator can send different announcements to different peers.
+//! An *announcement* is one message to all operators. It is valid once every operator has *endorsed* it with a signature, so no operator
+//! can send different announcements to different peers.
 //!
 //! A *culprit* is an operator that provably broke the ceremony. If there is a culprit, no operator gets keys.
 //!
-//! **Read next:** [`Input`], [`Output`], then `ceremony.rs`, then `frost.rs`; for changes `plan/change.rs`, then `pedersen.rs`
-//! and `pedersen/instance.rs`.
+//! **Read next:** [`Input`], [`Output`], then `ceremony.rs`, then `frost.rs`; for changes `plan/change.rs`, then `pedersen.rs` and
+//! `pedersen/instance.rs`.
 
 #![forbid(unsafe_code)]
 

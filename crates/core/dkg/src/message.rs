@@ -20,19 +20,19 @@ pub type Digest = [u8; 32];
 /// The placeholder that a leaving operator announces instead of its signature of the lock (docs/protocol/wire.md 6.7).
 pub const LEAVING: [u8; 4] = [0xde, 0xad, 0xbe, 0xef];
 
-/// The topic of an announcement. Each operator makes one announcement of each topic.
+/// The topic of an announcement. Each operator makes one announcement per topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// FROST, round 1.
+    /// FROST round 1: the dealer's commitments.
     FrostCommitments,
-    /// FROST, round 2.
+    /// FROST round 2: the public keys that the operator computed.
     FrostKeys,
     /// The node's signature of the lock.
     NodeSignature,
     /// Pedersen: the operator's ephemeral key.
     PedersenKeys,
-    /// An operator's report of the last epoch in which its old shares may have signed. Charon does not know this topic, so Charon nodes are
-    /// never asked to endorse the report.
+    /// An operator's report of the last epoch in which its old shares may have signed. Charon does not support this topic, so Charon nodes
+    /// never receive a request to endorse it.
     SignedUpTo,
 }
 
@@ -49,7 +49,7 @@ pub enum Announcement {
     PedersenKeys(PedersenKeys),
     /// The last epoch in which the operator's old shares may have signed.
     SignedUpTo {
-        /// The epoch.
+        /// The last epoch in which the old shares may have signed.
         epoch: Epoch,
         /// A hash that covers the sender's number and all operators' ephemeral keys. So nobody can replay this announcement in another
         /// operator's name, or in a later attempt.
@@ -77,7 +77,7 @@ pub struct FrostCommitment {
     pub validator: u32,
     /// The proof that the dealer knows the secret key of the first point in `commitment`.
     pub proof: Proof,
-    /// Compressed points, as many as the threshold.
+    /// The commitment to the dealer's polynomial: `threshold` compressed points.
     pub commitment: Vec<[u8; 48]>,
 }
 
@@ -95,7 +95,7 @@ pub struct FrostKey {
 /// An announcement with its encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedAnnouncement {
-    /// The content.
+    /// The decoded announcement.
     pub content: Announcement,
     /// The hash that operators sign to endorse the announcement.
     pub digest: Digest,
@@ -106,7 +106,7 @@ pub struct EncodedAnnouncement {
 /// An announcement with the signatures of all operators, ordered by the operators' indices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndorsedAnnouncement {
-    /// The announcement.
+    /// The announcement that the operators signed.
     pub announcement: EncodedAnnouncement,
     /// Each operator's 65-byte signature of the digest.
     pub signatures: Vec<Vec<u8>>,
@@ -132,17 +132,17 @@ impl fmt::Debug for Share {
 pub enum SignedObject {
     /// The deposits of one amount. The number is the amount's index in the ascending list of amounts.
     Deposits(u8),
-    /// Registrations with builders.
+    /// The validators' builder registrations.
     Registrations,
     /// The lock hash.
     LockHash,
 }
 
-/// The signatures of one operator's shares, one for each validator.
+/// One operator's partial signatures of an object, one for each validator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignatureSet {
     /// What was signed.
     pub object: SignedObject,
-    /// Compressed signatures, by ascending validator key.
+    /// The compressed signatures, sorted by validator public key.
     pub signatures: Vec<(GroupKey, [u8; 96])>,
 }

@@ -1,4 +1,4 @@
-//! The outputs of a ceremony.
+//! The actions that the ceremony's state machine requests from its caller.
 
 use std::sync::Arc;
 
@@ -25,23 +25,23 @@ pub enum Output {
     Encode(Announcement),
     /// Request a peer's endorsement of this node's announcement.
     RequestEndorsement {
-        /// The peer that is asked to endorse.
+        /// The peer whose endorsement is requested.
         of: PeerIndex,
-        /// The announcement.
+        /// The announcement to be endorsed.
         announcement: EncodedAnnouncement,
     },
     /// Endorse a peer's announcement.
     Endorse {
-        /// The ID of the peer's request, copied from the input that asked for the endorsement.
+        /// The ID of the peer's request, copied from the input that requested the endorsement.
         request_id: RequestId,
         /// This node's signature of the announcement's digest.
         signature: [u8; 65],
     },
     /// Send this node's announcement with the endorsements of all operators.
     Announce {
-        /// The peer.
+        /// The peer to send the announcement to.
         to: PeerIndex,
-        /// The announcement.
+        /// The announcement, with every operator's signature.
         announcement: Arc<EndorsedAnnouncement>,
     },
     /// Send a member its secret shares. No other peer may see these shares.
@@ -54,19 +54,20 @@ pub enum Output {
     /// Send a message of Pedersen's algorithm. Charon would treat a duplicate as a new message. So the caller must not send the message
     /// again.
     Pedersen {
-        /// The peer.
+        /// The peer to send the message to.
         to: PeerIndex,
         /// The message, which is the same for all peers.
         message: Arc<PedersenMessage>,
     },
-    /// Send the signatures of this node's shares.
+    /// Send the partial signatures from this node's key shares to a peer.
     Signatures {
-        /// The peer.
+        /// The peer to send the signatures to.
         to: PeerIndex,
-        /// The signatures.
+        /// This node's partial signatures, one for each validator.
         set: Arc<SignatureSet>,
     },
-    /// Ask the ledger for the last epoch in which the old key shares signed. Respond with [`Input::SignedUpTo`](crate::Input::SignedUpTo).
+    /// Query the ledger for the last epoch in which the old key shares signed. Respond with
+    /// [`Input::SignedUpTo`](crate::Input::SignedUpTo).
     RequestSignedUpTo,
     /// Store this epoch in the ledger as the last epoch in which the old key shares may sign. Respond with
     /// [`Input::HandoverPromised`](crate::Input::HandoverPromised) when the record is on disk. Respond with
@@ -74,7 +75,7 @@ pub enum Output {
     PromiseHandover(Epoch),
     /// Withdraw the ledger's promise to stop signing, because the ceremony has failed and there will be no new shares.
     WithdrawHandover,
-    /// Write the result to disk, completely or not at all, and respond with [`Input::Stored`](crate::Input::Stored).
+    /// Write the result to disk atomically, and respond with [`Input::Stored`](crate::Input::Stored).
     Store(Box<CeremonyResult>),
     /// The ceremony is over, and all operators have their keys.
     Finished,
@@ -82,7 +83,7 @@ pub enum Output {
     Failed(Failure),
 }
 
-/// What a node gets from a ceremony.
+/// A node's result from a successful ceremony: the new cluster lock and its own key shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CeremonyResult {
     /// The lock: verified, and signed by all shares and all nodes.

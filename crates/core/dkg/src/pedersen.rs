@@ -32,7 +32,7 @@ use received::CeremonyKeys;
 /// The number of validators in one batch, if all nodes run Phalanx. With Charon, a batch has one validator.
 const PHALANX_BATCH_SIZE: usize = 64;
 
-/// The key generation of one node.
+/// One node's state in the Pedersen key generation or resharing, for all validators.
 #[derive(Debug)]
 pub(crate) struct Pedersen {
     /// How many validators are processed at the same time.
@@ -55,7 +55,7 @@ pub(crate) struct Pedersen {
     generated: Vec<Keys>,
 }
 
-/// The share keys that a peer has announced.
+/// The public keys that a peer has announced for its new shares.
 #[derive(Debug, Default)]
 struct ShareKeys {
     keys: BTreeSet<[u8; 48]>,

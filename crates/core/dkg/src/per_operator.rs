@@ -1,4 +1,4 @@
-//! At most one item from each operator.
+//! A map that keeps only the first item received from each operator.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ impl<T> PerOperator<T> {
         self.0.get_mut(&peer)
     }
 
-    /// All items, by ascending operator.
+    /// Iterates over all items in ascending order of operator index.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PeerIndex, &T)> {
         self.0.iter().map(|(peer, item)| (*peer, item))
     }

@@ -21,7 +21,7 @@ pub struct Plan {
     pub definition: Definition,
     /// The chain for which deposits and registrations are signed.
     pub network: Network,
-    /// This node's key.
+    /// This node's identity key.
     pub key: NodeKey,
     me: PeerIndex,
     nodes: BTreeMap<PeerIndex, Operator>,
@@ -34,11 +34,11 @@ pub struct Plan {
 /// The purpose of a ceremony.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
-    /// Keys for a new cluster.
+    /// Generate the keys for a new cluster.
     NewCluster,
-    /// More keys for a running cluster, which keeps its shares.
+    /// Generate keys for additional validators of a running cluster, which keeps its existing shares.
     MoreValidators(Box<OldCluster>),
-    /// New shares of existing keys.
+    /// Generate new shares of existing keys.
     Reshare(Box<OldCluster>),
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum Purpose {
 #[derive(Clone, Debug)]
 pub(crate) struct OldCluster {
     pub(crate) lock: Lock,
-    /// The lock's keys, decoded.
+    /// The decoded validator keys from the current lock.
     pub(crate) keys: Vec<ValidatorKeys>,
     /// This node's old key shares. The list is empty if the node is joining.
     pub(crate) shares: Vec<SecretKey>,
@@ -94,12 +94,12 @@ impl Plan {
         self.nodes.keys().copied()
     }
 
-    /// An operator that takes part.
+    /// Returns the operator at index `peer`, if it takes part in the ceremony.
     pub fn operator(&self, peer: PeerIndex) -> Option<&Operator> {
         self.nodes.get(&peer)
     }
 
-    /// The key of an operator's node, if it takes part.
+    /// Returns the public identity key of an operator's node, if the operator takes part in the ceremony.
     pub fn node(&self, peer: PeerIndex) -> Option<&NodePublicKey> {
         self.nodes.get(&peer).map(|operator| &operator.public_key)
     }

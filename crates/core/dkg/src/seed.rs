@@ -7,12 +7,12 @@ use zeroize::Zeroizing;
 
 const LABEL: &[u8] = b"phalanx/dkg/seed/v1";
 
-/// 32 random bytes. They are as secret as the keys that are derived from them.
+/// The 32 random bytes from which all of a node's randomness in a ceremony derives. They are as secret as the resulting keys.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Seed(Zeroizing<[u8; 32]>);
 
 impl Seed {
-    /// The seed with these bytes.
+    /// Creates a seed from 32 random bytes.
     pub fn new(bytes: [u8; 32]) -> Seed {
         Seed(Zeroizing::new(bytes))
     }

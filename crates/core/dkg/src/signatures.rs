@@ -17,7 +17,7 @@ use crate::keys::Keys;
 use crate::per_operator::PerOperator;
 use crate::{Cause, Failure, Output, Plan, SignatureSet, SignedObject};
 
-/// The signatures of all operators' shares.
+/// The partial signatures collected from all operators.
 #[derive(Debug, Default)]
 pub(crate) struct Signatures {
     sets: BTreeMap<SignedObject, PerOperator<Arc<SignatureSet>>>,

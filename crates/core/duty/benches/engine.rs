@@ -134,7 +134,7 @@ impl Cluster {
         cluster
     }
 
-    /// The head arrives at all nodes, the clients ask, and everything that follows.
+    /// Delivers a head event and a validator client's query to every node, and runs the duty to completion.
     fn run(&mut self) -> usize {
         let head = Head {
             slot: SLOT,

@@ -1,4 +1,4 @@
-//! The agreement on one duty: its consensus instance, its values, and what the local beacon node has reported for it.
+//! The consensus state of one duty: its QBFT instance, its candidate values, and what the local beacon node has reported for it.
 
 mod fan_out;
 mod requests;
@@ -25,49 +25,49 @@ pub use self::rules::{ConsensusRules, Protocol};
 pub use self::values::MOST_NAMED_BYTES;
 pub(crate) use self::values::{Excess, ValueStatus, ValueStore, namer_in, signer_names_stray_value};
 
-/// The pauses before the engine repeats a request to the beacon node, while a client waits for the duty.
+/// The backoff between retries of a beacon node request, while a validator client is waiting for the duty.
 const BACKOFF: Backoff = Backoff::between_ms(250, 1_000);
 
-/// The pause once no client waits any more. An attestation may stay undecided for an epoch, and a beacon node in trouble must not get a
-/// stream of requests for each such duty.
+/// The retry delay once no validator client is waiting. An attestation may stay undecided for an epoch, and a struggling beacon node must
+/// not get a stream of requests for each such duty.
 const LATE_RETRY_DELAY_MS: i64 = 8_000;
 
-/// How long after the start of the slot a node waits for its own block, to compare the leader's with it. A beacon node may wait a whole
+/// How long after the start of the slot a node waits for its own block, to compare it with the leader's. A beacon node may wait a full
 /// second for builders before it builds. From Gloas on, this leaves another second until attestations are due.
 const OWN_BLOCK_TIMEOUT_MS: i64 = 2_000;
 
-/// The same once the request for the block has failed. This leaves half a second of the first round.
+/// The shorter wait for the node's own block that applies once the request for it has failed. This leaves half a second of the first round.
 const FAILED_BLOCK_TIMEOUT_MS: i64 = 1_000;
 
-/// The agreement on one duty.
+/// This node's consensus state for one duty.
 pub(crate) struct Agreement {
     pub(crate) instance: Instance,
     config: Config,
     pub(crate) role: Role,
     pub(crate) started: Option<Time>,
     pub(crate) round: Round,
-    /// The peers that have led a round in which they had the time to propose, the current round included.
+    /// The peers that have had their turn as leader, meaning a round with enough time to propose. Includes the current round.
     turns: BTreeSet<PeerIndex>,
     /// The latest round for which each peer has sent a ROUND_CHANGE.
     round_changes: BTreeMap<PeerIndex, Round>,
     pub(crate) decided: Option<Hash>,
-    /// When to look whether peers have signed a value, and so have decided it.
+    /// When to check whether peers have already signed a value, which would show that they have decided it.
     pub(crate) follow_at: Option<Time>,
     pub(crate) own: OwnView,
-    /// The ledger's reason for refusing a value to all its validators, unless the ledger has accepted another value since.
+    /// Why the ledger rejected a value for all of its validators, unless the ledger has accepted another value since.
     pub(crate) refused: Option<(Reason, Rejection)>,
     pub(crate) values: ValueStore,
     pub(crate) requests: ValueRequests,
     pub(crate) round_timeout: RoundTimeout,
-    /// The own value that this node has put to the vote in round 1.
+    /// The hash of this node's own value, if the node put it to the vote in a leaderless first round.
     pub(crate) own_vote: Option<Hash>,
-    /// Whether this node has sent a message whose values it lacked, which old peers therefore did not get.
+    /// Whether this node sent a message without having all of its values. Charon-only peers did not get that message, so it must be resent.
     pub(crate) owes_old_peers: bool,
-    /// Whether rounds can pass faster than the timer lets them, so that their number says nothing about the time.
+    /// Whether rounds can be skipped before the timer ends them, in which case the round number says nothing about elapsed time.
     may_skip: bool,
-    /// When to judge the open values again, because the weaker rules begin in the middle of a round.
+    /// When to validate the pending values again, because the relaxed validation rules start in the middle of a round.
     pub(crate) relax_at: Option<Time>,
-    /// Until when a client waits for the duty.
+    /// The time until which a validator client waits for the duty.
     respond_by: Time,
 }
 
@@ -80,56 +80,56 @@ pub(crate) struct OwnView {
     pub(crate) attestation: Option<AttestationData>,
     /// The status of each block that a value builds on or attests to; `None` until the beacon node responds.
     pub(crate) blocks: BTreeMap<Root, Option<BlockStatus>>,
-    /// Where the checked blocks stand in the beacon node's chain.
+    /// The position of each checked block in the beacon node's chain.
     pub(crate) positions: BTreeMap<Root, BlockPosition>,
-    /// The properties of the local beacon node's block with which a leader's block is compared.
+    /// The properties of the local beacon node's block, against which a leader's block is compared.
     pub(crate) block: Option<OwnBlock>,
-    /// What the bid of each block is worth by this node's list of builders, by the block's root.
+    /// The value of each block's bid according to this node's builder list, keyed by block root.
     pub(crate) bids_gwei: BTreeMap<Root, u64>,
-    /// The payloads of the heads on which the local beacon nodes build, by the head's root.
+    /// The payloads of the heads that the local beacon nodes build on, keyed by head root.
     pub(crate) head_payloads: BTreeMap<Root, HeadPayload>,
-    /// When to stop waiting for the local block. Set only while the verdict on a leader's block waits for the comparison.
+    /// When to stop waiting for the local block. Set only while the validation of a leader's block is waiting to compare the two.
     pub(crate) compare_at: Option<Time>,
-    /// Why this node refused the latest value of the local beacon node.
+    /// Why this node rejected the local beacon node's latest value.
     pub(crate) refused: Option<Reason>,
-    /// The round in which the beacon node first returned final payload attestation data, and the time. That may take some rounds.
+    /// The round and time at which the beacon node first returned final payload attestation data, which may take several rounds.
     pub(crate) votes_since: Option<(Round, Time)>,
-    /// When the first request for a value ended, with a value or without, or became overdue.
+    /// When the first request for a value succeeded, failed or became overdue.
     pub(crate) responded_at: Option<Time>,
-    /// Until when the request for a block was postponed, because this node's clock is fast.
+    /// The time to which the block request was postponed, because this node's clock is fast.
     pub(crate) postponed_to: Option<Time>,
-    /// When the first request becomes overdue, unless an inquiry has made it.
+    /// When the first request becomes overdue. Not set if the request is part of a fan-out to several beacon nodes.
     pub(crate) overdue_at: Option<Time>,
-    /// Whether a request is running, or an inquiry is open.
+    /// Whether a request or a fan-out to several beacon nodes is in progress.
     pub(crate) fetching: bool,
-    /// What the latest request for aggregates or contributions has named.
+    /// The latest request for aggregates or contributions, kept to detect aggregators that become known while it is in flight.
     pub(crate) requested: Option<Fetch>,
-    /// An earlier response that lacks some aggregators. It is proposed if the request for all fails or is overdue.
+    /// An earlier response that is missing some aggregators. It is proposed if the request for all of them fails or is overdue.
     pub(crate) incomplete: Option<(Value, FetchInfo)>,
-    /// The requests to several beacon nodes.
+    /// The state of the requests for this duty's value, when several beacon nodes are queried.
     pub(crate) fan_out: FanOut,
-    /// When to repeat the request.
+    /// When to retry the request to the beacon node.
     pub(crate) retry_at: Option<Time>,
-    /// How many requests have failed since the beacon node last had news.
+    /// The number of failed requests since the last update from the beacon node.
     failures: u32,
-    /// Whether one of them has failed when no client waited any more.
+    /// Whether a request failed after the validator client had stopped waiting.
     is_late: bool,
 }
 
 impl OwnView {
-    /// Whether the local beacon node has answered, but this node has nothing to propose.
+    /// Whether the request to the local beacon node has ended, but this node has nothing to propose.
     pub(crate) fn has_failed(&self) -> bool {
         self.responded_at.is_some() && self.value.is_none()
     }
 
-    /// Whether this node still waits for a block that it requests later than its own clock says.
+    /// Whether this node is still waiting for a block whose request it postponed because its clock is fast.
     pub(crate) fn awaits_postponed_block(&self) -> bool {
         self.postponed_to.is_some() && self.value.is_none()
     }
 }
 
 impl Agreement {
-    /// `doublings` are those of the round timeout that earlier instances have needed.
+    /// Creates the consensus state for `duty`. `doublings` is the number of times that earlier instances had to double the round timeout.
     pub(crate) fn new(
         duty: Duty,
         me: PeerIndex,
@@ -170,7 +170,7 @@ impl Agreement {
         self.config.leader(round)
     }
 
-    /// Makes the round the current one.
+    /// Makes `round` the current round.
     pub(crate) fn enter_round(&mut self, round: Round, cause: Cause, now: Time) {
         self.round = round;
         self.relax_at = self.strict_until().filter(|until| round > Round::FIRST && now < *until);
@@ -180,7 +180,7 @@ impl Agreement {
         self.count_turn_if_open(now);
     }
 
-    /// Notes a peer's ROUND_CHANGE. True if the message makes the current round count as the turn of one more leader.
+    /// Records a peer's ROUND_CHANGE. Returns true if the current round now counts as the turn of one more leader.
     fn count_round_change(&mut self, peer: PeerIndex, round: Round, now: Time) -> bool {
         let turns = self.turns.len();
         if usize::from(peer.0) < self.config.peers {
@@ -191,8 +191,9 @@ impl Agreement {
         self.turns.len() > turns
     }
 
-    /// Counts the current round as a turn if its leader can propose in it: a quorum has entered the round, and time is left. The timer
-    /// alone does not show that, since Byzantine peers can withhold a proposal from one node, which then passes through rounds alone.
+    /// Counts the current round as its leader's turn if the leader can propose: a quorum has entered the round, and enough time is left.
+    /// The timer alone is not enough, because Byzantine peers can withhold a proposal from one node, which then advances through rounds
+    /// alone.
     fn count_turn_if_open(&mut self, now: Time) {
         let arrived = self.round_changes.values().filter(|round| **round >= self.round).count();
         let has_quorum = self.round == Round::FIRST || arrived >= qbft::quorum(self.config.peers);
@@ -204,13 +205,13 @@ impl Agreement {
         }
     }
 
-    /// Notes that the leader of the round has proposed, or has the time to.
+    /// Records that the leader of `round` has had its turn: it has proposed, or has the time to.
     pub(crate) fn count_turn(&mut self, round: Round) {
         self.turns.insert(self.config.leader(round));
     }
 
-    /// Notes what the message shows of its sender's round, and who supports which value in it and in its justification. True
-    /// if a value may now be judged by weaker rules than before.
+    /// Records the sender's round, and which nodes support which value in the message and its justification. Returns true if a value may
+    /// now be validated under more relaxed rules than before.
     pub(crate) fn note_message(&mut self, message: &Message, now: Time) -> bool {
         let is_new_turn =
             message.kind == Kind::RoundChange && self.count_round_change(message.source, message.round, now);
@@ -218,10 +219,10 @@ impl Agreement {
         has_new_support || is_new_turn
     }
 
-    /// Whether the value is judged by the weaker rules, which tolerate honest differences between beacon nodes.
+    /// Whether the value is validated under the relaxed rules, which tolerate honest differences between beacon nodes.
     ///
-    /// That takes f + 1 rounds and as many seconds, and evidence that Byzantine peers alone have not caused the delay. Either f + 1
-    /// leaders have had their turn, so that an honest leader has failed already or leads now. Or an honest peer has accepted the value.
+    /// This requires f + 1 rounds, f + 1 seconds, and evidence that Byzantine peers alone did not cause the delay. Either f + 1 leaders
+    /// have had their turn, so that an honest leader has already failed or is leading now, or an honest peer has accepted the value.
     pub(crate) fn is_late(&self, hash: &Hash, now: Time) -> bool {
         let faults = qbft::faults(self.config.peers);
         let first = self.own.votes_since.map_or(Round::FIRST, |(round, _)| round);
@@ -230,7 +231,8 @@ impl Agreement {
             && (self.turns.len() > faults || self.values.is_vouched_for(hash))
     }
 
-    /// Until when the strict rules hold however many rounds are skipped: the earliest time at which the timer alone could end them.
+    /// Returns the time until which the strict validation rules apply, however many rounds are skipped. This is the earliest time at which
+    /// the timer alone could end them.
     fn strict_until(&self) -> Option<Time> {
         if !self.may_skip {
             return None;
@@ -241,7 +243,7 @@ impl Agreement {
         Some(Time(rules::strict_until(&self.config).0.saturating_add(delay_ns)))
     }
 
-    /// Whether the value of the current proposal has arrived, and this node has not refused it.
+    /// Whether the value of the current proposal has arrived, and this node has not rejected it.
     pub(crate) fn has_unrefused_proposal(&self) -> bool {
         self.instance.proposal().is_some_and(|hash| {
             self.values.get(&hash).is_some()
@@ -249,13 +251,13 @@ impl Agreement {
         })
     }
 
-    /// Whether this is round 1, or a round that was reached by skipping within the time of round 1.
+    /// Whether this is round 1, or a round reached by skipping before round 1's deadline.
     pub(crate) fn is_first_round(&self, now: Time) -> bool {
         self.round == Round::FIRST
             || (self.round_timeout.is_on && now < self.config.timer.deadline(Round::FIRST, false))
     }
 
-    /// The block that this node would propose in place of a leader's.
+    /// Returns the block that this node would propose instead of a leader's.
     pub(crate) fn alternative(&self, now: Time) -> Alternative {
         match self.own.block {
             Some(block) => Alternative::Built(block),
@@ -264,18 +266,19 @@ impl Agreement {
         }
     }
 
-    /// What a block's bid is worth, in Gwei. `None` if the block has no builder's bid. A promise counts only once it is appraised.
+    /// Returns the value of a block's bid in Gwei, or `None` if the block has no builder bid. A promised payment counts only once this node
+    /// has valued it against its builder list.
     pub(crate) fn bid_gwei(&self, proposal: &eth::Proposal) -> Option<u64> {
         self.own.bids_gwei.get(&proposal.block_root()).copied().or(proposal.bid_gwei())
     }
 
-    /// Until when the verdict on a leader's block waits for the local beacon node's block.
+    /// Returns the time until which the validation of a leader's block waits for the local beacon node's block.
     pub(crate) fn own_block_by(&self) -> Time {
         let timeout_ms = if self.own.has_failed() { FAILED_BLOCK_TIMEOUT_MS } else { OWN_BLOCK_TIMEOUT_MS };
         self.own.postponed_to.unwrap_or(self.config.timer.anchor).plus_ms(timeout_ms)
     }
 
-    /// Where a block stands in the local beacon node's chain.
+    /// Returns the position of a block in the local beacon node's chain.
     pub(crate) fn position(&self, block: &Root) -> BlockPosition {
         self.own.positions.get(block).copied().unwrap_or_default()
     }
@@ -294,7 +297,7 @@ impl Agreement {
         self.values.get(self.decided.as_ref()?).map(|value| &value.content)
     }
 
-    /// The value, if it is one of those to check again.
+    /// Returns the value if the duty is undecided and the value still needs to be validated again.
     pub(crate) fn open_value(&self, hash: &Hash) -> Option<&Value> {
         if self.decided.is_some() {
             return None;
@@ -302,7 +305,7 @@ impl Agreement {
         self.values.get_open(hash)
     }
 
-    /// Stores the local beacon node's value if votes have named its hash and no peer has delivered it. True if the value was stored.
+    /// Stores the local beacon node's value if votes refer to its hash and no peer has delivered it. Returns true if the value was stored.
     pub(crate) fn supply_own_value(&mut self) -> bool {
         let Some(own) = &self.own.value else { return false };
         if !self.values.is_missing(&own.hash) {
@@ -312,8 +315,8 @@ impl Agreement {
         true
     }
 
-    /// Notes that a request to the local beacon node has ended. A value that was expected from it is now requested from peers, if it is
-    /// still missing.
+    /// Records that a request to the local beacon node has ended. If a value that was expected from it is still missing, it is now
+    /// requested from peers.
     pub(crate) fn note_response(&mut self, duty: Duty, now: Time) {
         self.own.fetching = false;
         self.own.overdue_at = None;
@@ -323,7 +326,7 @@ impl Agreement {
         }
     }
 
-    /// Plans to repeat the request to the beacon node, unless that is planned already or a request is running.
+    /// Schedules a retry of the beacon node request, unless one is already scheduled or a request is in flight.
     pub(crate) fn schedule_retry(&mut self, now: Time) {
         let own = &mut self.own;
         if self.decided.is_none() && own.retry_at.is_none() && !own.fetching {
@@ -339,7 +342,7 @@ impl Agreement {
         }
     }
 
-    /// Moves the planned request to now, because the beacon node has news.
+    /// Brings a scheduled retry forward to `now` and resets the backoff, because the beacon node has new information.
     pub(crate) fn retry_now(&mut self, now: Time) {
         if self.own.retry_at.is_some() {
             self.own.retry_at = Some(now);

@@ -1,4 +1,4 @@
-//! Several beacon nodes as one judgement, at a node and across the operators (docs/protocol/beacon-nodes.md).
+//! Combines several beacon nodes into one view of the chain, within a node and across operators (docs/protocol/beacon-nodes.md).
 //!
 //! ```text
 //!   events, sync status, attestation data ──► endpoint: the evidence on one beacon node
@@ -9,7 +9,7 @@
 //!   peers ◄──────────── report ─────────────► cluster ──► a split, the two-client rule ──► exposure: what one client's bug can do
 //! ```
 //!
-//! The engine applies all this in `engine/beacon_nodes.rs`, and chooses between the beacon nodes' values in `engine/inquire.rs`.
+//! The engine applies all this in `engine/beacon_nodes.rs`, and chooses between the beacon nodes' values in `engine/fan_out.rs`.
 
 mod clients;
 mod cluster;
@@ -29,15 +29,15 @@ pub use self::local::{EndpointDetail, Ranking};
 pub(crate) use self::local::{LocalBeaconNodes, OtherTarget};
 pub use self::report::{BeaconReport, BeaconRules, Checkpoints, EndpointReport, Role, SyncStatus};
 
-/// All that a node knows of the cluster's beacon nodes.
+/// Everything that a node knows about the cluster's beacon nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Overview {
-    /// Its own beacon nodes, in the configured order.
+    /// This node's own beacon nodes, in the configured order.
     pub local: Vec<EndpointDetail>,
-    /// The latest report of each node, this one included, in the operators' order. An old peer sends none.
+    /// The latest report from each node, including this one, in operator order. A Charon-only peer sends none.
     pub reports: Vec<Option<BeaconReport>>,
-    /// The sides of a split, the one with most nodes first. Empty if there is no split.
+    /// The sides of a chain split, largest first. Empty if there is no split.
     pub split: Vec<Side>,
-    /// What a bug in one client can do.
+    /// The cluster's exposure to a bug in a single consensus or execution client.
     pub exposure: Exposure,
 }

@@ -1,21 +1,21 @@
-//! Finds validators for which nothing signs with this node's key shares.
+//! Detects validators for which no signer or validator client is signing with this node's key shares.
 
 use std::collections::BTreeMap;
 
 use cluster::GroupKey;
 use eth::Epoch;
 
-/// The next epoch, the current one, and the two before it.
+/// The number of epochs tracked per validator: the next epoch, the current one, and the two before it.
 const EPOCHS: usize = 4;
 
-/// For each validator, the latest attestations that were permitted, and whether this node's share has signed them. Where the cluster
-/// decided nothing, or the ledger refused, the signer is not at fault.
+/// Tracks each validator's latest permitted attestations, and whether this node's key share signed them. Only permitted attestations count,
+/// because the signer is not at fault if consensus failed or the ledger refused.
 #[derive(Debug, Default)]
 pub struct SigningCoverage {
     validators: BTreeMap<GroupKey, Attestations>,
 }
 
-/// Each epoch has the place of its remainder.
+/// A ring buffer of one validator's attestations, indexed by `epoch % EPOCHS`. The flag is true once the attestation is signed.
 #[derive(Debug, Default)]
 struct Attestations([Option<(Epoch, bool)>; EPOCHS]);
 
@@ -35,7 +35,7 @@ impl SigningCoverage {
         self.note(epoch, validators, false);
     }
 
-    /// Records attestations that have a valid signature of this node's share.
+    /// Records attestations that have a valid signature from this node's key share.
     pub fn signed(&mut self, epoch: Epoch, validators: impl IntoIterator<Item = GroupKey>) {
         self.note(epoch, validators, true);
     }
@@ -47,7 +47,7 @@ impl SigningCoverage {
         }
     }
 
-    /// The validators that could attest in each of the last two epochs, and for which nothing was signed in either.
+    /// Returns the validators that had a permitted attestation in each of the two epochs before `epoch`, but signed neither.
     pub(crate) fn unsigned(&self, epoch: Epoch) -> Vec<GroupKey> {
         let Some(earlier) = epoch.0.checked_sub(2) else { return Vec::new() };
         let lacks = |known: &Attestations| (earlier..epoch.0).all(|epoch| known.is_unsigned(Epoch(epoch)));

@@ -206,7 +206,7 @@ fn the_only_signer_is_named_when_it_signs_nothing() {
     status.signers = Some(keystores_of(key));
     (1..=2).for_each(|epoch| status.signing.permitted(Epoch(epoch), [key]));
     let now = Time(spec.slot_start_ns(spec.first_slot(Epoch(3))));
-    // The node itself goes on asking what to sign.
+    // The node itself keeps requesting what to sign.
     status.client_seen_at = now;
     assert_eq!(status.readiness(now, &spec), Readiness::KeysMissing);
     let text = explain(&status, now);

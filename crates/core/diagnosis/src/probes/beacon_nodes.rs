@@ -1,4 +1,4 @@
-//! The beacon nodes, each alone, and as much of a block's way through them as can be tried without harm.
+//! Findings from probing each beacon node individually, including the parts of block production that are safe to test.
 
 use std::time::Duration;
 
@@ -14,64 +14,64 @@ use crate::status::{Finding, Level, Subject};
 use crate::step::Step;
 use crate::words::listed;
 
-/// A beacon node that lags by more slots is syncing, whatever it says.
+/// A beacon node that lags by more than this many slots counts as syncing, even if it reports being synced.
 const SYNCING_SLOTS: u64 = 32;
 
 const SLOW_RESPONSE: Duration = Duration::from_millis(250);
 
-/// What was found out about a node's beacon nodes.
+/// The probe results for this node's beacon nodes.
 #[derive(Default)]
 pub struct BeaconNodes {
-    /// Why the stored constants of the chain cannot be used. No beacon node is asked then.
+    /// Why the stored chain constants cannot be used. If this is set, no beacon node is queried.
     pub chain_file_error: Option<String>,
     /// The chain's configuration, if a beacon node reports it.
     pub spec: Option<Spec>,
     /// Each beacon node, in the configured order.
     pub endpoints: Vec<Endpoint>,
-    /// What they see of the chain.
+    /// The beacon nodes' heads and checkpoints.
     pub views: ChainViews,
-    /// What they lack for Gloas.
+    /// The Gloas requirements that the beacon nodes are not known to meet.
     pub gloas_gaps: Vec<Gap>,
 }
 
-/// One beacon node.
+/// The probe result for one beacon node.
 pub struct Endpoint {
-    /// Its address without secrets.
+    /// The beacon node's URL, with secrets removed.
     pub name: String,
-    /// The error says why it has not even told its chain.
+    /// The beacon node's responses, or the error if it did not even return its chain configuration.
     pub responses: Result<Responses, String>,
 }
 
-/// The answers of one beacon node.
+/// One beacon node's responses to the probes.
 pub struct Responses {
-    /// Its chain.
+    /// The chain configuration that the beacon node reports.
     pub spec: Spec,
-    /// The error says why it has not told.
+    /// The beacon node's self-reported health, or why the request failed.
     pub health: Result<Health, String>,
-    /// The error says why it does not list this epoch's proposers.
+    /// Whether the beacon node returned this epoch's proposer duties, or why the request failed.
     pub lists_proposers: Result<(), String>,
-    /// Whether a request with the size of ten blobs reaches it. `None` if that has not shown.
+    /// Whether the beacon node accepts a request large enough for ten blobs. `None` if the test was skipped or inconclusive.
     pub takes_large_requests: Option<bool>,
 }
 
-/// What a beacon node says of itself.
+/// A beacon node's self-reported version and sync status, and its measured latency.
 #[derive(Default)]
 pub struct Health {
-    /// Its program and version.
+    /// The beacon node's client name and version.
     pub version: Option<String>,
-    /// Its execution client.
+    /// The beacon node's execution client, if known.
     pub execution_client: Option<String>,
-    /// How long it takes to answer.
+    /// The beacon node's response time.
     pub latency: Duration,
-    /// How many peers it has.
+    /// The beacon node's peer count.
     pub peers: Option<u64>,
-    /// Whether it calls itself syncing.
+    /// Whether the beacon node reports that it is syncing.
     pub is_syncing: bool,
-    /// How many slots it lacks, by its own word.
+    /// How many slots the beacon node reports being behind.
     pub sync_distance: u64,
-    /// Whether it cannot reach its execution client.
+    /// Whether the beacon node cannot reach its execution client.
     pub is_execution_offline: bool,
-    /// Whether its execution client has not verified the head.
+    /// Whether the execution client has not verified the head block yet.
     pub is_optimistic: bool,
 }
 
@@ -93,7 +93,7 @@ impl BeaconNodes {
         findings
     }
 
-    /// The names of those whose own probe has failed.
+    /// Returns the names of the beacon nodes that failed their health probe.
     pub(super) fn failing(&self) -> Vec<&str> {
         let is_failing = |endpoint: &&Endpoint| match &endpoint.responses {
             Ok(Responses { health: Ok(health), .. }) => matches!(health.fault(), Some((Level::Wrong, ..))),
@@ -102,7 +102,7 @@ impl BeaconNodes {
         self.endpoints.iter().filter(is_failing).map(|endpoint| endpoint.name.as_str()).collect()
     }
 
-    /// A beacon node that does not answer has not been tested for Gloas.
+    /// Returns the beacon nodes' Gloas readiness grades. A beacon node that does not respond counts as untested.
     pub(super) fn gloas_grades(&self) -> Vec<Grade> {
         let mut grades: Vec<Grade> = self.gloas_gaps.iter().map(Gap::grade).collect();
         if self.endpoints.iter().any(|endpoint| endpoint.responses.is_err()) {
@@ -114,7 +114,8 @@ impl BeaconNodes {
         grades
     }
 
-    /// No block is requested as a trial, because Teku then loses the real block of that slot. So only real blocks count.
+    /// Returns the findings about block production, based only on real proposals. No test block is requested, because Teku would then lose
+    /// the real block of that slot.
     fn building(&self, node: Option<&RunningNode>) -> Vec<Finding> {
         let mut findings = Vec::new();
         let mut untested = Vec::new();
@@ -234,7 +235,7 @@ impl Health {
         }
     }
 
-    /// A fault that a running node can see too has the same step there.
+    /// Returns the beacon node's most serious fault, if any. Where a running node detects the same fault, both advise the same step.
     fn fault(&self) -> Option<(Level, &'static str, Step)> {
         if self.is_syncing || self.sync_distance > SYNCING_SLOTS {
             Some((Level::Wrong, "still syncing", Step::AwaitSync))

@@ -1,4 +1,4 @@
-//! Estimates whether the blocks that this node builds will be published in time for the attestations of their slots.
+//! Estimates whether this node's blocks will be published before the attestation deadline of their slot.
 
 use std::time::Duration;
 
@@ -8,39 +8,39 @@ use super::member::Member;
 use super::{network, slot_at};
 use crate::status::{Finding, Level};
 
-/// The time in which a beacon node builds a block.
+/// The time that a beacon node is assumed to need to build a block.
 const BUILDING: Duration = Duration::from_millis(500);
-/// A block needs this part of a slot to spread to the attesters: a second of twelve.
+/// A block needs one twelfth of a slot to propagate to the attesters, which is one second on mainnet.
 const SPREADING_PART: i64 = 12;
-/// A large blinded block of mainnet.
+/// The size of a large blinded block on mainnet.
 const BLINDED_KIB: u64 = 60;
-/// An ordinary block of mainnet with its payload and 14 blobs.
+/// The size of a typical mainnet block with its payload and 14 blobs.
 const FULL_KIB: u64 = 2048;
-/// The same from Gloas on, when blobs no longer travel between nodes.
+/// The size of a typical full block from Gloas on, when the nodes no longer send each other blobs.
 const FULL_KIB_GLOAS: u64 = 256;
-/// Under Charon's protocol a node sends the whole block to each peer with about this many messages.
+/// Under Charon's protocol, a node sends the full block to each peer about this many times.
 const CHARON_COPIES: u64 = 3;
 
-/// What is known of the lines to the peers.
+/// What is known about the network links to the peers.
 #[derive(Clone, Copy)]
 struct Lines {
     nodes: usize,
-    /// The longest one: the cluster has to wait for that peer when others are down.
+    /// The longest round-trip time to any peer. The cluster has to wait for that peer when others are down.
     round_trip: Option<Duration>,
     uplink_mbit: Option<u32>,
 }
 
-/// What the chain asks of a block.
+/// The time budget for a block, and the size of a full block.
 #[derive(Clone, Copy)]
 struct Demands {
-    /// The time from a built block to its publication.
+    /// The time available between building a block and publishing it.
     time: Duration,
     full_kib: u64,
 }
 
-/// How blocks travel, with the names of the nodes that are the cause.
+/// How blocks are sent between the nodes. The slower modes hold the names of the nodes that require them.
 enum Protocol {
-    /// The node does not run, so its peers' programs are not known.
+    /// The node is not running, so its peers' software is unknown.
     Unknown,
     Fast,
     FullBlocks(String),
@@ -66,7 +66,7 @@ pub(super) fn finding(member: &Member, spec: Option<&Spec>, now: u64) -> Finding
 }
 
 impl Demands {
-    /// Those of mainnet before Gloas.
+    /// The values for mainnet before Gloas.
     const USUAL: Demands = Demands { time: Duration::from_millis(2500), full_kib: FULL_KIB };
 
     fn at(now: u64, spec: &Spec) -> Demands {
@@ -83,7 +83,7 @@ impl Demands {
     }
 }
 
-/// A block takes two round trips and the upload of its copies.
+/// Estimates whether a block is published in time. The estimate is two round trips plus the time to upload the copies for all peers.
 fn assess(lines: Lines, demands: Demands, protocol: &Protocol) -> (Level, String) {
     let Some(round_trip) = lines.round_trip else {
         return (

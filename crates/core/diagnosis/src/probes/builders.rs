@@ -1,4 +1,4 @@
-//! The builders: whether the operators agree on using them, and whether those that are named answer.
+//! Findings about block builders: whether the operators agree on using them, and whether the configured builders respond.
 
 use std::time::Duration;
 
@@ -10,37 +10,37 @@ use super::running_node::RunningNode;
 use crate::gloas::{Gap, Grade, begins, builders_unlisted};
 use crate::status::{Finding, Level};
 
-/// Beacon nodes wait about a second for a bid.
+/// A builder with this latency or more is too slow, because beacon nodes wait about a second for a bid.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// What was found out about a node's builders.
+/// The builder settings of a node, and the results of probing its builders.
 #[derive(Default)]
 pub struct Builders {
-    /// Whether the node takes builders' blocks.
+    /// Whether the node accepts blocks from builders (`--builder-api`).
     pub is_on: bool,
-    /// Whether the cluster's list has a builder.
+    /// Whether the cluster's builder list has any entries.
     pub has_listed_builders: bool,
-    /// Whether the cluster or this operator has settled which builders are asked from Gloas on.
+    /// Whether the cluster or this operator has chosen the builders to use from Gloas on.
     pub is_settled: bool,
-    /// The names of this operator's builders that the node does not ask.
+    /// The names of the builders that this operator configured but the node ignores.
     pub unused: Vec<String>,
-    /// The builders that it asks.
+    /// The builders that the node requests bids from.
     pub probed: Vec<ProbedBuilder>,
-    /// Whether the chain is too far from Gloas to know builders' keys.
+    /// Whether it is too long before Gloas to verify the builders' keys on chain.
     pub is_before_keys: bool,
 }
 
-/// A builder that was asked for its status.
+/// The result of a status request to one builder.
 pub struct ProbedBuilder {
-    /// Its entry.
+    /// The builder's entry in the builder list.
     pub builder: Builder,
-    /// Its address without secrets.
+    /// The builder's URL, with secrets removed.
     pub address: String,
-    /// Whether its name is the host of that address.
+    /// Whether the builder's name is just the host of its URL.
     pub is_named_by_host: bool,
-    /// How long it has taken to answer, or why it has not.
+    /// The builder's response time, or why the request failed.
     pub response: Result<Duration, String>,
-    /// What is wrong with its keys.
+    /// What is wrong with the builder's keys, which are needed from Gloas on.
     pub gloas_gap: Option<Gap>,
 }
 
@@ -62,7 +62,7 @@ impl Builders {
         findings
     }
 
-    /// A builder that does not answer has not been tested for Gloas.
+    /// Returns the builders' Gloas readiness grades. A builder that does not respond counts as untested.
     pub(super) fn gloas_grades(&self, spec: Option<&Spec>, node: Option<&RunningNode>) -> Vec<Grade> {
         let mut grades: Vec<Grade> =
             self.probed.iter().flat_map(|builder| &builder.gloas_gap).map(Gap::grade).collect();
@@ -105,7 +105,7 @@ impl Builders {
         Finding::probed(TITLE, Level::Good, seen).in_brief(brief)
     }
 
-    /// A builder that fails is never wrong, because the beacon node then builds the block.
+    /// Returns the finding for one builder. A failing builder is at most a warning, because the beacon node then builds the block itself.
     fn finding(&self, probed: &ProbedBuilder, node: Option<&RunningNode>) -> Finding {
         let ProbedBuilder { builder, address, .. } = probed;
         let mut title = format!("builder {address}");

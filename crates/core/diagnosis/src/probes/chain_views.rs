@@ -7,34 +7,34 @@ use crate::beacon_nodes::source_and_target;
 use crate::status::{Finding, Level};
 use crate::step::Step;
 
-/// From so many slots on a head is behind another one. One block may always be on its way.
+/// A head that trails another by at least this many slots counts as behind. One block may always still be propagating.
 const BEHIND_SLOTS: u64 = 2;
 
-/// So many slots in a row rarely lack their blocks.
+/// A beacon node this many slots behind counts as far behind. This many consecutive slots are rarely empty.
 const FAR_BEHIND_SLOTS: u64 = 5;
 
-/// In so many slots at the start of an epoch a late block can make targets differ.
+/// During this many slots at the start of an epoch, a late block can make the beacon nodes' targets differ.
 const UNSETTLED_SLOTS: u64 = 2;
 
-/// Source and target.
+/// An attestation's source and target checkpoints.
 type Checkpoints = (Checkpoint, Checkpoint);
 
-/// What the beacon nodes have answered at the same moment.
+/// The chain views of all beacon nodes, requested at the same time.
 #[derive(Default)]
 pub struct ChainViews {
-    /// The slot of that moment.
+    /// The wall-clock slot at the time of the requests.
     pub slot: Slot,
-    /// The view of each one that has answered.
+    /// The view of each beacon node that responded.
     pub views: Vec<View>,
 }
 
-/// What one beacon node sees of the chain.
+/// One beacon node's view of the chain.
 pub struct View {
-    /// Its address without secrets.
+    /// The beacon node's URL, with secrets removed.
     pub name: String,
-    /// The slot of its head.
+    /// The slot of the beacon node's head block.
     pub head: Slot,
-    /// The source and target of its attestation data. A single beacon node is not asked for them.
+    /// The source and target in the beacon node's attestation data. Not requested if there is only one beacon node.
     pub checkpoints: Option<Checkpoints>,
 }
 
@@ -51,7 +51,8 @@ impl ChainViews {
         findings
     }
 
-    /// The next slot may have begun while the answers were on their way.
+    /// Returns false if the head is in the future. One extra slot is allowed, because it may have started while the requests were in
+    /// flight.
     fn is_possible(&self, view: &View) -> bool {
         view.head.0 <= self.slot.0 + 1
     }

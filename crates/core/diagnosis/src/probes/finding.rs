@@ -1,4 +1,4 @@
-//! Makes the finding of a probe.
+//! Constructors and builder methods for the findings of `phalanx check`.
 
 use crate::gloas::Gap;
 use crate::status::{Finding, Level, Subject, Topic};
@@ -6,7 +6,7 @@ use crate::step::Step;
 use crate::words::{Advice, sentence};
 
 impl Finding {
-    /// What a probe has seen of the thing that `title` names.
+    /// Creates a probe's finding. `title` names what was probed, and `seen` describes the result.
     pub(super) fn probed(title: impl Into<String>, level: Level, seen: impl Into<String>) -> Finding {
         let cause = seen.into();
         Finding {
@@ -29,17 +29,17 @@ impl Finding {
         Finding { help: advice.text(), step: sentence(&advice.step.to_string()), action: advice.step, ..self }
     }
 
-    /// The same finding in this row of the screen.
+    /// Assigns the finding to the `topic` row of `phalanx check`.
     pub(super) fn under(self, topic: Topic) -> Finding {
         Finding { topic, ..self }
     }
 
-    /// The same finding, with the words that sum it up if all is well.
+    /// Sets the short summary that is shown if all is well.
     pub(super) fn in_brief(self, brief: impl Into<String>) -> Finding {
         Finding { brief: brief.into(), ..self }
     }
 
-    /// A party that is not known to be ready for Gloas is never good.
+    /// Appends a Gloas readiness gap, if there is one, and raises the finding to at least a warning.
     pub(super) fn with_gap(self, gap: Option<&Gap>) -> Finding {
         let Some(gap) = gap else { return self };
         Finding { level: self.level.max(Level::Poor), help: format!("{}. {}", self.help, gap.text()), ..self }

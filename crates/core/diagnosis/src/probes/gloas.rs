@@ -1,4 +1,4 @@
-//! The readiness for Gloas: its summary, and the execution client and the validator client, which have no finding of their own.
+//! Gloas readiness findings: the overall summary, plus those for the execution client and validator client, which have no other finding.
 
 use eth::Spec;
 
@@ -33,7 +33,7 @@ fn is_client_unseen(member: &Member, spec: Option<&Spec>) -> bool {
     spec.and_then(first_epoch).is_some() && member.signers.all.is_empty() && member.running_node.is_none()
 }
 
-/// The fork's line, from all probes and from what the running node knows.
+/// Summarises Gloas readiness in one finding, from all probes and from the running node's own status.
 pub(super) fn summary(probes: &Probes, member: Option<&Member>) -> Finding {
     let Some(spec) = &probes.beacon_nodes.spec else {
         // The beacon nodes' own findings say why.

@@ -1,4 +1,4 @@
-//! The machine: its clock, the disk of the slashing ledger, and its proxy.
+//! Findings about the host machine: its clock, the disk that holds the slashing ledger, and its proxy.
 
 use std::time::Duration;
 
@@ -8,43 +8,43 @@ use crate::readiness::Readiness;
 use crate::risk::{LITTLE_SPACE, TOO_LITTLE_SPACE};
 use crate::status::{Finding, Level};
 
-/// Each duty waits for one write to the disk.
+/// A median write time above this is a warning, because each duty waits for one disk write.
 const SLOW_WRITE: Duration = Duration::from_millis(30);
 const TOO_SLOW_WRITE: Duration = Duration::from_millis(200);
 
-/// What was found out about the machine.
+/// The probe results for the host machine.
 pub struct Machine {
-    /// `None` if the system does not tell.
+    /// Whether the system clock is synchronised. `None` if the system does not report it.
     pub is_clock_synchronised: Option<bool>,
-    /// The disk of the slashing ledger.
+    /// The disk that holds the slashing ledger.
     pub disk: Disk,
-    /// The proxy that the environment names.
+    /// The proxy set in the environment, if any.
     pub proxy: Option<Proxy>,
 }
 
-/// A disk. The errors are the system's.
+/// The probe results for a disk. Errors hold the operating system's message.
 pub struct Disk {
-    /// The directory that was tried.
+    /// The directory that was probed.
     pub directory: String,
-    /// Its free bytes.
+    /// The free space on the disk, in bytes.
     pub free_bytes: Result<u64, String>,
-    /// How long its durable writes take.
+    /// How long durable writes to the disk take.
     pub writes: Result<WriteTimes, String>,
 }
 
-/// The times of several durable writes.
+/// The measured durations of several durable writes.
 pub struct WriteTimes {
-    /// The usual one.
+    /// The median write duration.
     pub median: Duration,
-    /// The longest one.
+    /// The longest write duration.
     pub slowest: Duration,
 }
 
 /// A proxy for outgoing requests.
 pub struct Proxy {
-    /// Whether the node uses it.
+    /// Whether the node uses the proxy.
     pub is_used: bool,
-    /// Its description, without secrets.
+    /// A description of the proxy, with secrets removed.
     pub text: String,
 }
 

@@ -1,4 +1,4 @@
-//! What only a member of a cluster has: its cluster files, its slashing ledger and its confinement.
+//! Findings that only apply to a cluster member: its cluster files, its slashing ledger and its sandbox.
 
 use cluster::words::count;
 use qbft::PeerIndex;
@@ -13,63 +13,63 @@ use crate::gloas::Gap;
 use crate::readiness::Readiness;
 use crate::status::{Finding, Level, Topic};
 
-/// What was found out about a node that has a cluster.
+/// The probe results for a node that belongs to a cluster.
 pub struct Member {
-    /// Its position.
+    /// This node's index in the cluster.
     pub me: PeerIndex,
-    /// How many operators its lock has.
+    /// The number of operators in the cluster lock.
     pub operators: usize,
-    /// How many of them a signature needs.
+    /// The number of operators needed for a signature.
     pub threshold: usize,
-    /// How many validators its lock has.
+    /// The number of validators in the cluster lock.
     pub validators: usize,
-    /// What their state on the chain means for it.
+    /// The probe results that depend on the validators' on-chain state.
     pub on_chain: Validators,
-    /// What is wrong with each of its other files that is damaged.
+    /// One error message for each damaged file that does not prevent the node from starting.
     pub damaged_files: Vec<String>,
-    /// The same for the files with which it does not start.
+    /// One error message for each file that prevents the node from starting.
     pub blockers: Vec<String>,
     /// The files and directories with secrets that other users can read.
     pub exposed_secrets: Vec<String>,
-    /// Its slashing ledger.
+    /// The state of the node's slashing ledger.
     pub ledger: Ledger,
-    /// Whether a start with its settings would be confined.
+    /// Whether the node would run sandboxed with its current settings.
     pub confinement: Confinement,
-    /// What signs with its key shares.
+    /// The keystores and remote signers that hold the node's key shares.
     pub signers: Signers,
-    /// What its execution client lacks for Gloas.
+    /// The Gloas requirement that the node's execution client is not known to meet, if any.
     pub execution_gap: Option<Gap>,
-    /// The ways to its peers.
+    /// The reachability of each peer.
     pub peers: Peers,
-    /// Its uplink in Mbit/s, if its operator has told that.
+    /// The upload bandwidth in Mbit/s, if the operator specified it.
     pub uplink_mbit: Option<u32>,
-    /// What it says itself, if it runs.
+    /// The node's own status and metrics, if it is running.
     pub running_node: Option<RunningNode>,
 }
 
 /// The slashing ledger, as a starting node would find it.
 pub enum Ledger {
-    /// The first start can create it.
+    /// The ledger does not exist yet, and the first start can create it.
     ToBeCreated,
-    /// The file with this path opens.
+    /// The ledger file at this path opens successfully.
     Intact(String),
     /// The node would refuse to start, with this message.
     Refused(String),
 }
 
-/// Whether a node's network code is kept from its key shares.
+/// Whether a node's network code is sandboxed, so that it cannot read the key shares.
 #[derive(Clone, Debug)]
 pub enum Confinement {
-    /// It is.
+    /// The network code is sandboxed.
     Confined {
-        /// Whether the node runs as root, for which the guarantee does not hold.
+        /// Whether the node runs as root, in which case the sandbox offers no protection.
         is_as_root: bool,
     },
-    /// It is not.
+    /// The network code is not sandboxed.
     Open {
-        /// The reason.
+        /// Why the sandbox is off.
         why: String,
-        /// Whether that is the operator's choice, or ends by itself.
+        /// Whether the sandbox is off by the operator's choice, or only temporarily.
         is_meant: bool,
     },
     /// The node would refuse to start, with this message.
@@ -103,7 +103,7 @@ impl Member {
         findings
     }
 
-    /// How many failed nodes the cluster survives, and what a second beacon node adds.
+    /// Returns the redundancy finding: how many node failures the cluster tolerates, and what a second beacon node adds.
     pub(super) fn spares(&self, beacon_nodes: usize) -> Finding {
         const TITLE: &str = "spares";
         if beacon_nodes <= 1 {
@@ -146,7 +146,8 @@ impl Member {
         })
     }
 
-    /// The running node has the last word, since a service may have another filter of system calls than this command.
+    /// Returns the sandbox finding. A running node's own report takes precedence, because a service may have a different system call filter
+    /// than this command.
     fn confinement(&self) -> Finding {
         let is_confined = self.running_node.as_ref().and_then(|node| node.metrics.is_confined);
         let (level, text) = match (is_confined, &self.confinement) {
@@ -177,7 +178,7 @@ impl Member {
     }
 }
 
-/// What a cluster tolerates. A stale beacon node stops its node, which never signs on its peers' word.
+/// Describes a cluster's fault tolerance. A stale beacon node stops its node, because a node never signs based on its peers' data alone.
 pub fn survival(nodes: usize, threshold: usize) -> String {
     format!(
         "{}. A node counts as offline if its only beacon node is down or out of sync. A second beacon node keeps it signing, so the \
@@ -186,7 +187,7 @@ pub fn survival(nodes: usize, threshold: usize) -> String {
     )
 }
 
-/// For an operator who collects exit files, and lacks those of so many validators that can get one.
+/// Returns the finding for an operator who collects exit files. `lacking` is the number of eligible validators that have no exit file yet.
 pub fn exit_files(lacking: usize) -> Finding {
     const TITLE: &str = "exit files";
     let finding = if lacking == 0 {

@@ -1,4 +1,4 @@
-//! The way to the peers, and theirs to this node.
+//! Findings about connectivity: whether this node can reach its peers, and whether they can reach it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,16 +6,16 @@ use std::time::Duration;
 use super::running_node::RunningNode;
 use crate::status::{Finding, Level};
 
-/// The round trip from which on the first round of a consensus may time out.
+/// Above this round-trip time, the first consensus round may time out.
 const SLOW: Duration = Duration::from_millis(400);
 
 const OPEN_PORT: &str = "open the port in your firewall and router, or set a P2P relay with --p2p-relays";
 
-/// The node's port for peers.
+/// The probe result for the node's P2P port.
 pub struct Port {
     /// The addresses to listen on.
     pub addresses: Vec<SocketAddr>,
-    /// Why they cannot be listened on. A running node's are not tried.
+    /// Why the addresses cannot be bound. Not tested while the node is running.
     pub blocker: Option<PortBlocker>,
 }
 
@@ -23,37 +23,37 @@ pub struct Port {
 pub enum PortBlocker {
     /// Another program listens at this address.
     InUse(String),
-    /// The system refuses it, with this message.
+    /// The operating system refused to open the port, with this message.
     Refused(String),
 }
 
-/// The other nodes. The error says why their addresses cannot be read.
+/// The other nodes of the cluster, or why their addresses cannot be read.
 pub type Peers = Result<Vec<Peer>, String>;
 
-/// One of the other nodes.
+/// The probe result for one peer.
 pub struct Peer {
-    /// Its operator.
+    /// The name of the peer's operator.
     pub operator: String,
-    /// How it can be reached.
+    /// Whether and how the peer can be reached.
     pub reach: Reach,
 }
 
-/// How a peer can be reached.
+/// Whether and how a peer can be reached.
 pub enum Reach {
-    /// The running node is connected, with this round trip.
+    /// The running node is connected to the peer, with this round-trip time.
     Connected(Duration),
-    /// Its port at this address answers, with this round trip.
+    /// The peer's port responds at this address, with this round-trip time.
     Reachable(String, Duration),
-    /// No address is known.
+    /// No address is known for the peer.
     NoAddress,
-    /// None of these names can be resolved.
+    /// None of these host names can be resolved.
     Unresolved(Vec<String>),
-    /// None of these addresses answers.
+    /// None of these addresses responds.
     Silent(Vec<String>),
 }
 
 impl Port {
-    /// Only the peers' connections prove that they can reach this node.
+    /// Returns the finding for the P2P port. Only an inbound connection from a peer proves that the port is reachable.
     pub(super) fn finding(&self, node: Option<&RunningNode>) -> Finding {
         const TITLE: &str = "port";
         if node.is_some_and(|node| node.metrics.is_reached_from_outside) {
@@ -112,7 +112,7 @@ pub(super) fn findings(peers: &Peers, node: Option<&RunningNode>) -> Vec<Finding
     findings
 }
 
-/// As in `3 of 3 connected, 22 to 48 ms`.
+/// Summarises the peers, for example as `3 of 3 connected, 22 to 48 ms`.
 fn in_brief(peers: &[Peer], node_runs: bool) -> String {
     let pings = peers.iter().filter_map(|peer| peer.round_trip(node_runs)).map(|ping| ping.as_millis());
     let state = if node_runs { "connected" } else { "reachable" };
@@ -130,7 +130,7 @@ pub(super) fn longest_round_trip(peers: &Peers, node_runs: bool) -> Option<Durat
 }
 
 impl Peer {
-    /// A running node cannot count on a peer to which it is not connected.
+    /// Returns the round-trip time to the peer. While the node is running, a peer that is reachable but not connected does not count.
     fn round_trip(&self, node_runs: bool) -> Option<Duration> {
         match self.reach {
             Reach::Connected(round_trip) => Some(round_trip),

@@ -1,4 +1,5 @@
-//! What only a running node knows. A probe cannot ask the peers itself: they would take it for a second node with the same key.
+//! Findings based on a running node's status and metrics. A probe cannot query the peers directly, because they would mistake it for a
+//! second node with the same key.
 
 #[cfg(test)]
 mod tests;
@@ -12,21 +13,21 @@ use eth::Slot;
 use crate::readiness::Readiness;
 use crate::status::{ClusterState, Finding, Harm, Level, NodeStatus, OwnBeaconNode, Subject, Topic};
 
-/// The node that is examined.
+/// What the running node reports about itself to `phalanx check`.
 #[derive(Default)]
 pub struct RunningNode {
-    /// The data of its dashboard. It is empty while the node waits for a beacon node.
+    /// The node's `/status.json`, which also feeds its dashboard. Empty while the node is waiting for a beacon node.
     pub status: NodeStatus,
-    /// What its status lacks.
+    /// Details that are only available from the node's metrics.
     pub metrics: NodeMetrics,
-    /// Its title, while it waits for its key shares to begin.
+    /// The node's status headline, while it is waiting for its key shares to become active.
     pub starting_title: Option<String>,
 }
 
-/// What the metrics of every release tell about a node and its peers. Nodes go by their names there.
+/// What the metrics of every release report about a node and its peers. Metrics identify nodes by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeMetrics {
-    /// The number of the node's [`Readiness`]. A later release may have numbers that this one lacks.
+    /// The numeric code of the node's [`Readiness`]. A later release may report codes that this one does not know.
     pub readiness: Option<i64>,
     /// Whether a peer has reached the node's port from outside.
     pub is_reached_from_outside: bool,
@@ -36,7 +37,7 @@ pub struct NodeMetrics {
     pub pings: BTreeMap<String, Pings>,
     /// The settings of `--builder-api` that occur in the cluster.
     pub builder_settings: Vec<bool>,
-    /// The peers that speak only Charon's protocol. `None` if the node itself speaks only that protocol.
+    /// The peers that support only Charon's protocol. `None` if the node itself supports only that protocol.
     pub old_peers: Option<Vec<String>>,
     /// The nodes whose validator clients sign only full blocks.
     pub full_block_nodes: Vec<String>,
@@ -45,30 +46,30 @@ pub struct NodeMetrics {
 /// The results of the pings to one peer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Pings {
-    /// Whether the peer has answered the latest ping.
+    /// Whether the peer responded to the latest ping.
     pub is_responding: bool,
-    /// The mean round trip, if the peer has ever answered.
+    /// The mean round-trip time, if the peer has ever responded.
     pub round_trip: Option<Duration>,
 }
 
 impl RunningNode {
-    /// Whether the node has this readiness.
+    /// Returns true if the node reports the given readiness state.
     pub fn is(&self, readiness: Readiness) -> bool {
         self.metrics.readiness == Some(readiness as i64)
     }
 
-    /// The operator of the node with this name, if the status has that node. An earlier release tells no nicknames.
+    /// Returns the operator of the named node, if the status lists that node. Earlier releases do not report nicknames.
     pub fn operator(&self, name: &str) -> Option<String> {
         let (position, peer) = self.status.peers.iter().enumerate().find(|(_, peer)| peer.name == name)?;
         Some(peer.operator.clone().unwrap_or_else(|| OperatorName::at(position).peer_name(name).to_string()))
     }
 
-    /// The mean round trip to a peer that answers pings.
+    /// Returns the mean round-trip time to a peer, if it is responding to pings.
     pub fn round_trip(&self, peer: &str) -> Option<Duration> {
         self.metrics.pings.get(peer).filter(|pings| pings.is_responding)?.round_trip
     }
 
-    /// The finding of a node that has opened no port and met no peer yet.
+    /// Returns a finding if the node is still starting, and has not opened its port or connected to any peer yet.
     pub fn wait(&self) -> Option<Finding> {
         let seen = match &self.starting_title {
             Some(title) => title,
@@ -109,7 +110,7 @@ impl RunningNode {
         self.status.beacon_nodes.iter().flat_map(|nodes| &nodes.own)
     }
 
-    /// The slot of the latest block of the beacon node with this name, if that block was good.
+    /// Returns the slot of the last block requested from the named beacon node, if it was built successfully.
     pub(super) fn built_slot(&self, name: &str) -> Option<Slot> {
         self.own_beacon_nodes().find(|own| own.name == name)?.built_slot
     }
@@ -126,7 +127,7 @@ impl RunningNode {
         position.is_some_and(|position| self.status.verdict.has(Subject::Building(position)))
     }
 
-    /// The cluster's beacon nodes, in the sentences of the dashboard. Nothing if the node has not reviewed them yet.
+    /// Returns findings about the cluster's beacon nodes, worded as on the dashboard. Empty if the node has not reviewed them yet.
     pub(super) fn beacon_node_findings(&self) -> Vec<Finding> {
         let Some(nodes) = &self.status.beacon_nodes else { return Vec::new() };
         let mut findings = Vec::new();
@@ -161,14 +162,14 @@ impl RunningNode {
         findings
     }
 
-    /// The node's own diagnosis. Only what keeps it from its duties is wrong here. Nothing for a release that tells no margin.
-    /// `failing` names the beacon nodes whose probes already show a failure.
+    /// Converts the node's own diagnosis into findings. They are failures only if the node cannot do its duties. Empty for a release that
+    /// reports no margin. `failing` names the beacon nodes whose probes already show a failure.
     pub(super) fn verdict_findings(&self, failing: &[&str]) -> Vec<Finding> {
         let verdict = &self.status.verdict;
         let Some(is_working) = verdict.is_working else { return Vec::new() };
         let worst = if is_working { Level::Poor } else { Level::Wrong };
 
-        // The title and the margin only sum up the troubles and the tasks.
+        // The title and the margin only summarise the problems and the tasks.
         let mut findings = Vec::new();
         if verdict.state == ClusterState::Starting && verdict.level != Level::Good && !is_working {
             findings.push(starting(&verdict.title));
@@ -221,7 +222,7 @@ impl RunningNode {
     }
 }
 
-/// Its level is wrong, so that no script takes a starting node for one that works.
+/// Returns the finding for a node that is still starting. It is a failure, so that scripts do not mistake the node for a working one.
 fn starting(seen: &str) -> Finding {
     Finding { key: Subject::Starting, ..Finding::probed("verdict", Level::Wrong, seen) }
 }

@@ -1,4 +1,4 @@
-//! What signs with the node's key shares: its keystores and remote signers.
+//! Findings about the signers that hold the node's key shares: its keystores and remote signers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use cluster::words::count;
 use crate::gloas::{Gap, Grade};
 use crate::status::{Finding, Level};
 
-/// What was found out about a node's signers.
+/// The probe results for a node's signers.
 #[derive(Default)]
 pub struct Signers {
-    /// All that its settings name. Without any, a validator client has to sign.
+    /// All configured signers. If there are none, an external validator client has to sign.
     pub all: Vec<Signer>,
-    /// Where the passwords of its keystores are.
+    /// Where the keystore passwords are stored.
     pub passwords: Option<Passwords>,
 }
 
-/// Something that signs. Each error says why it cannot sign at all.
+/// The probe result for one signer. An error explains why it cannot sign at all.
 pub enum Signer {
     /// The node's keystores, with the validators whose key shares decrypt.
     Keystores(Result<BTreeSet<GroupKey>, String>),
@@ -26,30 +26,30 @@ pub enum Signer {
     Remote(Result<RemoteSigner, String>),
 }
 
-/// A remote signer that answers.
+/// A remote signer that responded to the probe.
 pub struct RemoteSigner {
-    /// Its address without secrets.
+    /// The signer's URL, with secrets removed.
     pub name: String,
-    /// How long it has taken to list its keys.
+    /// How long the signer took to list its keys.
     pub latency: Duration,
-    /// The validators whose key shares it has.
+    /// The validators whose key shares the signer holds.
     pub keys: BTreeSet<GroupKey>,
-    /// What it lacks for Gloas.
+    /// The Gloas requirement that the signer is not known to meet, if any.
     pub gloas_gap: Option<Gap>,
 }
 
-/// Where the passwords of keystores are. It decides whether a copy of the node's directory has the key shares in the clear.
+/// Where the keystore passwords are stored. This determines whether a copy of the node's directory exposes the key shares.
 pub enum Passwords {
     /// Some keystores have a password file beside them.
     Beside {
-        /// How many.
+        /// The number of keystores with a password file beside them.
         keystores: usize,
-        /// How many keystores there are.
+        /// The total number of keystores.
         of: usize,
     },
-    /// All have one passphrase, whose file with this path lies beside them.
+    /// All keystores share one passphrase, which is stored beside them in the file at this path.
     PassphraseBeside(String),
-    /// All have one passphrase, which is kept elsewhere.
+    /// All keystores share one passphrase, which is stored elsewhere.
     PassphraseApart,
 }
 
@@ -71,7 +71,7 @@ impl Signers {
         signers.chain(self.passwords.as_ref().map(Passwords::finding)).collect()
     }
 
-    /// A signer that cannot sign has not been tested for Gloas.
+    /// Returns the signers' Gloas readiness grades. A signer that cannot sign counts as untested.
     pub(super) fn gloas_grades(&self) -> impl Iterator<Item = Grade> {
         self.all.iter().filter_map(|signer| match signer {
             Signer::Keystores(Ok(_)) => None,
@@ -89,7 +89,7 @@ impl Signer {
         }
     }
 
-    /// All signers together have the key shares of `covered` validators.
+    /// Returns the finding for this signer. `covered` is the number of validators whose key shares any of the signers holds.
     fn finding(&self, covered: usize, validators: usize) -> Finding {
         let title = if matches!(self, Signer::Keystores(_)) { "keystores" } else { "remote signer" };
         let (keys, how, gap) = match self {

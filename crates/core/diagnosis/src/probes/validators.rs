@@ -1,29 +1,30 @@
-//! What depends on the validators' state on the chain: whether a stopped node is missed, and whether a doppelganger check can finish.
+//! Findings that depend on the validators' on-chain state: whether a stopped node has active validators, and whether a doppelganger check
+//! can finish.
 
 use cluster::words::count;
 
 use crate::status::{Finding, Level, Subject, Topic};
 use crate::step::Step;
 
-/// The results of the probes that need the validators. The default means that none applied.
+/// The results of the probes that depend on the validators' on-chain state. The default means that no probe applied.
 #[derive(Debug, Default)]
 pub struct Validators {
-    /// How many are active, if the node has run before and is stopped now.
+    /// The number of active validators, if the node has run before and is now stopped.
     pub active_while_stopped: usize,
-    /// Whether the node has yet to finish the check of a restore, which attesting peers usually end.
+    /// Whether the node still has to finish the check that follows a restore. That check usually ends once its peers attest.
     pub is_restored: bool,
-    /// Each beacon node's response to a liveness request, if a doppelganger check lies ahead.
+    /// Each beacon node's response to a liveness request, if a doppelganger check is pending.
     pub liveness: Vec<(String, Liveness)>,
 }
 
-/// How a liveness request has ended.
+/// The outcome of a liveness request to a beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Liveness {
     /// The beacon node tracks liveness.
     Served,
-    /// It responded with this HTTP status.
+    /// The beacon node rejected the request with this HTTP status.
     Rejected(u16),
-    /// It timed out, or is unavailable.
+    /// The request timed out, or the beacon node is unavailable.
     Unknown,
 }
 
@@ -32,7 +33,8 @@ impl Validators {
         self.stopped().into_iter().chain(self.liveness().map(|finding| finding.under(Topic::BeaconNodes)))
     }
 
-    /// Only a warning, because scripts run `phalanx check` before they start a node.
+    /// Returns a finding if the node is stopped while validators are active. It is only a warning, because scripts run `phalanx check`
+    /// before they start a node.
     fn stopped(&self) -> Option<Finding> {
         if self.active_while_stopped == 0 {
             return None;

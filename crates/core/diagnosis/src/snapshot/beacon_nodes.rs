@@ -1,4 +1,5 @@
-//! The beacon nodes in the state of a node: its own, each operator's clients, a split, and the cluster's exposure.
+//! Builds the beacon node section of the status: this node's beacon nodes, each operator's clients, any chain split, and the cluster's
+//! exposure to client bugs.
 
 use duty::DutyKind;
 use duty::beacon_nodes::{BeaconReport, Condition, EndpointDetail, EndpointReport, Harm};
@@ -11,7 +12,8 @@ use crate::observations::Observations;
 use crate::status::{self, BeaconNodes, Exposure, OperatorClients, OwnBeaconNode};
 
 impl BeaconNodes {
-    /// `None` until the engine has reviewed the beacon nodes, which it does within a slot of its start.
+    /// Builds the beacon node section. Returns `None` until the engine has reviewed the beacon nodes, which it does within a slot of
+    /// starting.
     pub(super) fn of(observed: &Observations, peers: &[String], me: usize) -> Option<BeaconNodes> {
         let overview = observed.beacon_overview.as_ref()?;
         let name = |node: PeerIndex| peers.get(usize::from(node.0)).cloned().unwrap_or_default();
@@ -55,7 +57,7 @@ impl BeaconNodes {
         })
     }
 
-    /// Takes back the promise that no bug can stop the cluster. It holds only while all nodes work.
+    /// Removes the claim that no client bug can stop the cluster, which holds only while all nodes are working.
     pub(super) fn note_failed_nodes(&mut self) {
         for line in self.exposure.lines.iter_mut().filter(|line| *line == words::NO_HARM) {
             words::NO_WRONG_FORK.clone_into(line);

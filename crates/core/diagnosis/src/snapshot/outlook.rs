@@ -1,4 +1,4 @@
-//! What comes next, and for how long a restart costs nothing.
+//! Builds the status section on upcoming duties, and on how long the node can restart without missing one.
 
 use eth::{Epoch, Slot, Spec, ValidatorIndex};
 
@@ -6,13 +6,13 @@ use crate::facts::{Age, Facts};
 use crate::history::History;
 use crate::status::{Outcome, Outlook, Restart, Verdict};
 
-/// Slots that are searched for the next duty.
+/// How many slots ahead to search for the next duty.
 const AHEAD: u64 = 64;
-/// Proposals that are put into words.
+/// The maximum number of upcoming proposals that are described individually.
 const NAMED: usize = 3;
 
 impl Restart {
-    /// What a restart of this node would do. `None` while no duty succeeds.
+    /// Returns the effect that restarting this node would have on the cluster. `None` while the node is not working.
     pub(crate) fn of(verdict: &Verdict, facts: &Facts) -> Option<Restart> {
         if verdict.is_working != Some(true) {
             return None;
@@ -33,7 +33,7 @@ impl Restart {
 }
 
 impl Outlook {
-    /// While no duty succeeds, nothing is said of a restart: that it costs nothing would read like good news.
+    /// Builds the outlook. Restart advice is omitted while the node is not working, because "safe to restart" would read like good news.
     pub(super) fn of(history: &History, slot: Slot, spec: &Spec, restart: Option<Restart>) -> Outlook {
         let planned = history.planned.values().flat_map(|planned| planned.proposals.iter().copied());
         let mut proposals: Vec<_> = planned.filter(|(at, _)| *at > slot).collect();

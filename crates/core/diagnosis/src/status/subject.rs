@@ -1,65 +1,65 @@
-//! What a finding is about. Programs know findings and alerts by the names of these subjects, so the names never change.
+//! The subjects of findings. External programs identify findings and alerts by the subjects' names, so the names must never change.
 
 use duty::DutyKind;
 use serde::{Deserialize, Serialize};
 
 use crate::risk::{Degradation, Risk, StoredFile};
 
-/// What a finding is about. Peers and beacon nodes go by their positions.
+/// What a finding is about. Peers and beacon nodes are identified by their index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", from = "String")]
 pub enum Subject {
-    /// The brake holds this node.
+    /// The brake has stopped this node from signing, because a validator was slashed.
     Brake,
     /// A validator is slashed.
     Slashed,
     /// This node's lock may be outdated.
     OwnLock,
-    /// The key shares are going to end, and the node has no others.
+    /// The key shares are going to expire, and the node has no new ones.
     SharesEnd,
-    /// Too few nodes can work.
+    /// The cluster is down, because too few nodes are working.
     Standstill,
     /// This node cannot do its duties.
     NotReady,
-    /// The beacon nodes have split.
+    /// The beacon nodes are on different sides of a chain split.
     Split,
     /// The two-client rule keeps a node from attesting.
     TwoClientRule,
-    /// The chain does not finalize.
+    /// The chain is not finalizing.
     Finality,
-    /// No beacon node gets blocks.
+    /// No beacon node is importing blocks.
     Stall,
-    /// This node's quorum depends on one peer or relay.
+    /// This node depends on a single peer or relay to reach a quorum.
     Relayed,
-    /// The quorum of the others depends on this node.
+    /// The other nodes depend on this node to reach a quorum.
     Relaying,
-    /// No attestation of the last epochs has succeeded.
+    /// No attestation has succeeded in recent epochs.
     Duties,
-    /// The chain pays much less than it could.
+    /// The validators are earning much less than they could.
     Rewards,
-    /// A block has not paid its fees.
+    /// A block did not pay the expected fees.
     Fees,
     /// The fee recipient of a Lido validator is not Lido's rewards vault.
     LidoFees,
     /// Blocks are built without the builders' bids.
     Bids,
-    /// Most peers use builders, and this node does not for lack of a setting.
+    /// Most peers use builders, but this node is not configured to.
     BuilderSetting,
     /// A scheduled fork needs a newer release.
     Fork,
     /// The beacon nodes disagree about a fork.
     ForkSchedule,
-    /// Something costs money from Gloas on.
+    /// Something is not ready for the Gloas fork, and will lose money after it.
     Gloas,
-    /// A signed exit does not reach the chain.
+    /// A signed exit is not being included on chain.
     Exit,
     /// The disk is filling up.
     Disk,
-    /// A suggestion waits for this operator.
+    /// A suggestion is waiting for this operator's approval.
     Approval,
     /// A backup is due.
     Backup,
-    /// Lines of the settings are unknown or invalid.
+    /// The settings contain unknown or invalid lines.
     Settings,
     /// Other users of the machine can read secrets.
     Permissions,
@@ -67,40 +67,40 @@ pub enum Subject {
     ProposerConfig,
     /// The validator client needs a restart to read its new proposer config.
     ClientRestart,
-    /// A validator lacks its deposit.
+    /// A validator is awaiting its deposit.
     Deposit,
     /// A validator that has exited still serves in a sync committee.
     SyncCommittee,
-    /// A peer cannot work.
+    /// A peer is offline or unable to do its duties.
     Peer(usize),
-    /// A node does not sign.
+    /// A node is not signing.
     PeerSigning(usize),
     /// One of this node's beacon nodes is not healthy.
     BeaconNode(usize),
-    /// One of them has built no good block when it was last asked.
+    /// One of this node's beacon nodes failed to build a good block on its last request.
     Building(usize),
-    /// One of them has not accepted the latest block or payload.
+    /// One of this node's beacon nodes did not accept the latest block or payload.
     Publishing(usize),
-    /// A node has left out its latest signature for a rare duty.
+    /// A node did not sign its latest infrequent duty, such as a block proposal.
     Unsigned(usize),
     /// The chain's blocks keep arriving after the attestations are due.
     LateHeads,
-    /// A healthy beacon node fails to do something.
+    /// An otherwise healthy beacon node fails at one specific task.
     #[serde(rename = "Lapse")]
     Degradation(Degradation),
     /// Duties of this kind are being missed.
     Loss(DutyKind),
-    /// A lasting risk.
+    /// An ongoing risk that no missed duty would reveal.
     Risk(Risk),
-    /// Something that `phalanx check` has tried.
+    /// The result of a `phalanx check` probe.
     Probe,
-    /// Something that it cannot try without harm.
+    /// Something that `phalanx check` cannot test safely.
     Untested,
-    /// It has found a node that is starting, and does not work yet.
+    /// `phalanx check` found that the node is still starting, and is not working yet.
     Starting,
-    /// It has found that the node is not running, although validators are active.
+    /// `phalanx check` found that the node is not running, although validators are active.
     Stopped,
-    /// A subject that only another release knows.
+    /// A subject from another release that this one does not recognise.
     #[default]
     Unknown,
 }
@@ -179,7 +179,7 @@ fn names(position: usize) -> [(Subject, &'static str); 67] {
 }
 
 impl Subject {
-    /// Its name, without a position.
+    /// Returns the subject's name, without the index of a peer or beacon node.
     pub fn name(self) -> &'static str {
         let names = names(self.position().unwrap_or(0));
         names.into_iter().find(|(subject, _)| *subject == self).map_or("unknown", |(_, name)| name)

@@ -1,9 +1,9 @@
-//! The subjects under which `phalanx check` groups its probes.
+//! The topics under which `phalanx check` groups its findings.
 
 use super::subject::Subject;
 use crate::risk::Risk::{Keymanager, RemoteSigner};
 
-/// One row of `phalanx check`, in the order of the screen.
+/// One row in the output of `phalanx check`. The variants are in display order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the labels say what they are")]
 pub enum Topic {
@@ -43,7 +43,7 @@ impl Topic {
         }
     }
 
-    /// The row for a finding of the running node.
+    /// Returns the row that shows a running node's finding about `subject`.
     pub fn of(subject: Subject) -> Topic {
         use Subject::*;
 

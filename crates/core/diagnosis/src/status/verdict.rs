@@ -1,4 +1,4 @@
-//! The result of the diagnosis.
+//! The result of the diagnosis: the verdict on the cluster, its findings, and the state of each node.
 
 use cluster::words::count;
 use eth::Slot;
@@ -9,58 +9,58 @@ use super::topic::Topic;
 use crate::step::Step;
 use crate::words::sentence;
 
-/// Whether the validators are safe and earning. The first release has only a level, a title and a detail.
+/// The overall diagnosis: whether the validators are safe and earning. The first release reports only `level`, `title` and `detail`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Verdict {
-    /// How well the cluster stands.
+    /// The cluster's overall health.
     pub level: Level,
-    /// What the cluster does.
+    /// Whether the cluster is starting, idle, working or stopped.
     pub state: ClusterState,
     /// The verdict in one line.
     pub title: String,
-    /// What lies behind the title, one fact in each line.
+    /// The facts behind the title, one per line.
     pub facts: Vec<String>,
-    /// The remedies, the most urgent first. Commands of earlier releases show these in place of the findings.
+    /// The help texts, most urgent first. Commands from earlier releases show these instead of the findings.
     pub advice: Vec<String>,
-    /// The validators and their attestations in one line, which commands of the first releases show.
+    /// A one-line summary of the validators and their attestations, shown by commands from the first releases.
     pub detail: String,
     /// Whether this node is ready, and has enough peers to do its duties.
     pub is_working: Option<bool>,
-    /// Whether the validators are earning, whatever this node contributes. `None` if the node cannot tell, and up to release 0.7.0.
+    /// Whether the validators are earning, with or without this node. `None` if the node does not know, and up to release 0.7.0.
     pub is_earning: Option<bool>,
     /// Whether this node can sign the next duty. `None` up to release 0.7.0.
     pub can_sign: Option<bool>,
-    /// How far the cluster is from standing still.
+    /// How many more node failures the cluster can tolerate.
     pub margin: Margin,
-    /// All nodes, in the operators' order.
+    /// The state of every node, in operator order.
     pub nodes: Vec<NodeVerdict>,
-    /// What is wrong, the costliest first.
+    /// The current problems, costliest first.
     #[serde(rename = "troubles")]
     pub problems: Vec<Finding>,
-    /// What waits for the operator although nothing is wrong, such as an approval or a backup. `None` up to release 0.5.0.
+    /// Pending operator actions that are not faults, such as an approval or a backup. `None` up to release 0.5.0.
     pub tasks: Option<Vec<Finding>>,
-    /// The readiness for Gloas, which the last fact has in words. A node up to release 0.6.0 does not tell, and counts as untested.
+    /// The Gloas readiness, which the last line of `facts` describes. Releases up to 0.6.0 do not report it, and count as untested.
     pub gloas: crate::gloas::ForkReadiness,
-    /// The fork's date with that readiness, for screens. `None` up to release 0.7.0.
+    /// The Gloas fork's date and readiness, formatted for display. `None` up to release 0.7.0.
     pub gloas_text: Option<String>,
-    /// What this node is waiting for after its start. `None` up to release 0.7.0.
+    /// What this node is waiting for during startup. `None` up to release 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait: Option<String>,
 }
 
 impl Verdict {
-    /// The findings whose steps the operator should take, in that order.
+    /// Returns the findings that the operator should act on, in order of priority.
     pub fn to_do(&self) -> impl Iterator<Item = &Finding> {
         self.problems.iter().chain(self.tasks.iter().flatten()).filter(|finding| !finding.is_symptom)
     }
 
-    /// As in `3 of 4 nodes online`.
+    /// Summarises the node states, for example as `3 of 4 nodes online`.
     pub(crate) fn node_count(&self) -> String {
         node_count(&self.nodes)
     }
 
-    /// Whether one of the troubles has this subject.
+    /// Returns true if any problem has the given subject.
     pub fn has(&self, subject: Subject) -> bool {
         self.problems.iter().any(|finding| finding.key == subject)
     }
@@ -71,7 +71,7 @@ impl Verdict {
         self.margin.able.saturating_sub(is_able.into()) >= self.margin.needed && !self.has(Subject::Relaying)
     }
 
-    /// Whether the node's key shares are going to end unless the operator acts.
+    /// Whether the node's key shares will expire unless the operator acts.
     pub fn has_stop_ahead(&self) -> bool {
         self.problems.iter().any(|finding| finding.key == Subject::SharesEnd && finding.level == Level::Wrong)
     }
@@ -91,47 +91,47 @@ pub(crate) fn node_count(nodes: &[NodeVerdict]) -> String {
     }
 }
 
-/// Something that loses money, or puts it at risk. Releases up to 0.5.0 tell only its key, level, title and remedy.
+/// A problem that loses money or puts it at risk. Releases up to 0.5.0 report only `key`, `level`, `title` and `help`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Finding {
-    /// What it is about.
+    /// What the finding is about.
     pub key: Subject,
-    /// How much it matters.
+    /// The finding's severity.
     pub level: Level,
     /// The finding in one line.
     pub title: String,
-    /// Why it has happened, as far as this node can tell.
+    /// Why the problem occurred, as far as this node knows.
     pub cause: String,
-    /// What it costs.
+    /// What the problem costs.
     pub consequence: String,
-    /// What the operator does next.
+    /// What the operator should do next.
     pub step: String,
-    /// The same for code.
+    /// The next step as a value that code can match on.
     #[serde(skip)]
     pub action: Step,
-    /// The slot of the failure, if the node remembers it until a success or a dismissal.
+    /// The slot of the failure, if the node remembers it until a later attempt succeeds or the operator dismisses it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_slot: Option<Slot>,
     /// What follows the title in an alert: the cause, unless the title names it, and the step.
     #[serde(rename = "remedy")]
     pub help: String,
-    /// Whether the step of another finding also ends this one.
+    /// Whether another finding's step also resolves this one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_symptom: bool,
-    /// When the node first saw it, in Unix seconds. `None` for a task, a remembered failure, and up to release 0.7.0.
+    /// When the node first saw the problem, in Unix seconds. `None` for a task, for a remembered failure, and up to release 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since_s: Option<u64>,
-    /// The row of `phalanx check` that shows it.
+    /// The row of `phalanx check` that shows the finding.
     #[serde(skip)]
     pub topic: Topic,
-    /// A few words for that row if all is well. Empty if it is not worth a mention.
+    /// A short summary for the finding's row in `phalanx check`, shown if all is well. Empty if not worth mentioning.
     #[serde(skip)]
     pub brief: String,
 }
 
 impl Finding {
-    /// A finding whose title names its cause.
+    /// Creates a finding whose title also serves as its cause.
     pub(crate) fn new(
         key: Subject,
         level: Level,
@@ -155,14 +155,14 @@ impl Finding {
         }
     }
 
-    /// The same finding, with a cause that its title does not name.
+    /// Sets a cause that the finding's title does not state.
     pub(crate) fn because(mut self, cause: &str) -> Finding {
         self.cause = sentence(cause);
         self.help = format!("{} {}", self.cause, self.step);
         self
     }
 
-    /// The same finding, with the command that ends it.
+    /// Marks the finding as a remembered failure from `slot`, and appends the command that dismisses it to the step.
     pub(crate) fn remembered_from(mut self, slot: Slot) -> Finding {
         self.failed_slot = Some(slot);
         self.replace_step(format!(
@@ -178,16 +178,16 @@ impl Finding {
     }
 }
 
-/// How much something matters.
+/// The severity of a finding or verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", from = "String")]
 pub enum Level {
-    /// Nothing has to be done.
+    /// No action is needed.
     Good,
-    /// A warning. A level that only another release knows counts as one too.
+    /// A warning. Unknown levels from other releases are also read as warnings.
     #[default]
     Poor,
-    /// An alarm.
+    /// A failure that raises an alarm.
     Wrong,
 }
 
@@ -201,37 +201,37 @@ impl From<String> for Level {
     }
 }
 
-/// What the cluster does, as far as this node can tell.
+/// The cluster's operating state, as far as this node knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClusterState {
-    /// This node, or a peer that the cluster needs, waits after its start.
+    /// This node, or a peer that the cluster needs, has just started and is still waiting to sign.
     Starting,
-    /// It could work, and has no duty yet or any more.
+    /// The cluster could work, but has no duties yet, or none any more.
     Idle,
-    /// It does its duties.
+    /// The cluster is performing its duties.
     Working,
-    /// This node is not ready, or the cluster stands still.
+    /// This node is not ready, or the cluster is down.
     Stopped,
-    /// A state that only another release knows.
+    /// A state from another release that this one does not recognise.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
-/// How far the cluster is from standing still.
+/// The node counts that determine how many more failures the cluster can tolerate.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Margin {
-    /// All nodes.
+    /// The total number of nodes.
     pub nodes: usize,
-    /// The nodes on which the cluster can count.
+    /// The number of nodes that are able to sign.
     pub able: usize,
-    /// The nodes that will be able without anybody's doing.
+    /// The number of nodes that are starting, and will be able to sign without intervention.
     pub starting: usize,
-    /// How many nodes a signature needs.
+    /// The number of nodes needed for a signature.
     pub needed: usize,
-    /// The same in words.
+    /// A human-readable summary of the margin.
     pub text: String,
 }
 
@@ -239,35 +239,35 @@ pub struct Margin {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeVerdict {
-    /// Its operator.
+    /// The name of the node's operator.
     pub operator: String,
-    /// Whether the cluster can count on it.
+    /// Whether the cluster can rely on the node.
     pub state: NodeState,
-    /// The state in words that follow the operator's name.
+    /// The node's state as a phrase that follows the operator's name.
     pub text: String,
 }
 
-/// Whether the cluster can count on a node.
+/// Whether the cluster can rely on a node, and if not, why.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
-    /// It can.
+    /// The node is able to sign.
     Able,
-    /// It has just started and may not sign yet, or this node has and is still connecting to it.
+    /// The node has just started and may not sign yet, or the reporting node has just started and is still connecting to it.
     Starting,
-    /// This node has no connection to it.
+    /// The reporting node has no connection to the node.
     Disconnected,
-    /// It runs another cluster lock, so it or this node lacks key shares.
+    /// The node runs a different cluster lock, so either it or the reporting node is missing key shares.
     OtherLock,
-    /// Its connection is open, but it answers no pings.
+    /// The connection to the node is open, but it does not respond to pings.
     Silent,
-    /// It says that it cannot do its duties.
+    /// The node reports that it cannot do its duties.
     Unable,
-    /// None of its beacon nodes is healthy.
+    /// None of the node's beacon nodes is healthy.
     BeaconNodeFailing,
-    /// The latest attestations lack its signature. This is all that shows a connected Charon which does not work.
+    /// The node did not sign the latest attestations. This is the only sign of a Charon node that is connected but not working.
     NotSigning,
-    /// A state that only another release knows.
+    /// A state from another release that this one does not recognise.
     #[default]
     #[serde(other)]
     Unknown,

@@ -1,4 +1,4 @@
-//! Generates the combinations of the verdict's facts, and refuses lines that contradict each other.
+//! Tests that no combination of facts produces a verdict whose lines contradict each other.
 
 use duty::DutyKind;
 use duty::beacon_nodes::Condition;
@@ -10,7 +10,7 @@ use crate::samples::{fail, healthy, restart, tally};
 use crate::status::Restart;
 use crate::validator_status::Stage;
 
-/// Each row has the values of one fact, the first of which changes nothing.
+/// Each row lists the alternative values of one fact. The first alternative changes nothing.
 const CHOICES: [&[fn(&mut Facts)]; 7] = [
     &[
         |_| {},
@@ -62,7 +62,7 @@ const CHOICES: [&[fn(&mut Facts)]; 7] = [
     ],
 ];
 
-/// No screen may have both parts of a pair.
+/// Pairs of phrases that must never appear in the same verdict.
 const CONTRADICTIONS: [(&str, &str); 14] = [
     ("Healthy", "0 of "),
     ("Healthy", "are being missed"),

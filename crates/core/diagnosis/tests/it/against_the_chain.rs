@@ -1,6 +1,6 @@
-//! Seeded runs with random restarts and faults, at mainnet's pace. What the nodes tell their operators has to agree with the chain:
+//! Seeded runs with random restarts and faults, at mainnet's pace. What the nodes report to their operators has to agree with the chain:
 //!
-//! 1. Whoever restarts only when the status calls it safe loses no duty.
+//! 1. An operator who restarts only when the status calls it safe loses no duty.
 //! 2. No duty on the chain is ever shown as missed.
 //! 3. No alert ends while its cause remains.
 
@@ -190,7 +190,7 @@ fn run(seed: u64) -> Result<usize, String> {
     run.run(3 * EPOCH, Run::restart_if_advised)?;
     run.recover()?;
 
-    // One fault leaves no margin, so the other operators must be told to wait.
+    // One fault leaves no margin, so the status must advise the other operators to wait.
     let (faulty, kind) = (run.random.usize(..4), KINDS[seed as usize % KINDS.len()]);
     run.plant(faulty, kind);
     run.run(kind.visible_after, |_, _| {})?;

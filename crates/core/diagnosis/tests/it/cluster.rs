@@ -36,7 +36,7 @@ struct Process {
     started: Time,
     observed: Observations,
     connected: BTreeSet<PeerIndex>,
-    /// How many messages have come from each peer. They stand for its answers to pings.
+    /// The number of messages received from each peer. They stand in for its ping responses.
     received: BTreeMap<PeerIndex, u64>,
     books: Option<Books>,
 }

@@ -1,4 +1,4 @@
-//! The diagnosis of simulated clusters, judged by what their chain has lost.
+//! Tests the diagnosis of simulated clusters against the losses on their chain.
 
 mod against_the_chain;
 mod books;

@@ -1,4 +1,4 @@
-//! The table of situations: faults of each party, wrong settings, and normal transitions.
+//! The table of situations: faults in each component, wrong settings, and normal transitions.
 
 use duty::beacon_nodes::Role;
 use eth::Address;

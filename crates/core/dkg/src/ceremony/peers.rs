@@ -1,4 +1,4 @@
-//! Which peers are connected, and which step each has reached.
+//! Tracks which peers are connected, and which ceremony step each has reached.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use qbft::PeerIndex;
 use super::Stage;
 use crate::Plan;
 
-/// All other participants.
+/// The connection state and latest step of every other participant.
 #[derive(Debug)]
 pub(super) struct Peers(BTreeMap<PeerIndex, Peer>);
 
@@ -19,7 +19,7 @@ struct Peer {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Presence {
-    /// Not seen since this node has started.
+    /// The peer has not connected since this node started.
     #[default]
     Awaited,
     Here,

@@ -11,15 +11,15 @@ use crate::Plan;
 pub enum Stage {
     /// Waiting for all operators to connect.
     Gathering,
-    /// Making keys, or new shares of existing keys.
+    /// Generating keys, or new shares of existing keys.
     Keys,
     /// Signing deposits.
     Deposits,
     /// Signing the validators' builder registrations.
     Registrations,
-    /// Signing the lock with all shares.
+    /// Signing the cluster lock with all key shares.
     Lock,
-    /// Signing the lock with all nodes' keys.
+    /// Signing the cluster lock with each node's identity key.
     NodeSignatures,
     /// Writing the result to disk.
     Storing,
@@ -29,7 +29,7 @@ pub enum Stage {
     Leaving,
 }
 
-/// The stages of a ceremony that makes keys.
+/// The stages of a ceremony that generates new keys.
 const MAKING: &[Stage] = &[
     Stage::Gathering,
     Stage::Keys,
@@ -99,7 +99,7 @@ impl fmt::Display for Stage {
 /// The current stage, and the operators that the ceremony is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiting {
-    /// The stage.
+    /// The ceremony's current stage.
     pub stage: Stage,
     /// The operators that the ceremony is waiting for, in ascending order. The list includes this node while its own work is pending.
     pub peers: Vec<PeerIndex>,

@@ -11,7 +11,7 @@ use super::Digest;
 /// The public keys that an operator announces: an ephemeral key for this ceremony only, and the keys of any old shares.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PedersenKeys {
-    /// The public key: a compressed point.
+    /// The operator's ephemeral public key, as a compressed point.
     pub key: [u8; 48],
     /// In a resharing, the public keys of the operator's old shares, in the validators' order. Otherwise empty.
     pub shares: Vec<[u8; 48]>,
@@ -35,11 +35,11 @@ pub enum PedersenMessage {
 /// A dealer's shares for one validator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deals {
-    /// The dealer.
+    /// The dealer's position in the old cluster, from 0.
     pub dealer: u32,
     /// One encrypted share for each member except the dealer.
     pub deals: Vec<Deal>,
-    /// Compressed points, as many as the threshold.
+    /// The commitment to the dealer's polynomial: `threshold` compressed points.
     pub commitment: Vec<[u8; 48]>,
     /// The hash that binds the message to one ceremony and one validator.
     pub session: Digest,
@@ -47,7 +47,7 @@ pub struct Deals {
     pub signature: [u8; 96],
 }
 
-/// An encrypted share.
+/// A dealer's share for one member, encrypted to that member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deal {
     /// The member that receives the share. The value is the member's new share number minus one.
@@ -72,7 +72,7 @@ pub struct Responses {
 /// A member's verdict on the share that it received from one dealer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The dealer.
+    /// The position of the dealer whose share was checked, from 0.
     pub dealer: u32,
     /// True if the share matches the dealer's commitment. False is a complaint against the dealer.
     pub is_right: bool,
@@ -81,7 +81,7 @@ pub struct Response {
 /// The shares that a dealer reveals after complaints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Justifications {
-    /// The dealer.
+    /// The dealer's position in the old cluster, from 0.
     pub dealer: u32,
     /// One revealed share for each complaint.
     pub justifications: Vec<Justification>,
@@ -91,10 +91,10 @@ pub struct Justifications {
     pub signature: [u8; 96],
 }
 
-/// A revealed share.
+/// A share that a dealer reveals in response to a member's complaint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Justification {
-    /// The member.
+    /// The member that complained, identified by its new share number minus one.
     pub member: u32,
     /// The share, big-endian.
     pub share: [u8; 32],

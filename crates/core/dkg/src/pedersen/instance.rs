@@ -30,7 +30,7 @@ use crate::{
 pub(super) struct Instance {
     validator: u32,
     session: Digest,
-    /// Our secret polynomial. It is kept to answer complaints.
+    /// Our secret polynomial. It is kept so that we can respond to complaints.
     polynomial: Option<Polynomial>,
     received: Received,
     /// The messages that we have sent, in order. They are kept so that they can be resent to a peer that reconnects.
@@ -121,7 +121,7 @@ impl Instance {
         self.received.verify_and_store((plan, ceremony_keys, self.validator), from, message)
     }
 
-    /// Advances as far as the received messages allow: sends our responses, answers complaints, and finally computes the keys.
+    /// Advances as far as the received messages allow: sends our responses, reveals disputed shares, and finally computes the keys.
     pub(super) fn advance(
         &mut self,
         plan: &Plan,
@@ -141,7 +141,7 @@ impl Instance {
             return Ok(());
         }
         let accusations = self.received.accusations();
-        // A dealer answers each complaint by revealing a share. Revealing `threshold` shares would expose the dealer's secret. So the
+        // A dealer responds to each complaint by revealing a share. Revealing `threshold` shares would expose the dealer's secret, so the
         // ceremony fails if that many members complain about one dealer.
         if let Some((dealer, _)) =
             accusations.iter().find(|(_, accusers)| accusers.len() >= plan.threshold().into())
@@ -168,7 +168,7 @@ impl Instance {
         Ok(())
     }
 
-    /// Tells all operators which dealers have sent us a valid share.
+    /// Reports to all operators which dealers have sent us a valid share.
     fn send_responses(&mut self, plan: &Plan, ceremony_keys: &CeremonyKeys, out: &mut Vec<Output>) {
         let mut responses = Vec::new();
         let mut accused = Vec::new();
@@ -228,8 +228,8 @@ impl Instance {
             let deal = &mut self.received.deals.of_mut(*dealer).expect("all have dealt").content;
             for member in accusers {
                 let Some(share_bytes) = revealed.get(&member_number(plan, *member)) else {
-                    // The dealer has not answered this member's complaint. But the member may have sent the complaint to us and not to the
-                    // dealer. So blame neither of them.
+                    // The dealer has not responded to this member's complaint. But the member may have sent the complaint to us and not to
+                    // the dealer, so blame neither of them.
                     return Err(Failure {
                         culprits: Vec::new(),
                         cause: Cause::UnansweredComplaint(*dealer, *member),
@@ -295,7 +295,7 @@ impl Instance {
         self.is_settled
     }
 
-    /// Our messages, in order.
+    /// Returns the messages that we have sent, in order.
     pub(super) fn sent(&self) -> &[Arc<PedersenMessage>] {
         &self.sent
     }

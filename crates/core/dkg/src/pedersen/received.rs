@@ -17,7 +17,7 @@ pub(super) struct CeremonyKeys {
     pub(super) keys: BTreeMap<PeerIndex, PublicKey>,
 }
 
-/// One message of each kind from each operator.
+/// The Pedersen messages received for one validator: at most one of each kind from each operator.
 #[derive(Debug, Default)]
 pub(super) struct Received {
     pub(super) deals: PerOperator<Recorded<ReceivedDeal>>,
@@ -109,8 +109,8 @@ impl Received {
         if !members.is_empty() {
             return members;
         }
-        // A dealer that is accused of a bad deal must answer with a justification. It may be silent because an accuser's complaint never
-        // reached it. So list the accusers of each silent dealer too.
+        // A dealer that is accused of a bad deal must respond with a justification. It may be silent because an accuser's complaint never
+        // reached it, so list the accusers of each silent dealer too.
         let accusations = self.accusations();
         let silent_dealers = self.justifications.missing(accusations.keys().copied());
         let accusers = silent_dealers.iter().flat_map(|dealer| accusations[dealer].iter().copied());

@@ -1,15 +1,15 @@
-//! Changes of a running cluster: who takes part, and the new cluster (docs/protocol/wire.md 6.8).
+//! Plans changes to a running cluster: who takes part, and what the new cluster looks like (docs/protocol/wire.md 6.8).
 //!
 //! ```text
 //!  change             participants                         share numbers                    threshold
 //!  add validators     all operators                        unchanged                        unchanged
 //!  reshare            all operators                        unchanged                        unchanged
-//!  replace operator   remaining operators, newcomer        newcomer takes the free number   unchanged
-//!  add operators      all operators, newcomers             newcomers come last              raised if below the quorum
+//!  replace operator   remaining and joining operators      joining one takes the free one   unchanged
+//!  add operators      all existing and joining operators   joining ones come last           raised if below the quorum
 //!  remove operators   remaining operators, their helpers   renumbered without gaps          the new quorum, or more
 //! ```
 //!
-//! A *helper* is a leaving operator that still takes part, because the remaining operators hold too few shares.
+//! A *helper* is a departing operator that still takes part, because the remaining operators hold too few shares.
 
 use std::collections::BTreeMap;
 
@@ -30,18 +30,18 @@ pub struct RunningCluster {
     pub lock: Lock,
     /// This node's share of each validator, in the lock's order; empty if the node joins.
     pub shares: Vec<SecretKey>,
-    /// The chain.
+    /// The network that the cluster validates on.
     pub network: Network,
-    /// This node's key.
+    /// This node's identity key.
     pub key: NodeKey,
 }
 
-/// A change of a cluster.
+/// A change to a running cluster that requires a ceremony.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Add validators, one for each pair of addresses. The existing key shares do not change.
     AddValidators(Vec<ValidatorAddresses>),
-    /// New shares for the same operators.
+    /// Generate new key shares for the same operators.
     Reshare,
     /// Add operators after the existing ones.
     AddOperators(Vec<Enr>),
@@ -63,12 +63,12 @@ pub enum Change {
     },
 }
 
-/// Which programs take part in a change.
+/// Whether Charon nodes may take part in a change, which limits the protocol features that the ceremony can use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
     /// Only Phalanx nodes take part. They agree on a last epoch for the old shares, and process several validators at a time.
     PhalanxOnly,
-    /// Phalanx and Charon: only messages that Charon knows are used.
+    /// Charon nodes may take part, so only messages that Charon supports are used.
     WithCharon,
 }
 
@@ -78,13 +78,13 @@ pub enum Compatibility {
 pub enum ChangeError {
     /// The current lock or the new one is invalid.
     Cluster(#[from] Error),
-    /// An operator that the lock does not list.
+    /// The change refers to an operator that is not in the lock.
     NoSuchOperator(PeerIndex),
-    /// A share is missing, or is another operator's.
+    /// One of this node's key shares is missing, or belongs to another operator.
     Shares(usize),
-    /// A node that joins must not have shares.
+    /// This node is joining the cluster, but already has key shares.
     HasShares,
-    /// The change names no operator or validator.
+    /// The change specifies no operator or validator.
     Nothing,
     /// The participants hold fewer old shares than the old threshold.
     TooFewShares {
@@ -97,7 +97,7 @@ pub enum ChangeError {
     Threshold {
         /// The requested threshold.
         threshold: u8,
-        /// The remaining operators.
+        /// The number of remaining operators.
         operators: usize,
         /// The quorum of the remaining operators, which is the lowest safe threshold.
         minimum: usize,
@@ -106,14 +106,14 @@ pub enum ChangeError {
     KeptThreshold {
         /// The number of operators after the change.
         operators: usize,
-        /// The quorum of these operators, which is the lowest safe threshold.
+        /// The quorum of the enlarged cluster, which is the lowest safe threshold.
         minimum: usize,
     },
-    /// A removal names every operator.
+    /// The change would remove every operator.
     NoOperator,
     /// The cluster has a single operator. That operator's share is the whole key, so resharing cannot invalidate the share.
     SingleOperator,
-    /// Definitions up to v1.4 have one pair of addresses for all validators.
+    /// Validators cannot be added, because definitions up to v1.4 have a single pair of addresses for all validators.
     Version,
 }
 

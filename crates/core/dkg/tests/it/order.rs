@@ -57,7 +57,7 @@ fn no_stage_begins_before_all_operators_have_reached_it() {
     }
 }
 
-/// A peer that has restarted may tell its steps again.
+/// A peer that has restarted may report its earlier steps again.
 #[test]
 fn a_lower_step_takes_nothing_back() {
     let mut simulation = Simulation::new(4, 1);

@@ -172,8 +172,8 @@ fn groups(peers: &[PeerIndex], size: usize) -> Vec<Vec<PeerIndex>> {
     all.map(|group| members(group).map(|(_, peer)| *peer).collect()).collect()
 }
 
-/// A nonce, an ephemeral key or a coefficient that is used twice would tell a secret. [`Secrets::of`] computes all of them and
-/// refuses equal ones. It also decrypts every share, as the wire's format says.
+/// Reusing a nonce, an ephemeral key or a coefficient would leak a secret. [`Secrets::of`] computes all of them and rejects duplicates. It
+/// also decrypts every share, as the wire format specifies.
 #[test]
 fn no_secret_is_used_twice() {
     for algorithm in ["default", "pedersen"] {

@@ -59,7 +59,7 @@ fn a_peer_that_gives_up_ends_nothing_once_our_node_has_signed() {
     simulation.agreed();
 }
 
-/// Only a ledger that was asked for a promise is told to withdraw it.
+/// A ledger's handover promise is withdrawn only if one was requested.
 #[test]
 fn a_new_cluster_that_fails_releases_no_promise() {
     let mut simulation = Simulation::new(4, 1);

@@ -1,4 +1,4 @@
-//! The requests to several beacon nodes for one duty's value, and their responses until one is chosen.
+//! Tracks the requests to several beacon nodes for one duty's value, and holds their responses until one is chosen.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,12 @@ use qbft::Time;
 
 use crate::{BeaconNodeId, FetchInfo, Value};
 
-/// The requests for one duty.
+/// The requests to several beacon nodes for one duty's value.
 #[derive(Debug, Default)]
 pub(crate) struct FanOut {
-    /// Since when a value is being looked for. `None` once one was chosen, or none could be had.
+    /// When the fan-out started. `None` once a value was chosen, or none could be obtained.
     pub(crate) since: Option<Time>,
-    /// When to look again, although no response has come.
+    /// When to re-evaluate the fan-out, even if no response has arrived.
     pub(crate) check_at: Option<Time>,
     requests: BTreeMap<BeaconNodeId, Request>,
 }
@@ -21,18 +21,18 @@ pub(crate) struct FanOut {
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) at: Time,
-    /// The head that the beacon node had announced by then.
+    /// The head that the beacon node had announced when the request was sent.
     pub(crate) head: Option<Root>,
-    /// How many requests it has had in this inquiry.
+    /// The number of requests sent to this beacon node in the current fan-out.
     pub(crate) tries: u8,
-    /// `None` while the request is running.
+    /// When the request ended. `None` while it is in flight.
     pub(crate) ended_at: Option<Time>,
-    /// Its latest answer in this inquiry. That stays usable while a further request runs, and if that fails.
+    /// The beacon node's latest response in this fan-out. It stays usable while a later request is in flight, and if that request fails.
     pub(crate) response: Option<(Value, FetchInfo)>,
 }
 
 impl FanOut {
-    /// Begins anew. Requests that are still running are not repeated, and their responses count.
+    /// Starts a new fan-out. Requests that are still in flight are not repeated, and their responses count towards it.
     pub(crate) fn open(&mut self, now: Time) {
         self.since = Some(now);
         self.forget_responses();
@@ -60,7 +60,7 @@ impl FanOut {
         self.requests.get(&source)
     }
 
-    /// The running requests, each with the time at which it was made.
+    /// Returns the requests in flight, each with the time at which it was sent.
     pub(crate) fn running(&self) -> impl Iterator<Item = (BeaconNodeId, Time)> {
         let running = self.requests.iter().filter(|(_, request)| request.ended_at.is_none());
         running.map(|(source, request)| (*source, request.at))
@@ -77,7 +77,7 @@ impl FanOut {
         self.request(source)?.response.as_ref()
     }
 
-    /// Ends the inquiry with the response of this beacon node.
+    /// Ends the fan-out, and returns the response from `source`.
     pub(crate) fn choose(&mut self, source: BeaconNodeId) -> Option<(Value, FetchInfo)> {
         let response = self.requests.get_mut(&source)?.response.take();
         self.close();

@@ -1,20 +1,20 @@
-//! The requests for values in one instance: whom this node has asked, and whom it has answered.
+//! Tracks the requests for missing values in one consensus instance: those sent to peers, and those received from them.
 
 use std::collections::BTreeMap;
 
 use qbft::{Hash, PeerIndex, Time};
 
-/// How often a node asks each peer for one value. A peer may have voted for a value before it had the value itself.
+/// How many times a node requests one value from each peer. A peer may have voted for a value before it had the value itself.
 const PASSES: u8 = 3;
 
-/// The pause after all peers have been asked in vain.
+/// The delay before the next pass, after no peer has returned the value.
 const BETWEEN_PASSES_MS: i64 = 1_000;
 
-/// With this request for one value a peer is named as flooding. An honest peer searches once before the decision and once after it, and
-/// its requests may arrive twice after a reconnection.
+/// A peer that requests one value this many times is reported as flooding. An honest peer searches once before the decision and once after
+/// it, and its requests may arrive twice after a reconnection.
 const TOO_MANY: u8 = 8 * PASSES;
 
-/// The requests of one instance. Both maps are bounded by the values that the instance's votes may name.
+/// The value requests of one consensus instance. Both maps are bounded by the number of values that the instance's votes may refer to.
 #[derive(Debug, Default)]
 pub(crate) struct ValueRequests {
     wanted: BTreeMap<Hash, Wanted>,
@@ -24,25 +24,25 @@ pub(crate) struct ValueRequests {
 
 #[derive(Debug, Default)]
 struct Wanted {
-    /// When to ask the next peer. `None` once all passes are over.
+    /// When to request the value from the next peer. `None` once all passes are over.
     retry_at: Option<Time>,
-    /// The peers that were asked in the current pass.
+    /// The peers from which the value was requested in the current pass.
     requested: Vec<PeerIndex>,
     passes: u8,
 }
 
-/// The next step in the search for a value.
+/// The next step in fetching a missing value from peers.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Search {
     /// Request the value from this peer.
     Request(PeerIndex),
-    /// These peers were all asked once, and none has sent the value.
+    /// The value was requested once from each of these peers, and none has sent it.
     NoResponse(Vec<PeerIndex>),
-    /// Nothing is to be done now.
+    /// There is nothing to do now.
     Wait,
 }
 
-/// What to do with a peer's request.
+/// How to handle a peer's request for a value.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
     Send,
@@ -51,7 +51,7 @@ pub(crate) enum Reply {
 }
 
 impl ValueRequests {
-    /// Plans the first request for the value, unless the value is wanted already.
+    /// Schedules the first request for the value at `at`, unless the value is already being fetched.
     pub(crate) fn want(&mut self, hash: Hash, at: Time) {
         self.wanted.entry(hash).or_insert_with(|| Wanted { retry_at: Some(at), ..Wanted::default() });
     }
@@ -60,24 +60,24 @@ impl ValueRequests {
         self.wanted.contains_key(hash)
     }
 
-    /// Ends the search for the values that are not to be kept.
+    /// Stops fetching the values for which `keep` returns false.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Hash) -> bool) {
         self.wanted.retain(|hash, _| keep(hash));
     }
 
-    /// Ends the search for all values but the decided one. If peers were asked for that one in vain, its search may begin anew, since f + 1
-    /// honest nodes have it now.
+    /// Stops fetching all values except the decided one. If a full pass has already failed to fetch that value, its search may restart,
+    /// because f + 1 honest nodes have it now.
     pub(crate) fn keep_only(&mut self, decided: Hash) {
         self.wanted.retain(|hash, wanted| *hash == decided && wanted.passes == 0);
     }
 
-    /// The values that are in their first pass, each with the peers whose time to answer is over.
+    /// Returns the values that are in their first pass over the peers, each with the peers whose response is overdue.
     pub(crate) fn overdue(&self) -> impl Iterator<Item = (Hash, &[PeerIndex])> {
         let first = self.wanted.iter().filter(|(_, wanted)| wanted.passes == 0);
         first.filter_map(|(hash, wanted)| Some((*hash, wanted.requested.split_last()?.1)))
     }
 
-    /// Moves the first requests to now, because waiting has not brought the values.
+    /// Brings the first request for each value forward to `now`, because the values did not arrive by waiting.
     pub(crate) fn hurry(&mut self, now: Time) {
         for wanted in
             self.wanted.values_mut().filter(|wanted| wanted.requested.is_empty() && wanted.passes == 0)
@@ -86,13 +86,13 @@ impl ValueRequests {
         }
     }
 
-    /// The values for which the next peer is to be asked.
+    /// Returns the values for which a request to the next peer is due.
     pub(crate) fn due(&self, now: Time) -> Vec<Hash> {
         let is_due = |wanted: &Wanted| wanted.retry_at.is_some_and(|at| at <= now);
         self.wanted.iter().filter(|(_, wanted)| is_due(wanted)).map(|(hash, _)| *hash).collect()
     }
 
-    /// Chooses the first of the candidates that was not asked in this pass. The next one is due at `again_at`.
+    /// Chooses the first candidate that has not been queried in this pass. The request to the next candidate is due at `again_at`.
     pub(crate) fn search(
         &mut self,
         hash: &Hash,
@@ -111,14 +111,14 @@ impl ValueRequests {
             wanted.retry_at = Some(now.plus_ms(BETWEEN_PASSES_MS));
             std::mem::take(&mut wanted.requested)
         } else {
-            // The last pass stays open, so that only a peer which connects again is asked once more.
+            // The last pass stays open, so that only a peer that reconnects is queried once more.
             wanted.retry_at = None;
             Vec::new()
         };
         if wanted.passes == 1 { Search::NoResponse(requested) } else { Search::Wait }
     }
 
-    /// Lets requests to and from the peer begin anew, since they or their answers may have been lost with the last connection.
+    /// Resets the requests to and from the peer, because they or their responses may have been lost with the previous connection.
     pub(crate) fn reconnect(&mut self, peer: PeerIndex, now: Time) {
         self.received.retain(|(from, _), _| *from != peer);
         for wanted in self.wanted.values_mut() {
@@ -127,7 +127,7 @@ impl ValueRequests {
         }
     }
 
-    /// Counts a peer's request for a value that this node has.
+    /// Counts a peer's request for a value that this node has, and returns how to handle it.
     pub(crate) fn reply(&mut self, peer: PeerIndex, hash: Hash) -> Reply {
         let count = self.received.entry((peer, hash)).or_default();
         *count = count.saturating_add(1);
@@ -150,7 +150,7 @@ mod tests {
     const VALUE: Hash = Hash([1; 32]);
     const PEERS: [PeerIndex; 2] = [PeerIndex(2), PeerIndex(1)];
 
-    /// Searches whenever that is due. Returns whom this node asks, and after how many milliseconds.
+    /// Runs each search step when it is due. Returns which peers this node queries, and after how many milliseconds.
     fn search_to_the_end(requests: &mut ValueRequests) -> Vec<(i64, u8)> {
         let mut requested = Vec::new();
         while let Some(now) = requests.deadline() {

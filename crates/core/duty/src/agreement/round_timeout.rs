@@ -1,25 +1,25 @@
-//! How long a node waits in a round before it asks its peers to skip the round.
+//! The adaptive timeout after which a node requests that its peers skip the current consensus round.
 
 use qbft::{Hash, Round, Time};
 
-/// The timeout doubles at most so often. By then even a slow timer ends the rounds sooner.
+/// The maximum number of times that the timeout doubles. By then, even a slow round timer ends the rounds sooner.
 const MOST_DOUBLINGS: u32 = 10;
 
-/// How long a node waits in a round of one instance before it asks to skip the round.
+/// Tracks how long a node waits in each round of one consensus instance before it requests to skip the round.
 #[derive(Debug)]
 pub(crate) struct RoundTimeout {
-    /// Whether this node asks to skip rounds. Once it does, it goes on doing so in this instance: after skipped rounds the timer of the
-    /// wire is far away, and a peer that begins to pose as an old one must not be able to leave the cluster to it.
+    /// Whether this node requests round skips. Once set, it stays set for the instance: after skipped rounds the regular round timer's
+    /// deadline is far off, and a peer must not be able to make the cluster wait for it by posing as Charon-only.
     pub(crate) is_on: bool,
-    /// When to look again whether the timeout has expired.
+    /// When to check again whether the timeout has expired.
     pub(crate) check_at: Option<Time>,
-    /// The current round with its proposal, and since when this node has seen them.
+    /// The current round and its proposal, and when this node first saw that combination.
     progress: Option<((Round, Option<Hash>), Time)>,
-    /// How often the timeout had to double in earlier instances of this kind of duty.
+    /// How many times the timeout had to double in earlier instances of this kind of duty.
     remembered: u32,
-    /// In how many rounds the timeout has expired.
+    /// The number of rounds in which the timeout has expired.
     exhausted: u32,
-    /// One more than the nodes that may be faulty: so many leaders in a row include an honest one.
+    /// The smallest number of consecutive leaders that must include an honest one: f + 1.
     leaders: u32,
 }
 
@@ -29,19 +29,19 @@ impl RoundTimeout {
         RoundTimeout { is_on: false, check_at: None, progress: None, remembered, exhausted: 0, leaders }
     }
 
-    /// Since when the instance has been in this round with this proposal. A proposal restarts the timeout, so that a leader which was a
-    /// little late is not skipped while the votes for its value are on their way.
+    /// Returns the time since which the instance has been in this round with this proposal. A proposal restarts the timeout, so that a
+    /// slightly late leader is not skipped while the votes for its value are in flight.
     pub(crate) fn unchanged_since(&mut self, round: Round, proposal: Option<Hash>, now: Time) -> Time {
         self.progress.take_if(|(known, _)| *known != (round, proposal));
         self.progress.get_or_insert(((round, proposal), now)).1
     }
 
-    /// Since when the timeout has been running in that round, if it is the latest one.
+    /// Returns when the timeout started in `round`, if that is the latest round.
     pub(crate) fn waiting_since(&self, round: Round) -> Option<Time> {
         self.progress.filter(|((latest, _), _)| *latest == round).map(|(_, since)| since)
     }
 
-    /// The timeout of the current round. It doubles whenever it has expired f + 1 times, since an honest leader was among those rounds.
+    /// Returns the timeout of the current round. It doubles after every f + 1 expiries, because one of those rounds had an honest leader.
     pub(crate) fn length_ns(&self, first_ns: i64) -> i64 {
         first_ns.saturating_mul(1 << self.doublings())
     }
@@ -54,17 +54,18 @@ impl RoundTimeout {
         self.exhausted = self.exhausted.saturating_add(1);
     }
 
-    /// The QBFT timer has ended a round. A running timeout counts as expired, or it could never grow beyond that timer's round.
+    /// Records that the QBFT timer has ended a round. A running timeout counts as expired, because it could otherwise never grow beyond the
+    /// timer's round length.
     pub(crate) fn outlast_round(&mut self) {
         if self.check_at.take().is_some() {
             self.run_out();
         }
     }
 
-    /// The doublings with which the next instance begins, after a round that has decided within `took_ns`.
+    /// Returns the number of timeout doublings that the next instance starts with, after a round that reached a decision in `took_ns`.
     ///
-    /// They are those that this round has needed, so an outage teaches nothing, and one quick round takes back only one. They are never
-    /// more than this instance had, so a Byzantine leader that delays its round to the last moment does not raise them.
+    /// The result is what this round needed, so an outage does not raise it, and one quick round removes only one doubling. It never
+    /// exceeds this instance's doublings, so a Byzantine leader cannot raise it by delaying its round to the last moment.
     pub(crate) fn to_remember(&self, first_ns: i64, took_ns: i64) -> u32 {
         let is_enough = |doublings: &u32| first_ns.saturating_mul(1 << doublings) >= took_ns;
         (self.remembered.saturating_sub(1)..self.doublings()).find(is_enough).unwrap_or(self.doublings())
@@ -99,7 +100,7 @@ mod tests {
 
     #[test]
     fn only_doublings_that_were_reached_and_needed_are_remembered_and_they_fade_one_by_one() {
-        // What was remembered, the rounds in which patience has run out, how long the last round took, and what is remembered now.
+        // The remembered doublings, the rounds that timed out, how long the last round took, and the doublings remembered afterwards.
         for (remembered, exhausted, took_ns, expected) in [
             (0, 0, 9_000, 0),
             (0, 6, 9_000, 3),

@@ -1,4 +1,4 @@
-//! The values of one consensus instance, apart from the votes that name them by their hashes.
+//! Stores the values of one consensus instance, separately from the votes, which refer to them by hash.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,34 +6,34 @@ use qbft::{Hash, Kind, Message, PeerIndex};
 
 use crate::{DutyFault, Reason, Value};
 
-/// Bytes of values that one peer may have named in duties that are not decided: two messages of the largest size. An honest
-/// peer needs more only if its blocks take many megabytes and no duty is decided.
+/// The maximum total size of the values that one peer may introduce in undecided duties: two messages of the largest size. An honest peer
+/// needs more only if its blocks take many megabytes and no duty is decided.
 pub const MOST_NAMED_BYTES: usize = 2 * qbft::limits::MAX_BYTES;
 
-/// A peer that has named more than it may, and the limit that it broke.
+/// A peer that has introduced too many or too large values, and the limit that it exceeded.
 pub(crate) type Excess = (PeerIndex, DutyFault);
 
-/// The values that the messages of one instance name, and whether this node accepts them.
+/// The values that one consensus instance's messages refer to, and whether this node accepts each of them.
 #[derive(Debug)]
 pub(crate) struct ValueStore {
     entries: BTreeMap<Hash, Entry>,
-    /// What each peer has named so far, so that no peer can fill the memory.
+    /// The number and size of the values that each peer has introduced, so that no peer can exhaust memory.
     named: BTreeMap<PeerIndex, Named>,
     peers: usize,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// `None` while only votes for the value have arrived.
+    /// The value itself. `None` while only votes for it have arrived.
     value: Option<Value>,
     status: ValueStatus,
     /// The nodes that have proposed the value or voted for it.
     supporters: BTreeSet<PeerIndex>,
-    /// The peers that have delivered a message which names the value while the value was missing, the first one first.
+    /// The peers that delivered a message referring to the value while the value was missing, in order of arrival.
     senders: Vec<PeerIndex>,
-    /// The peer that first signed the hash of the missing value. It is charged for the value when that arrives.
+    /// The peer that first signed the missing value's hash. The value counts against this peer's quota when it arrives.
     namer: Option<PeerIndex>,
-    /// The first leader that this node has seen propose the value. Later leaders may be bound to propose it again.
+    /// The first leader that this node saw propose the value. QBFT may require later leaders to propose it again.
     proposer: Option<PeerIndex>,
     /// Whether a quorum had prepared the value before this node saw a leader propose it.
     is_inherited: bool,
@@ -42,23 +42,23 @@ struct Entry {
 #[derive(Debug, Default)]
 struct Named {
     values: usize,
-    /// The size of the encodings. The decoded values take as much again.
+    /// The total encoded size of the peer's values. The decoded values take as much memory again.
     bytes: usize,
 }
 
 /// Whether this node accepts a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ValueStatus {
-    /// The consensus instance has not requested a verdict on the value.
+    /// The consensus instance has not requested validation of the value.
     #[default]
     NotRequested,
-    /// This node cannot judge the value yet.
+    /// This node cannot validate the value yet.
     Waiting,
     /// The ledger is checking the value.
     Consulting,
     /// This node may send a PREPARE for the value.
     Accepted,
-    /// This node sends no PREPARE for the value now.
+    /// This node has rejected the value, at least for now, and sends no PREPARE for it.
     Refused(Reason),
 }
 
@@ -67,11 +67,11 @@ impl ValueStore {
         ValueStore { entries: BTreeMap::new(), named: BTreeMap::new(), peers }
     }
 
-    /// Keeps those of `values` for which `namer` returns the peer that has named them. `spent` has the bytes that each peer has named in
-    /// all duties.
+    /// Stores each of `values` for which `namer` returns the peer that signed its hash. `spent` holds the bytes already charged to each
+    /// peer across all duties.
     ///
-    /// A value is charged to the peer that signed its hash. The sender of the message may have attached any values, and must not be
-    /// able to use up an honest peer's allowance.
+    /// A value is charged to the peer that signed its hash. The message's sender can attach any values, and must not be able to use up an
+    /// honest peer's quota.
     pub(crate) fn keep(
         &mut self,
         values: Vec<Value>,
@@ -100,7 +100,7 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Notes the values that the message names and this node lacks, together with the peer that delivered the message.
+    /// Records the values that the message refers to but this node does not have, and the peer that delivered the message.
     pub(crate) fn note_missing(&mut self, sender: PeerIndex, message: &Message) -> Result<(), Excess> {
         // An old peer may pass on a Byzantine peer's vote with a stray hash. Nobody needs that value, and it must not count against a limit.
         let votes = with_justification(message).filter(|vote| !has_stray_hash(vote));
@@ -120,23 +120,23 @@ impl ValueStore {
         Ok(())
     }
 
-    /// Whether the peer has named twice as many values as there are peers. An honest peer names one value in a round, and that many
-    /// rounds pass only if Byzantine peers lead them in turn.
+    /// Whether the peer has introduced twice as many values as there are peers. An honest peer introduces one value per round, and that
+    /// many rounds pass only if Byzantine peers lead them in turn.
     fn has_named_too_many(&self, signer: PeerIndex) -> bool {
         self.named.get(&signer).is_some_and(|named| named.values >= 2 * self.peers)
     }
 
-    /// Keeps a value without charging any peer for it.
+    /// Stores a value without charging it to any peer's quota.
     pub(crate) fn hold(&mut self, value: Value) {
         self.entries.entry(value.hash).or_default().value.get_or_insert(value);
     }
 
-    /// Whether this node has every value that the message and its justification name.
+    /// Whether this node has every value that the message and its justification refer to.
     pub(crate) fn holds_all_of(&self, message: &Message) -> bool {
         names(message).all(|(_, hash)| self.get(&hash).is_some())
     }
 
-    /// Whether votes have named the value, but the value itself has not arrived.
+    /// Whether votes refer to the value, but the value itself has not arrived.
     pub(crate) fn is_missing(&self, hash: &Hash) -> bool {
         self.entries.get(hash).is_some_and(|entry| entry.value.is_none())
     }
@@ -146,7 +146,7 @@ impl ValueStore {
         self.entries.get(hash).iter().flat_map(|entry| &entry.senders).copied().collect()
     }
 
-    /// The peer that has first named a value which was missing.
+    /// Returns the peer that first signed the hash of a value while the value was missing.
     pub(crate) fn namer(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash)?.namer
     }
@@ -162,13 +162,13 @@ impl ValueStore {
         self.entries.get(hash)?.proposer
     }
 
-    /// The leader that has chosen the value. `None` if this node has seen only leaders that were bound to it.
+    /// Returns the leader that chose the value. `None` if this node has only seen leaders that were required to propose it again.
     pub(crate) fn author(&self, hash: &Hash) -> Option<PeerIndex> {
         self.entries.get(hash).filter(|entry| !entry.is_inherited)?.proposer
     }
 
-    /// Notes who supports which value in the message and in its justification. True if a value that is still to be judged has
-    /// become vouched for, or backed by a quorum.
+    /// Records which nodes support which value in the message and its justification. Returns true if a value that still needs validation
+    /// has just reached f + 1 supporters, or a quorum.
     pub(crate) fn note_supporters(&mut self, message: &Message) -> bool {
         let enough = [qbft::faults(self.peers) + 1, qbft::quorum(self.peers)];
         let mut has_changed = false;
@@ -196,7 +196,7 @@ impl ValueStore {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() > qbft::faults(self.peers))
     }
 
-    /// Whether a quorum has proposed the value or voted for it, so that later leaders may be bound to it.
+    /// Whether a quorum has proposed the value or voted for it, so that later leaders may be required to propose it again.
     pub(crate) fn is_backed_by_quorum(&self, hash: &Hash) -> bool {
         self.entries.get(hash).is_some_and(|entry| entry.supporters.len() >= qbft::quorum(self.peers))
     }
@@ -210,18 +210,18 @@ impl ValueStore {
         self.entries.values().filter_map(|entry| entry.value.as_ref())
     }
 
-    /// Drops all values but the decided one, and charges no peer for them any more.
+    /// Drops all values except the decided one, and resets every peer's quota usage.
     pub(crate) fn keep_only(&mut self, decided: Hash) {
         self.entries.retain(|hash, _| *hash == decided);
         self.named.clear();
     }
 
-    /// How many bytes of values each peer has named.
+    /// Returns the total size of the values charged to each peer.
     pub(crate) fn named_bytes(&self) -> impl Iterator<Item = (PeerIndex, usize)> {
         self.named.iter().map(|(peer, named)| (*peer, named.bytes))
     }
 
-    /// The values that a message of this node names: those that it has, and the hashes of those that it lacks.
+    /// Returns the values that an outgoing message refers to: those that this node has, and the hashes of those that are missing.
     pub(crate) fn named_by(&self, draft: &qbft::Draft) -> (Vec<Value>, Vec<Hash>) {
         let own = [draft.value, draft.prepared_value].into_iter().flatten();
         let named: BTreeSet<Hash> = own.chain(draft.justification.iter().flat_map(hashes)).collect();
@@ -229,7 +229,7 @@ impl ValueStore {
         (held, named.into_iter().filter(|hash| self.get(hash).is_none()).collect())
     }
 
-    /// Makes the value one of those to judge, unless it has been before.
+    /// Marks the value as needing validation, unless validation was already requested.
     pub(crate) fn mark_for_validation(&mut self, hash: &Hash) {
         if self.status(hash) == Some(ValueStatus::NotRequested) {
             self.set_status(hash, ValueStatus::Waiting);
@@ -246,12 +246,12 @@ impl ValueStore {
         }
     }
 
-    /// The values to judge again: those that could not be judged, and those that were refused for a temporary reason.
+    /// Returns the values to validate again: those that could not be validated yet, and those rejected for a temporary reason.
     pub(crate) fn open(&self) -> Vec<Hash> {
         self.entries.iter().filter(|(_, entry)| entry.is_open()).map(|(hash, _)| *hash).collect()
     }
 
-    /// The value, if it has arrived and is to be judged again.
+    /// Returns the value, if it has arrived and needs to be validated again.
     pub(crate) fn get_open(&self, hash: &Hash) -> Option<&Value> {
         self.entries.get(hash).filter(|entry| entry.is_open())?.value.as_ref()
     }
@@ -267,7 +267,8 @@ impl Entry {
     }
 }
 
-/// Whether the reason may be gone at the next check, because it depends on what this node knows and not only on the value.
+/// Whether a rejection for this reason may be lifted at the next check, because it depends on this node's knowledge and not only on the
+/// value.
 fn is_temporary(reason: Reason) -> bool {
     matches!(
         reason,
@@ -292,8 +293,8 @@ fn with_justification(message: &Message) -> impl Iterator<Item = &Message> {
     std::iter::once(message).chain(&message.justification)
 }
 
-/// Whether the message's signer has put a hash into a field that its vote does not use, in the message or in its justification. No honest
-/// node does. Old peers get no message without all its values, so such a vote would keep every justification that contains it from them.
+/// Whether the message's signer put a hash in a field that its vote does not use, in the message or its justification. No honest node does
+/// this. Charon-only peers get a message only with all its values, so they would miss every justification that contains such a vote.
 pub(crate) fn signer_names_stray_value(message: &Message) -> bool {
     with_justification(message).any(|vote| vote.source == message.source && has_stray_hash(vote))
 }

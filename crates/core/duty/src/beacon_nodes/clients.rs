@@ -1,21 +1,21 @@
-//! The programs behind a beacon node's address: its consensus client and its execution client.
+//! Identifies the consensus client and the execution client behind a beacon node endpoint.
 
 use std::fmt;
 
-/// Which of a beacon node's two programs is meant.
+/// Selects the consensus client or the execution client of a beacon node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layer {
-    /// The beacon node itself.
+    /// The consensus client, which is the beacon node itself.
     Consensus,
-    /// The program that verifies its payloads.
+    /// The execution client, which verifies the beacon node's payloads.
     Execution,
 }
 
-/// A client, by the two capital letters that the Engine API gives it. No other text of a beacon node or a peer is kept.
+/// A client's two-letter code from the Engine API. No other text from a beacon node or a peer is stored.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientCode([u8; 2]);
 
-/// The known clients. One that has two names is listed twice, first with the name that is shown.
+/// The known clients. A client with two names is listed twice, with its display name first.
 const KNOWN: [(Layer, [u8; 2], &str); 15] = [
     (Layer::Consensus, *b"LH", "Lighthouse"),
     (Layer::Consensus, *b"TK", "Teku"),
@@ -35,7 +35,7 @@ const KNOWN: [(Layer, [u8; 2], &str); 15] = [
 ];
 
 impl ClientCode {
-    /// The client with these letters. `XX` stands for an unknown client, and so names none.
+    /// Creates a code from two capital letters. Returns `None` for anything else, and for `XX`, which stands for an unknown client.
     pub fn new(letters: [u8; 2]) -> Option<ClientCode> {
         if letters.iter().all(u8::is_ascii_uppercase) && letters != *b"XX" {
             Some(ClientCode(letters))
@@ -44,7 +44,7 @@ impl ClientCode {
         }
     }
 
-    /// The known client whose name begins this text, as in `teku/v25.12.0`.
+    /// Returns the known client whose name starts a version string such as `teku/v25.12.0`.
     pub fn named(layer: Layer, text: &str) -> Option<ClientCode> {
         let name = text.trim().split(['/', ' ']).next()?;
         let known = KNOWN.iter().find(|known| known.0 == layer && known.2.eq_ignore_ascii_case(name))?;
@@ -59,7 +59,7 @@ impl ClientCode {
         all
     }
 
-    /// Its two letters.
+    /// Returns the two letters of the code.
     pub const fn letters(self) -> [u8; 2] {
         self.0
     }
@@ -84,14 +84,14 @@ impl fmt::Debug for ClientCode {
 /// The clients of one beacon node, as far as they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clients {
-    /// Its consensus client.
+    /// The consensus client, if known.
     pub consensus: Option<ClientCode>,
-    /// Its execution client.
+    /// The execution client, if known.
     pub execution: Option<ClientCode>,
 }
 
 impl Clients {
-    /// The client of the layer.
+    /// Returns the client for `layer`, if known.
     pub const fn of(self, layer: Layer) -> Option<ClientCode> {
         match layer {
             Layer::Consensus => self.consensus,
@@ -99,7 +99,7 @@ impl Clients {
         }
     }
 
-    /// These clients, and the other ones where these are not known.
+    /// Returns these clients, with any unknown ones filled in from `other`.
     pub fn or(self, other: Clients) -> Clients {
         Clients {
             consensus: self.consensus.or(other.consensus),
@@ -108,7 +108,7 @@ impl Clients {
     }
 }
 
-/// Whether there are two different consensus clients and two different execution clients among these. An unknown client does not count.
+/// Whether `all` includes two different consensus clients and two different execution clients. Unknown clients do not count.
 pub(super) fn are_diverse(all: impl Iterator<Item = Clients> + Clone) -> bool {
     [Layer::Consensus, Layer::Execution].into_iter().all(|layer| {
         let mut codes = all.clone().filter_map(|clients| clients.of(layer));

@@ -1,4 +1,4 @@
-//! The beacon nodes of all operators, by the nodes' reports: whether they have split, and whether two clients confirm checkpoints.
+//! Tracks all operators' beacon nodes from their nodes' reports, to detect chain splits and to check that two clients confirm checkpoints.
 
 use std::collections::VecDeque;
 
@@ -9,33 +9,33 @@ use super::clients::are_diverse;
 use super::report::{BeaconReport, Checkpoints};
 use crate::BeaconNodeId;
 
-/// In so many slots in a row checkpoints must differ before that is a split, or be equal before it is over. A late block at the start of
+/// Checkpoints must differ for this many consecutive slots to start a split, and agree for as long to end it. A late block at the start of
 /// an epoch makes them differ for one slot.
 const SPLIT_SLOTS: u8 = 2;
 
-/// How many checkpoints that two clients have confirmed are remembered. Reports move on while duties of the last epoch are open.
+/// How many checkpoints confirmed by two clients are remembered. The reports advance while the previous epoch's duties are still open.
 const REMEMBERED: usize = 4;
 
-/// One side of a split.
+/// One side of a chain split: the nodes and beacon nodes that report the same checkpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Side {
-    /// Its checkpoints.
+    /// The source and target checkpoints on this side.
     pub checkpoints: Checkpoints,
-    /// The nodes whose beacon nodes confirm them.
+    /// The nodes whose beacon nodes together confirm this side's checkpoints.
     pub nodes: Vec<PeerIndex>,
-    /// The beacon nodes that have them, each with its node.
+    /// The beacon nodes that report this side's checkpoints, each with the node that it belongs to.
     pub endpoints: Vec<(PeerIndex, BeaconNodeId)>,
 }
 
-/// The latest report of each node, this one included.
+/// The latest beacon node report from each node, including this one, and any chain split that the reports show.
 #[derive(Debug)]
 pub(crate) struct ClusterBeaconNodes {
     reports: Vec<Option<BeaconReport>>,
-    /// The slot of each node's head before the one in its report.
+    /// For each node, the slot of the head that it reported before its current one.
     earlier_heads: Vec<Option<Slot>>,
     diverse: VecDeque<Checkpoints>,
     split: Vec<Side>,
-    /// In how many slots in a row the reports have contradicted `split` on whether there is one.
+    /// The number of consecutive slots in which the reports have disagreed with `split` about whether a split exists.
     doubts: u8,
 }
 
@@ -54,7 +54,7 @@ impl ClusterBeaconNodes {
         &self.reports
     }
 
-    /// Keeps a node's report. True if it has other checkpoints than the last one.
+    /// Stores a node's report. Returns true if its checkpoints differ from those in the node's previous report.
     pub(crate) fn note_report(&mut self, node: PeerIndex, mut report: BeaconReport) -> bool {
         let Some(kept) = self.reports.get_mut(usize::from(node.0)) else { return false };
         report.endpoints.truncate(BeaconReport::MOST_ENDPOINTS);
@@ -67,7 +67,8 @@ impl ClusterBeaconNodes {
         is_new
     }
 
-    /// Forgets what a disconnected node has seen of the chain. Its clients stay, since a restart does not change the cluster's exposure.
+    /// Forgets a disconnected node's view of the chain. Its clients are kept, because a restart does not change the cluster's exposure to
+    /// client bugs.
     pub(crate) fn disconnect(&mut self, node: PeerIndex) {
         if let Some(Some(report)) = self.reports.get_mut(usize::from(node.0)) {
             report.confirmed = None;
@@ -85,7 +86,7 @@ impl ClusterBeaconNodes {
         self.diverse.contains(&checkpoints) || are_diverse(confirming.map(|endpoint| endpoint.clients))
     }
 
-    /// The same, and the answer stays when the reports move on.
+    /// Like `is_diverse`, but remembers a positive result, so that it still holds after the reports have advanced.
     pub(crate) fn remember_if_diverse(&mut self, checkpoints: Checkpoints) -> bool {
         let is_diverse = self.is_diverse(checkpoints);
         if is_diverse && !self.diverse.contains(&checkpoints) {
@@ -95,14 +96,14 @@ impl ClusterBeaconNodes {
         is_diverse
     }
 
-    /// The newest slot that the head of an honest peer has reached for certain.
+    /// Returns the latest slot that at least one honest peer's head is certain to have reached.
     pub(crate) fn peers_head_slot(&self, me: PeerIndex) -> Option<Slot> {
         let heads = self.heads_of_peers(me).map(|(head, _)| head);
         reached_by_more_than(qbft::faults(self.reports.len()), heads)
     }
 
-    /// The newest slot before the present one that the heads of so many peers have reached that every quorum has one of them. The present
-    /// slot's block may still be on its way to this node, after any number of empty slots.
+    /// Returns the latest slot before `present` that enough peers' heads have reached for every quorum to include one of those peers. The
+    /// current slot is excluded, because its block may still be in transit to this node, after any number of empty slots.
     pub(crate) fn unavoidable_head_slot(&self, me: PeerIndex, present: Slot) -> Option<Slot> {
         let before =
             |(head, earlier)| [Some(head), earlier].into_iter().flatten().find(|slot| *slot < present);
@@ -110,14 +111,14 @@ impl ClusterBeaconNodes {
         reached_by_more_than(self.reports.len() - qbft::quorum(self.reports.len()), heads)
     }
 
-    /// The slot of each peer's head, and of the one before.
+    /// Returns the slots of each peer's current and previous head.
     fn heads_of_peers(&self, me: PeerIndex) -> impl Iterator<Item = (Slot, Option<Slot>)> {
         let all = self.reports.iter().zip(&self.earlier_heads).enumerate();
         let peers = all.filter(move |(node, _)| *node != usize::from(me.0));
         peers.filter_map(|(_, (report, earlier))| Some((report.as_ref()?.head_slot?, *earlier)))
     }
 
-    /// The sides of the split, the one with most nodes first. Empty if there is no split.
+    /// Returns the sides of the chain split, largest first. Empty if there is no split.
     pub(crate) fn split(&self) -> &[Side] {
         &self.split
     }
@@ -128,7 +129,8 @@ impl ClusterBeaconNodes {
         side_of(one).zip(side_of(other)).is_some_and(|(one, other)| one != other)
     }
 
-    /// Compares the checkpoints of the epoch, once a slot. True if a split has begun or ended, or a node has changed sides.
+    /// Compares the nodes' checkpoints for `epoch`. Called once per slot. Returns true if a split has started or ended, or a node has
+    /// changed sides.
     pub(crate) fn review(&mut self, epoch: Epoch) -> bool {
         let mut sides = self.sides(epoch);
         if sides.len() < 2 {
@@ -182,7 +184,7 @@ mod tests {
 
     use super::*;
 
-    /// Each node reports the target with its letter, and the cluster is reviewed. Returns the nodes of each side if there is news.
+    /// Has each node report the target given by its letter, and reviews the cluster. Returns the nodes on each side if the split changed.
     fn review(cluster: &mut ClusterBeaconNodes, epoch: u64, targets: &str) -> Option<Vec<Vec<u8>>> {
         for (node, letter) in (0..).map(PeerIndex).zip(targets.bytes()) {
             let target = Checkpoint { epoch: Epoch(epoch), root: Root([letter; 32]) };

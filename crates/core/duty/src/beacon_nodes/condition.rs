@@ -1,36 +1,36 @@
-//! The condition of a beacon node, which changes only on repeated evidence.
+//! A beacon node's health condition, which changes only on repeated evidence so that it does not flap.
 
-/// Good slots in a row after which a beacon node is healthy again, unless it has relapsed lately.
+/// The number of consecutive good slots after which a beacon node is healthy again, unless it has relapsed recently.
 const FIRST_PROBATION: u32 = 2;
 
-/// The most good slots that are demanded of a beacon node that keeps relapsing.
+/// The maximum number of good slots required of a beacon node that keeps relapsing.
 const LONGEST_PROBATION: u32 = 32;
 
-/// Healthy slots after which earlier relapses are forgotten.
+/// The number of consecutive healthy slots after which earlier relapses are forgotten.
 const FORGIVEN_AFTER: u32 = 64;
 
-/// Slots in a row in which another trouble must be seen before it replaces the present one.
+/// The number of consecutive slots in which a different problem must be seen before it replaces the current one.
 const OTHER_PROBLEM_AFTER: u32 = 3;
 
-/// What has been seen of a beacon node, from the best to the worst.
+/// A beacon node's observed health, ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Condition {
-    /// Nothing speaks against it.
+    /// The beacon node shows no problem.
     #[default]
     Healthy,
-    /// It is a spare, and is not asked because another beacon node is healthy.
+    /// The beacon node is a spare, and is not queried because another one is healthy.
     Idle,
-    /// It says that it is syncing.
+    /// The beacon node reports that it is syncing.
     Syncing,
-    /// Its head is two slots or more behind that of other beacon nodes or of the peers, whatever it says of itself.
+    /// The beacon node's head is at least two slots behind other beacon nodes or the peers, whatever sync status it reports.
     Behind,
-    /// It answers, but gives no attestation data, or none for the heads that it announces.
+    /// The beacon node responds, but returns no attestation data, or none for the heads that it announces.
     Unreliable,
-    /// Its execution client is offline, or has not verified its head.
+    /// The execution client is offline, or has not verified the beacon node's head.
     NoExecution,
-    /// Its checkpoints or its blocks are not those that this node's other beacon nodes confirm.
+    /// The beacon node's checkpoints or blocks differ from those that this node's other beacon nodes confirm.
     OtherFork,
-    /// It does not answer.
+    /// The beacon node does not respond.
     Down,
 }
 
@@ -62,15 +62,15 @@ impl Condition {
     }
 }
 
-/// A condition that follows the observations of each slot without flapping.
+/// A debounced beacon node condition, which follows the per-slot observations without flapping.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Steady {
     pub(super) condition: Condition,
     /// The latest observation.
     pub(super) seen: Condition,
-    /// In how many slots in a row it was made.
+    /// The number of consecutive slots with the same observation.
     streak: u32,
-    /// One bit for each of the last four slots, set if trouble was seen.
+    /// One bit for each of the last four slots, set if the beacon node was not healthy in that slot.
     unhealthy_slots: u8,
     probation: u32,
     has_recovered: bool,
@@ -88,7 +88,7 @@ impl Steady {
         }
     }
 
-    /// Takes the observation of a slot. Trouble counts once it was seen in two of four slots.
+    /// Records one slot's observation. A problem counts once it has been seen in two of the last four slots.
     pub(super) fn observe(&mut self, seen: Condition) {
         self.streak = if seen == self.seen { self.streak.saturating_add(1) } else { 1 };
         self.seen = seen;

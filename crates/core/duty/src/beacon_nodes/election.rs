@@ -1,25 +1,25 @@
-//! What several beacon nodes confirm together.
+//! Elects the value that several beacon nodes confirm together, by a vote among them.
 
 use std::cmp::Reverse;
 
 use super::report::Role;
 
-/// The vote of a beacon node that answers.
+/// The vote of one responsive beacon node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ballot<T> {
     pub(super) role: Role,
-    /// Whether it admits that it cannot verify blocks. It then has a vote only while no other beacon node answers.
+    /// Whether the beacon node reports that it cannot verify blocks. Its vote then counts only while no other beacon node responds.
     pub(super) lacks_execution: bool,
-    /// Whether it has had no block at all since one that others have built on, which is how a lost execution client looks.
+    /// Whether the beacon node is stuck at a block that others have since built on, which is the symptom of a lost execution client.
     pub(super) is_stalled: bool,
-    /// `None` while its response is awaited.
+    /// The value that the beacon node votes for. `None` while its response is pending.
     pub(super) choice: Option<T>,
 }
 
-/// The choice that is confirmed, whatever the awaited beacon nodes will say. The ballots are in the configured order.
+/// Returns the winning choice, if no pending response can still change it. The ballots must be in the configured order.
 ///
-/// Only the first role that has a ballot votes. Most votes win, and a tie goes to the first configured beacon node that is not stalled.
-/// A `quorum` demands in addition that so many beacon nodes of any role have made that choice.
+/// Only the highest-priority role that has a ballot votes. The choice with the most votes wins, and a tie goes to the first configured
+/// beacon node that is not stalled. If `quorum` is set, at least that many beacon nodes of any role must also have made the choice.
 pub(super) fn elect<T: Copy + Eq>(ballots: &[Ballot<T>], quorum: Option<u8>) -> Option<T> {
     let standing = |ballot: &Ballot<T>| (ballot.lacks_execution, ballot.role);
     let first = ballots.iter().map(standing).min()?;

@@ -1,4 +1,4 @@
-//! What has been seen of one beacon node.
+//! Tracks the evidence about one beacon node: its announced heads, its sync status and its attestation data.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,47 +11,47 @@ use super::report::{Checkpoints, Role, SyncStatus};
 use crate::window::Window;
 use crate::{BeaconNodeId, Head};
 
-/// How many announced heads are remembered. A beacon node that is further behind gives no attestation data.
+/// How many announced heads are remembered. A beacon node that is further behind than this returns no attestation data.
 const REMEMBERED_HEADS: usize = 64;
 
-/// For so many slots a vote, a block and a sign of life count as recent.
+/// For this many slots, attestation data, a block or any other response counts as recent.
 const GRACE_SLOTS: u64 = 2;
 
-/// For so many epochs a block shows that its beacon node follows a live fork.
+/// For this many epochs, a block is evidence that its beacon node follows a live fork.
 const FORK_EPOCHS: u64 = 2;
 
-/// One beacon node.
+/// Everything that this node has observed about one of its beacon nodes.
 #[derive(Debug)]
 pub(super) struct Endpoint {
     pub(super) role: Role,
     pub(super) clients: Clients,
     pub(super) steady: Steady,
-    /// The heads that it has announced, the latest first.
+    /// The heads that the beacon node has announced, latest first.
     heads: VecDeque<Head>,
     pub(super) tip: Option<Tip>,
-    /// Its latest sync status.
+    /// The beacon node's latest sync status.
     pub(super) status: Option<SyncStatus>,
     /// Whether the latest request for the sync status has failed.
     pub(super) has_no_status: bool,
-    /// Whether its latest status lacked execution, and so did the one before, if any. Under Gloas, a healthy beacon node may be optimistic
-    /// for a moment of each slot.
+    /// Whether the latest sync status, and the previous one if any, reported an unverified head or an offline execution client. Under
+    /// Gloas, a healthy beacon node may be optimistic for a moment in each slot.
     pub(super) keeps_lacking_execution: bool,
-    /// Its latest attestation data of the present epoch and of the one before.
+    /// The beacon node's latest attestation data for the current and the previous epoch.
     votes: BTreeMap<Epoch, AttestationData>,
-    /// The latest request for attestation data: its slot, and the block of that slot that had been announced by then.
+    /// The slot of the latest attestation data request, and that slot's block if it had been announced by then.
     requested: Option<(Slot, Option<Root>)>,
-    /// Since when a request for attestation data is without a response.
+    /// When the pending attestation data request was sent, if there is one.
     waiting_since: Option<Time>,
-    /// Since when its requests for attestation data fail.
+    /// When the attestation data requests started failing, if they are still failing.
     failing_since: Option<Time>,
-    /// The first and the last slot of these failures.
+    /// The first and last slot of the current run of failed attestation data requests.
     failed_slots: (Slot, Slot),
-    /// Whether its latest event or status was optimistic.
+    /// Whether the beacon node's latest event or sync status was optimistic.
     is_optimistic: bool,
-    /// Whether its latest attestation data lacked the head that it had announced.
+    /// Whether the beacon node's latest attestation data did not point to the head that it had announced.
     pub(super) is_unserved: bool,
     last_response_at: Option<Time>,
-    /// How long its attestation data takes, as a moving average.
+    /// A moving average of the response time for attestation data.
     pub(super) latency_ns: Option<i64>,
 }
 
@@ -59,9 +59,9 @@ pub(super) struct Endpoint {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tip {
     pub(super) root: Root,
-    /// One bit for each other beacon node that has had this block on its chain.
+    /// One bit for each other beacon node that has had this block in its chain.
     sharers: u64,
-    /// The block's slot, if it was announced while it was new. The heads of a beacon node that catches up are old.
+    /// The block's slot, if the block was announced while it was still recent. A beacon node that is catching up announces old heads.
     timely_slot: Option<Slot>,
 }
 
@@ -127,7 +127,8 @@ impl Endpoint {
         }
     }
 
-    /// Begins or ends the use of a spare. What it has announced before a pause says nothing of the blocks in that pause.
+    /// Starts or stops using a spare beacon node. Its earlier heads are cleared, because they say nothing about the blocks from its idle
+    /// period.
     pub(super) fn call(&mut self, is_needed: bool) {
         self.steady = Steady::new(if is_needed { Condition::Healthy } else { Condition::Idle });
         self.status = None;
@@ -135,7 +136,8 @@ impl Endpoint {
         self.heads.clear();
     }
 
-    /// Whether it may not have verified the block. No event says that an optimistic head has been verified; the next status does.
+    /// Whether the beacon node may not have verified the block. No event reports that an optimistic head has been verified; only the next
+    /// sync status does.
     pub(super) fn may_lack_verdict_on(&self, block: Root) -> bool {
         self.is_optimistic && self.announced(block).is_none_or(|head| head.is_optimistic)
     }
@@ -147,7 +149,8 @@ impl Endpoint {
         }
     }
 
-    /// Takes the response to a request for the slot's attestation data. Many beacon nodes refuse past slots, which says nothing of them.
+    /// Records the response to an attestation data request for `slot`. Many beacon nodes reject requests for past slots, so that does not
+    /// count against them.
     pub(super) fn note_vote(
         &mut self,
         slot: Slot,
@@ -200,7 +203,7 @@ impl Endpoint {
         self.heads.iter().find(|head| head.root == block)
     }
 
-    /// If it has announced several verified blocks of the slot: those that its attestation data does not name.
+    /// If the beacon node has announced several verified blocks for `slot`, returns those that its attestation data does not point to.
     pub(super) fn rival_heads(&self, slot: Slot) -> impl Iterator<Item = Root> {
         let of_slot = move || self.heads.iter().filter(move |head| head.slot == slot && !head.is_optimistic);
         let has_several = of_slot().count() > 1;
@@ -208,12 +211,12 @@ impl Endpoint {
         of_slot().map(|head| head.root).filter(move |root| has_several && Some(*root) != served)
     }
 
-    /// How many verified heads it has announced after the slot.
+    /// Returns the number of verified heads after `slot` that the beacon node has announced.
     pub(super) fn heads_after(&self, slot: Slot) -> usize {
         self.heads.iter().filter(|head| head.slot > slot && !head.is_optimistic).count()
     }
 
-    /// Whether the block has been on its chain, as far as its events and its attestation data show.
+    /// Whether the block has been in the beacon node's chain, according to its events and attestation data.
     pub(super) fn has_had(&self, block: Root) -> bool {
         let names = |vote: &AttestationData| {
             [vote.beacon_block_root, vote.target.root, vote.source.root].contains(&block)
@@ -225,8 +228,8 @@ impl Endpoint {
         self.votes.get(&epoch)
     }
 
-    /// The checkpoints that it would name for the epoch now. They differ from its vote if it has verified the epoch's first block only
-    /// after that vote: some beacon nodes repeat their first attestation data for the rest of the slot.
+    /// Returns the checkpoints that the beacon node would report for `epoch` now. They differ from its attestation data if it verified the
+    /// epoch's first block only afterwards, because some beacon nodes repeat their first attestation data for the rest of the slot.
     pub(super) fn present_checkpoints(&self, epoch: Epoch, window: &Window) -> Option<Checkpoints> {
         let vote = self.vote(epoch)?;
         let first_slot = window.spec().first_slot(epoch);
@@ -239,7 +242,8 @@ impl Endpoint {
         Some(Checkpoints { source: vote.source, target: Checkpoint { epoch, root } })
     }
 
-    /// Whether the block was its verified head before the epoch's first block, so that it would have named it as the target.
+    /// Whether the block was the beacon node's verified head before the epoch's first block, so that it would have been chosen as the
+    /// target.
     pub(super) fn had_as_target(&self, target: Checkpoint, window: &Window) -> bool {
         let first_slot = window.spec().first_slot(target.epoch);
         self.announced(target.root).is_some_and(|head| head.slot < first_slot && !head.is_optimistic)
@@ -249,7 +253,8 @@ impl Endpoint {
         self.votes.values().next_back()
     }
 
-    /// A response counts too, since a request that names no beacon node may have gone to this one.
+    /// Whether attestation data for `slot` or later was requested from the beacon node. A response also counts, because a request that
+    /// specified no beacon node may have gone to this one.
     pub(super) fn was_queried_for(&self, slot: Slot) -> bool {
         self.requested.map(|(requested, _)| requested).max(self.latest_vote().map(|vote| vote.slot))
             >= Some(slot)
@@ -259,7 +264,8 @@ impl Endpoint {
         self.requested.is_some_and(|(requested, _)| requested > slot)
     }
 
-    /// Whether attestation data can be expected of it. After a slot a slow beacon node is told from a hung one by its signs of life.
+    /// Whether the beacon node can be expected to return attestation data. Once a request has been pending for a slot, recent responses or
+    /// events distinguish a slow beacon node from a hung one.
     pub(super) fn is_responsive(&self, now: Time, window: &Window) -> bool {
         let is_overdue = |since: Time| now.0.saturating_sub(since.0) >= window.slot_ns();
         // The errors of one slot do not end the wait for the next request.
@@ -269,8 +275,9 @@ impl Endpoint {
                 || is_within_timeout(self.last_response_at, now, window))
     }
 
-    /// Whether it has a vote on the epoch's checkpoints. Errors do not take that from a beacon node that lives, at first or for as long as
-    /// it `insists`: a client that rightly stays on a fork with few blocks calls itself syncing, and refuses requests.
+    /// Whether the beacon node gets a vote on the epoch's checkpoints. A beacon node that is still alive keeps its vote through errors,
+    /// briefly or for as long as `insists` returns true: a client that rightly stays on a fork with few blocks reports that it is syncing,
+    /// and rejects requests.
     pub(super) fn counts(
         &self,
         epoch: Epoch,
@@ -289,9 +296,9 @@ impl Endpoint {
             || (is_recently(self.last_response_at) && insists())
     }
 
-    /// Whether it has a recent verified block that the other one has passed by. Without an event of that block, the slot of its head
-    /// shows one if the other has announced blocks around that slot and none in it. `in_doubt` is the answer if the other one was not
-    /// listened to at the time.
+    /// Whether this beacon node has a recent verified block that `other` has skipped. Without an event for such a block, its reported head
+    /// slot reveals one if `other` has announced blocks around that slot but none in it. `in_doubt` is the result if no events were being
+    /// received from `other` at the time.
     pub(super) fn is_apart_from(
         &self,
         (id, other): (BeaconNodeId, &Endpoint),
@@ -323,18 +330,18 @@ impl Endpoint {
         self.status.is_some_and(|status| status.lacks_execution)
     }
 
-    /// Whether its announcements are in doubt.
+    /// Whether the beacon node's announced heads are untrustworthy, because it is unreliable or on another fork.
     pub(super) fn is_suspect(&self) -> bool {
         let misleads = |condition| matches!(condition, Condition::OtherFork | Condition::Unreliable);
         self.is_unserved || misleads(self.steady.condition) || misleads(self.steady.seen)
     }
 
-    /// Whether nothing at all speaks against it.
+    /// Whether the beacon node shows no sign of a problem, even in the latest observation.
     pub(super) fn is_sound(&self) -> bool {
         [self.steady.condition, self.steady.seen] == [Condition::Healthy; 2] && !self.is_unserved
     }
 
-    /// Whether it has responded to nothing in the slot or the one before.
+    /// Whether the beacon node has not responded to any request in `slot` or the slot before.
     pub(super) fn is_down(&self, slot: Slot) -> bool {
         let has_voted = self.latest_vote().is_some_and(|vote| vote.slot.0.saturating_add(1) >= slot.0);
         self.has_no_status && (self.failing_since.is_some() || !has_voted)
@@ -345,8 +352,8 @@ impl Endpoint {
     }
 }
 
-/// Whether that was less than a slot and a half ago. This is longer than the gap between two sync statuses, which varies around a slot.
-/// And an attestation that has waited so long since it was due is still in time for its validator client.
+/// Whether `since` was less than a slot and a half ago. That is longer than the gap between two sync statuses, which varies around one
+/// slot. An attestation that is delayed by this long is also still in time for its validator client.
 fn is_within_timeout(since: Option<Time>, now: Time, window: &Window) -> bool {
     since.is_some_and(|since| now.0.saturating_sub(since.0) < window.slot_ns() / 2 * 3)
 }

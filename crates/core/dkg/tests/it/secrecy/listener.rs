@@ -1,4 +1,4 @@
-//! A listener, alone or with operators that tell it all they know, and what it can compute.
+//! Models what an eavesdropper can compute, alone or with operators that share everything they know with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -264,7 +264,7 @@ impl<'a> Listener<'a> {
     }
 }
 
-/// The bit of a compressed point that tells it from its opposite.
+/// The bit that distinguishes a compressed point from its negation.
 const SIGN: u8 = 0x20;
 
 fn unsigned(mut point: [u8; 48]) -> [u8; 48] {
